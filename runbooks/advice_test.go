@@ -1,38 +1,75 @@
-package runbooks
+package runbooks_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
-	"github.com/zclconf/go-cty/cty"
 )
 
+const oneNodeCluster = `
+cluster "lab" {
+  node "pve1" { address = "192.0.2.11" }
+}
+`
+
+// upgradeSteps builds the built-in rolling_upgrade for a site with the given blocks.
+func upgradeSteps(t *testing.T, blocks string, o runbooks.Options) []engine.Step {
+	t.Helper()
+	o.Modules = module.NewRegistry(modules.All()...)
+	o.Runbook = "rolling_upgrade"
+	return stepsOf(t, oneNodeCluster+blocks, o)
+}
+
+func stepsOf(t *testing.T, text string, o runbooks.Options) []engine.Step {
+	t.Helper()
+	doc, problems := load(t, text, o)
+	require.False(t, problems.HasErrors(), "%v", problems)
+	rb, problems := doc.Runbook(o.Runbook)
+	require.False(t, problems.HasErrors(), "%v", problems)
+	return rb.Steps
+}
+
+// advisedTask returns the first task of the runbook "site". The runbooks may use the module "advising".
+func advisedTask(t *testing.T, blocks string) *engine.Task {
+	t.Helper()
+	type args struct {
+		Mode   string            `hcl:"mode,optional" doc:"Whether to reboot."`
+		Wait   string            `hcl:"wait,optional" doc:"How long to wait."`
+		Wipe   string            `hcl:"wipe,optional" doc:"The disk to wipe."`
+		Ignore []string          `hcl:"ignore,optional" doc:"Checks to ignore."`
+		Hold   []string          `hcl:"hold,optional" doc:"Packages to hold."`
+		Guests map[string]string `hcl:"guests,optional" doc:"Policies of guests."`
+	}
+	registry := module.NewRegistry(define[args, struct{}]("advising", module.PerCluster))
+	return stepsOf(t, oneNodeCluster+blocks, runbooks.Options{Modules: registry, Runbook: "site", CommandLine: true})[0].(*engine.Task)
+}
+
 func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
-	a := advice{runbook: "upgrade", argumentFor: map[string]string{"ignore": "ignore_checks", "ceph_within": "healthy_within", "wait": ""}}
+	verify := findTask(upgradeSteps(t, "", runbooks.Options{}), "verify")
+	const needsACopy = " (within can be set only in your own copy of the runbook: pxrun runbooks show rolling_upgrade)"
 	for override, want := range map[string]string{
 		`a longer ceph_within; or ignore = ["pgs"]`: `a longer healthy_within; or ignore_checks = ["pgs"]`,
 		`ignore = ["ceph_within"]`:                  `ignore_checks = ["ceph_within"]`,
-		"wait, or ignore it; or max_failed = 2":     "wait, or ignore it; or max_failed = 2",
-		"wait = 1, or wait = 2":                     "wait = 1, or wait = 2 (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
-		"a longer wait":                             "a longer wait (wait can be set only in your own copy of the runbook: pxrun runbooks show upgrade)",
+		"within, or ignore it; or no_such = 2":      "within, or ignore it; or no_such = 2",
+		"within = 1, or within = 2":                 "within = 1, or within = 2" + needsACopy,
+		"a longer within":                           "a longer within" + needsACopy,
 	} {
-		require.Equal(t, want, a.rewriteFix(refusalWithFix(override)))
+		require.Equal(t, want, verify.AdviseFix(refusalWithFix(override)))
 	}
 }
 
 func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
-	a := advice{
-		asFlags:     true,
-		argumentFor: map[string]string{"mode": "reboot", "ignore": "ignore_checks", "decided": "decided", "reserve": "reserve", "hold": "hold"},
-		currentArguments: cty.ObjectVal(map[string]cty.Value{
-			"ignore_checks": cty.ListVal([]cty.Value{cty.StringVal("ha")}),
-			"decided":       cty.MapVal(map[string]cty.Value{"console": cty.StringVal("Tom's ${desk}")}),
-			"hold":          cty.ListValEmpty(cty.String),
-		}),
-	}
+	steps := upgradeSteps(t, `
+defaults "rolling_upgrade" {
+  ignore_checks = ["lrm"]
+  decided       = { console = "Tom's $${desk}" }
+}`, runbooks.Options{CommandLine: true})
 	for _, tt := range [][2]string{
 		{`mode = "never", or a lower reserve`, "--arg reboot=never\nor a lower --arg reserve=VALUE"},
 		{
@@ -44,69 +81,105 @@ func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 		{`mode = "never", reserve = "1G"`, `--arg reboot=never --arg reserve=1G`},
 		{`mode = "never"; or reserve = "1G", which is less`, `--arg reboot=never or --arg reserve=1G  # which is less`},
 		{`decided = { "console" = "a, b: c" }`, `--arg decided='{ "console" = "a, b: c" }'`},
-		{`ignore = ["pgs"]`, `--arg ignore_checks='["pgs", "ha"]'`},
-		{`ignore = ["ha", "pgs"]`, `--arg ignore_checks='["ha", "pgs"]'`},
 		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},
 		{`decided = { "a:b" = "why" }`, `--arg decided='{ "a:b" = "why", "console" = "Tom'\''s $${desk}" }'`},
 	} {
-		require.Equal(t, tt[1], a.rewriteFix(refusalWithFix(tt[0])))
+		require.Equal(t, tt[1], findTask(steps, "restart").AdviseFix(refusalWithFix(tt[0])))
 	}
+	verify := findTask(steps, "verify")
+	require.Equal(t, `--arg ignore_checks='["pgs", "lrm"]'`, verify.AdviseFix(refusalWithFix(`ignore = ["pgs"]`)))
+	require.Equal(t, `--arg ignore_checks='["lrm", "pgs"]'`, verify.AdviseFix(refusalWithFix(`ignore = ["lrm", "pgs"]`)))
 }
 
 func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {
-	a := advice{
-		asFlags:          true,
-		argumentFor:      map[string]string{"mode": "reboot", "ignore": "checks", "wait": "within", "hold": "hold"},
-		passed:           map[string]string{"reboot": "restart", "checks": "checks", "within": "within"},
-		currentArguments: cty.ObjectVal(map[string]cty.Value{"checks": cty.ListVal([]cty.Value{cty.StringVal("ha")})}),
-	}
+	task := advisedTask(t, `
+runbook "inner" {
+  argument "reboot" { type = string }
+  argument "checks" { type = list(string) }
+  argument "within" { type = string }
+  argument "hold" { default = [] }
+  task "advising" "it" {
+    mode   = arg.reboot
+    ignore = arg.checks
+    wait   = arg.within
+    hold   = arg.hold
+  }
+}
+runbook "site" {
+  cluster = cluster.lab
+  argument "restart" { default = "auto" }
+  argument "checks" { default = ["ha"] }
+  argument "within" { default = "1m" }
+  task "inner" "call" {
+    reboot = arg.restart
+    checks = arg.checks
+    within = arg.within
+  }
+}`)
 	require.Equal(t, []module.Choice{
 		{Text: "repair it, or a longer within"},
 		{Text: "within", Arguments: "within=", Kind: "wait"},
 		{Text: `reboot = "never" if it is safe; or checks = ["a, or b"]; or hold = ["a"]`, Override: true},
 		{Text: "restart", Override: true, Arguments: "restart=never", Kind: "mode"},
 		{Text: "checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Kind: "ignore"},
-	}, a.choices(&module.Refusal{
+	}, task.Choices(&module.Refusal{
 		Fix:      "repair it, or a longer wait",
 		Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
 	}))
 	const byHand = "look at its console, or through its controller"
-	require.Equal(t, []module.Choice{{Text: byHand}}, a.choices(&module.Refusal{Fix: byHand}))
+	require.Equal(t, []module.Choice{{Text: byHand}}, task.Choices(&module.Refusal{Fix: byHand}))
 }
 
 func TestAChoiceHasTheKindOfWhatItAdds(t *testing.T) {
-	present := cty.MapVal(map[string]cty.Value{"100": cty.StringVal("restart_container")})
-	a := advice{argumentFor: map[string]string{"guests": "guests"}, currentArguments: cty.ObjectVal(map[string]cty.Value{"guests": present})}
+	task := advisedTask(t, `
+runbook "site" {
+  cluster = cluster.lab
+  argument "guests" { default = { "100" = "restart_container" } }
+  task "advising" "it" { guests = arg.guests }
+}`)
 	require.Equal(t, module.Choice{
 		Text: "guests", Override: true, Kind: "shutdown",
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
-	}, a.choices(&module.Refusal{Override: `guests = { "101" = "shutdown", "100" = "restart_container" }`})[1])
+	}, task.Choices(&module.Refusal{Override: `guests = { "101" = "shutdown", "100" = "restart_container" }`})[1])
 }
 
 func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
-	a := advice{asFlags: true, argumentFor: map[string]string{"wipe": "erase", "guests": "policies"}}
+	task := advisedTask(t, `
+runbook "site" {
+  cluster = cluster.lab
+  argument "erase" { default = "old" }
+  argument "policies" { default = {} }
+  task "advising" "it" {
+    wipe   = arg.erase
+    guests = arg.policies
+  }
+}`)
 	r := permit.With(&module.Refusal{}, permit.Join(", or ",
 		permit.Set("wipe", "new").After(`wipe = "old" is outdated: `), permit.Map("guests", "100", "leave")))
-	require.Equal(t, `wipe = "old" is outdated: --arg erase=new or --arg policies='{ "100" = "leave" }'`,
-		a.rewriteOverride(r))
 	require.Equal(t, []module.Choice{
+		{Text: `wipe = "old" is outdated: erase = "new", or policies = { "100" = "leave" }`, Override: true},
 		{Text: "erase", Override: true, Arguments: "erase=new", Kind: "wipe"},
 		{Text: "policies", Override: true, Arguments: `policies={ "100" = "leave" }`, Kind: "leave", Preferred: true},
-	}, a.choices(r)[1:])
+	}, task.Choices(r))
+
+	drain := findTask(upgradeSteps(t, "", runbooks.Options{CommandLine: true}), "evacuate")
+	r = permit.With(&module.Refusal{}, permit.Join(", or ",
+		permit.Set("mode", "new").After(`mode = "old" is outdated: `), permit.Map("guests", "100", "leave")))
+	require.Equal(t, `mode = "old" is outdated: --arg drain=new or --arg guests='{ "100" = "leave" }'`, drain.AdviseOverride(r))
 }
 
 func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
-	a := advice{argumentFor: map[string]string{"wait": "within", "no_op": "other"}}
-	r := permit.WithFix(&module.Refusal{}, permit.Attribute("wait").After("no_op: increase "))
-	require.Equal(t, "no_op: increase within", a.rewriteFix(r))
-	r.Fix = "wait; or " + r.Fix + "; then resume"
-	require.Equal(t, "wait; or no_op: increase within; then resume", a.rewriteFix(r))
+	task := findTask(upgradeSteps(t, "", runbooks.Options{}), "verify")
+	r := permit.WithFix(&module.Refusal{}, permit.Attribute("ceph_within").After("ceph_stalled: increase "))
+	require.Equal(t, "ceph_stalled: increase healthy_within", task.AdviseFix(r))
+	r.Fix = "ceph_within; or " + r.Fix + "; then resume"
+	require.Equal(t, "ceph_within; or ceph_stalled: increase healthy_within; then resume", task.AdviseFix(r))
 }
 
 func TestABuiltInRunbookFindsNoArgumentInText(t *testing.T) {
-	a := advice{runbook: "upgrade", argumentFor: map[string]string{"no_op": "other"}}
-	const text = "set no_op = true"
-	require.Equal(t, []module.Choice{{Text: text}, {Text: text, Override: true}}, a.choices(&module.Refusal{Fix: text, Override: text}))
+	task := findTask(upgradeSteps(t, "", runbooks.Options{}), "verify")
+	const text = "set ceph_stalled = true"
+	require.Equal(t, []module.Choice{{Text: text}, {Text: text, Override: true}}, task.Choices(&module.Refusal{Fix: text, Override: text}))
 }
 
 func refusalWithFix(text string) *module.Refusal {

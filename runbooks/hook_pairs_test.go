@@ -1,12 +1,13 @@
-package runbooks
+package runbooks_test
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
 
@@ -19,15 +20,19 @@ func TestHooksFindTheirCounterparts(t *testing.T) {
 		"before_upgrade before_reboot after_node_healthy":       "after_node_healthy after_node_healthy -",
 		"after_drain after_reboot":                              "- -",
 	} {
-		var hooks []placedHook
-		for name := range strings.FieldsSeq(points) {
-			side, task, _ := strings.Cut(name, "_")
-			hooks = append(hooks, placedHook{hookPlace{module.Hook(side), task}, &engine.HookPoint{Name: name}})
+		var hooks strings.Builder
+		for point := range strings.FieldsSeq(points) {
+			fmt.Fprintf(&hooks, `
+hook "rolling_upgrade" %q {
+  task "command" %[1]q { run = "true" }
+}`, point)
 		}
-		pairHooks(hooks)
+		steps := upgradeSteps(t, hooks.String(), runbooks.Options{})
 		var got []string
-		for _, h := range hooks {
-			got = append(got, cmp.Or(h.point.Counterpart, &engine.HookPoint{Name: "-"}).Name)
+		for point := range strings.FieldsSeq(points) {
+			hook := findTask(steps, point)
+			require.NotNil(t, hook, point)
+			got = append(got, cmp.Or(hook.Point.Counterpart, &engine.HookPoint{Name: "-"}).Name)
 		}
 		require.Equal(t, want, strings.Join(got, " "), points)
 	}

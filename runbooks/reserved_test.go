@@ -1,44 +1,34 @@
-package runbooks
+package runbooks_test
 
 import (
-	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
 
-// The module "health" plays one that came after the release: the built-in runbook health_check uses it.
+// The name "power_off" is not reserved, and the built-in runbook cluster_stop uses that module.
 func TestBuiltInRunbooksKeepABuiltInModuleThatTheSiteHides(t *testing.T) {
-	all := reservedNames
-	t.Cleanup(func() { reservedNames = all })
-	reservedNames = slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == "health" })
-	type args struct {
-		Ignore []string `hcl:"ignore,optional" doc:"What to ignore."`
-	}
-	health := module.Define(module.Spec{Name: "health", Summary: "for tests", Scope: module.PerCluster},
-		module.Funcs[args, struct{}]{
-			Plan: func(context.Context, module.Target, args) ([]module.Change, error) { return nil, nil },
-		})
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "site.hcl"), []byte(`
 cluster "lab" {
   node "pve1" { address = "198.51.100.21" }
 }
-runbook "health" {
+runbook "power_off" {
   cluster = cluster.lab
-  task "health" "inner" {}
+  task "power_off" "inner" {}
 }
 runbook "site" {
   cluster = cluster.lab
-  task "health" "own" {}
-  task "health_check" "stock" {}
+  task "power_off" "own" {}
+  task "cluster_stop" "stock" {}
 }`), 0o600))
-	doc, problems := Load(t.Context(), []string{dir}, Options{Modules: module.NewRegistry(health)})
+	doc, problems := runbooks.Load(t.Context(), []string{dir}, runbooks.Options{Modules: module.NewRegistry(modules.All()...)})
 	require.Empty(t, problems)
 	rb, problems := doc.Runbook("site")
 	require.Empty(t, problems)
@@ -60,7 +50,7 @@ runbook "site" {
   cluster = cluster.lab
   task "rolling_upgrade" "all" {}
 }`), 0o600))
-	_, problems := Load(t.Context(), []string{dir}, Options{Modules: module.NewRegistry()})
+	_, problems := runbooks.Load(t.Context(), []string{dir}, runbooks.Options{Modules: module.NewRegistry()})
 	var summaries []string
 	for _, p := range problems {
 		summaries = append(summaries, p.Summary)

@@ -97,12 +97,15 @@ iscsidirect: odd
 `
 
 // inCluster runs a test on a cluster of nodes of the given versions.
-func inCluster(t *testing.T, versions []string, test func(s *site)) {
+func inCluster(t *testing.T, versions []string, test func(s *site), beforeInstall ...func(*guest.World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, clock: clock.New(1), hosts: map[string]*guest.Host{}, cut: map[string]bool{}, phases: map[string]func(context.Context) error{}}
 		s.world = cluster.NewWorld(cluster.Options{Clock: s.clock, Now: time.Now, Path: s.Path, Find: s.Find, Interrupt: s.interrupt})
 		s.guests = guest.New(s.world, guest.Options{})
+		for _, prepare := range beforeInstall {
+			prepare(s.guests)
+		}
 		defer func() {
 			for _, m := range s.machines {
 				m.Close()

@@ -1,10 +1,11 @@
-package readings
+package readings_test
 
 import (
 	"log/slog"
 	"os"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/app/readings"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -14,10 +15,10 @@ import (
 func TestTheLogMasksACredentialThatIsFoundLater(t *testing.T) {
 	path := t.TempDir() + "/log"
 	require.NoError(t, os.WriteFile(path, []byte("an earlier command\n"), 0o600))
-	file, err := OpenLogFile(path)
+	file, err := readings.OpenLogFile(path)
 	require.NoError(t, err)
 	var secrets secret.Redactor
-	log := Log(slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelDebug})), &secrets, &file.Found)
+	log := readings.Log(slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelDebug})), &secrets, &file.Found)
 	answer := func(read frame.Read, text string) {
 		log(transport.Traced{
 			Command: transport.Command{Script: frame.Script(read)},

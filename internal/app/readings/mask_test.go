@@ -1,4 +1,4 @@
-package readings
+package readings_test
 
 import (
 	"encoding/base64"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/app/readings"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -43,7 +44,7 @@ func TestMaskRemovesSecretsAndNotes(t *testing.T) {
 		},
 	} {
 		for _, text := range texts {
-			assert.NotContains(t, Mask(Question{Command: command}, text, &secret.Redactor{}), "c0ffee")
+			assert.NotContains(t, readings.Mask(readings.Question{Command: command}, text, &secret.Redactor{}), "c0ffee")
 		}
 	}
 }
@@ -51,7 +52,7 @@ func TestMaskRemovesSecretsAndNotes(t *testing.T) {
 func TestMaskRemovesEncodedSecretsOfTheSite(t *testing.T) {
 	const password = "open sesame/42!"
 	for _, form := range []string{password, url.QueryEscape(password), base64.StdEncoding.EncodeToString([]byte(password))} {
-		assert.NotContains(t, Mask(Question{}, "a "+form, secret.NewRedactor(secret.New(password))), form)
+		assert.NotContains(t, readings.Mask(readings.Question{}, "a "+form, secret.NewRedactor(secret.New(password))), form)
 	}
 }
 
@@ -66,12 +67,12 @@ func TestMaskKeepsWhatParsersNeed(t *testing.T) {
 		if strings.Contains(text, "passwd") {
 			command = "apt-get"
 		}
-		assert.Equal(t, text, Mask(Question{Command: command}, text, &secret.Redactor{}))
+		assert.Equal(t, text, readings.Mask(readings.Question{Command: command}, text, &secret.Redactor{}))
 	}
 }
 
 func TestPrivateAnswersAreWithheld(t *testing.T) {
-	var r Recorder
+	var r readings.Recorder
 	for _, c := range []transport.Command{
 		{Script: "cat /etc/pve/priv/a"}, {Argv: []string{"cat", "/var/lib/pxrun/runs/a"}}, {Request: &transport.Request{SecretAnswer: true}},
 	} {
@@ -84,7 +85,7 @@ func TestPrivateAnswersAreWithheld(t *testing.T) {
 
 func TestTheLogHasEachAnswerOfACheckOnce(t *testing.T) {
 	var text strings.Builder
-	log := Log(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &secret.Redactor{}, &secret.Redactor{})
+	log := readings.Log(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &secret.Redactor{}, &secret.Redactor{})
 	traced := transport.Traced{
 		Command: transport.Command{Script: frame.Script(frame.File("ha_rules", "/a"), frame.File("own", "/b"))},
 		Result:  frame.Join(map[string]frame.Answer{"ha_rules": {Text: []byte("one\nunknown")}, "own": {Text: []byte("c0ffee")}}),
@@ -101,7 +102,7 @@ func TestACredentialIsMaskedInAllPlaces(t *testing.T) {
 		"a https://me:c0ffee42@host/a", "a me:c0ffee42@host.lan", "a https://host/?token=c0ffee42&b=1", `{"secret":"c0ffee42"}`,
 		"a --password c0ffee42 in /c0ffee42", "http_proxy: http://me:c0ffee42@proxy",
 	} {
-		var r Recorder
+		var r readings.Recorder
 		for command, output := range map[string]string{
 			"cat /etc/pve/storage.cfg": source + "\n\tcomment on local-lvm",
 			"a":                        "name: myc0ffee42\ntags: a;c0ffee42\nno /mnt/c0ffee42/a on local-lvm",

@@ -1,21 +1,22 @@
-package schedule
+package schedule_test
 
 import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/assert"
 )
 
 func TestTheStageOfACluster(t *testing.T) {
-	for states, want := range map[string]Stage{ // of east
-		"done":                Waiting,
-		"done, running":       Running,
-		"done, failed":        Failed,
-		"done, silent":        Unknown,
-		"done, done":          Upgraded,
-		"silent, done":        Waiting, // the first wave may be a round ahead
-		"silent began2, done": Upgraded,
+	for states, want := range map[string]schedule.Stage{ // of east
+		"done":                schedule.Waiting,
+		"done, running":       schedule.Running,
+		"done, failed":        schedule.Failed,
+		"done, silent":        schedule.Unknown,
+		"done, done":          schedule.Upgraded,
+		"silent, done":        schedule.Waiting, // the first wave may be a round ahead
+		"silent began2, done": schedule.Upgraded,
 	} {
 		r := inRoundTwo(states)
 		assert.Equal(t, want, r.Stage(r[1]), states)
@@ -53,16 +54,16 @@ func TestWhoMayStart(t *testing.T) {
 }
 
 func TestARejectionHoldsLaterWavesUntilARun(t *testing.T) {
-	rejected := Outcome{Status: event.Skipped, Reason: rejectedBy + "ann"}
-	var ran Outcome
+	rejected := schedule.Outcome{Status: event.Skipped, Reason: "rejected by ann"}
+	var ran schedule.Outcome
 	ran.Run = "r"
 	for name, c := range map[string]struct {
-		history []Outcome
-		want    Cause
+		history []schedule.Outcome
+		want    schedule.Cause
 	}{
-		"rejected":      {[]Outcome{ran, rejected}, Rejected},
-		"skipped since": {[]Outcome{rejected, {Status: event.Skipped}}, Rejected},
-		"run since":     {[]Outcome{rejected, ran}, NoHold},
+		"rejected":      {[]schedule.Outcome{ran, rejected}, schedule.Rejected},
+		"skipped since": {[]schedule.Outcome{rejected, {Status: event.Skipped}}, schedule.Rejected},
+		"run since":     {[]schedule.Outcome{rejected, ran}, schedule.NoHold},
 	} {
 		r := inRoundTwo("done")
 		r[0].History = c.history
@@ -71,9 +72,9 @@ func TestARejectionHoldsLaterWavesUntilARun(t *testing.T) {
 }
 
 func TestAnEarlierSuccessDoesNotCountInANewRound(t *testing.T) {
-	var b Board
-	b.Entry("upgrade").Green = &Green{}
-	round := Round{Number: 2, Entered: due, Token: "t"}
+	var b schedule.Board
+	b.Entry("upgrade").Green = &schedule.Green{}
+	round := schedule.Round{Number: 2, Entered: due, Token: "t"}
 	b.Enter("upgrade", round)
 	assert.Equal(t, round, b.Round("upgrade"))
 	assert.Nil(t, b.Entry("upgrade").Green)

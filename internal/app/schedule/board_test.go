@@ -1,4 +1,4 @@
-package schedule
+package schedule_test
 
 import (
 	"encoding/json"
@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/require"
 )
 
 func TestAFullBoardFitsIntoAFileOfPmxcfs(t *testing.T) {
-	b := &Board{}
-	for i := range 200 * historyLength {
-		b.Entry(fmt.Sprint(i % 200)).Settle(Outcome{Ended: due, Status: Missed, Reason: strings.Repeat("x", 1000)})
+	b := &schedule.Board{}
+	for i := range 4000 {
+		b.Entry(fmt.Sprint(i % 200)).Settle(schedule.Outcome{Ended: due, Status: schedule.Missed, Reason: strings.Repeat("x", 1000)})
 	}
 	b.Trim()
 	text, err := json.Marshal(b)
@@ -23,8 +24,8 @@ func TestAFullBoardFitsIntoAFileOfPmxcfs(t *testing.T) {
 }
 
 func TestADeadManualRunDoesNotKeepTheClusterForATakeover(t *testing.T) {
-	b := &Board{}
-	b.Entry("manual").Take(Claim{Firing: Firing{StartedBy: "ann"}}, due, one)
+	b := &schedule.Board{}
+	b.Entry("manual").Take(schedule.Claim{Firing: schedule.Firing{StartedBy: "ann"}}, due, one)
 	require.Equal(t, "manual", b.Busy(due))
-	require.Empty(t, b.Busy(due.Add(ClaimTTL)))
+	require.Empty(t, b.Busy(due.Add(schedule.ClaimTTL)))
 }

@@ -1,4 +1,4 @@
-package schedule
+package schedule_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -29,7 +30,7 @@ var holidays = slices.Concat(calendar(
 ))
 
 func TestCalendarEventsAreBlackouts(t *testing.T) {
-	b, err := ParseCalendar(holidays, zone(t, "Europe/Berlin"))
+	b, err := schedule.ParseCalendar(holidays, zone(t, "Europe/Berlin"))
 	require.NoError(t, err)
 	for at, want := range map[string]string{
 		"2027-12-24 22:59": "", "2027-12-24 23:00": "Christmas, both days", "2027-12-26 22:59": "Christmas, both days", "2027-12-26 23:00": "",
@@ -47,7 +48,7 @@ func TestACalendarIsReadWholeOrNotAtAll(t *testing.T) {
 		nil, []byte("<html>"), holidays[:len(holidays)-20], calendar("SUMMARY:x"), calendar("DTSTART;VALUE=DATE"),
 		calendar("DTSTART;TZID=Nowhere:20270110T200000"), calendar("DTSTART:20270110|RRULE:FREQ=SECONDLY"),
 	} {
-		_, err := ParseCalendar(text, time.UTC)
+		_, err := schedule.ParseCalendar(text, time.UTC)
 		require.Error(t, err, "%s", text)
 	}
 }
@@ -55,7 +56,7 @@ func TestACalendarIsReadWholeOrNotAtAll(t *testing.T) {
 func FuzzParseCalendar(f *testing.F) {
 	f.Add(holidays)
 	f.Fuzz(func(t *testing.T, text []byte) {
-		b, _ := ParseCalendar(text, time.UTC)
+		b, _ := schedule.ParseCalendar(text, time.UTC)
 		for _, p := range b {
 			require.False(t, p.To.Before(p.From))
 		}
@@ -65,7 +66,7 @@ func FuzzParseCalendar(f *testing.F) {
 
 func TestTrailingSpacesHideNoEvent(t *testing.T) {
 	text := strings.ReplaceAll(string(calendar("SUMMARY:New | Year|DTSTART:20270101 ")), "VEVENT\n", "VEVENT \n  \n") + "  "
-	b, err := ParseCalendar([]byte(text), time.UTC)
+	b, err := schedule.ParseCalendar([]byte(text), time.UTC)
 	require.NoError(t, err)
 	require.Len(t, b, 1)
 	require.Equal(t, "New Year", b[0].Name)
@@ -74,7 +75,7 @@ func TestTrailingSpacesHideNoEvent(t *testing.T) {
 // blockedDays lists the days of early 2027 on which 02:00 is blocked.
 func blockedDays(t *testing.T, loc *time.Location, events string) string {
 	t.Helper()
-	b, err := ParseCalendar(calendar(strings.Split(events, "&")...), loc)
+	b, err := schedule.ParseCalendar(calendar(strings.Split(events, "&")...), loc)
 	require.NoError(t, err, events)
 	var days []string
 	for at := time.Date(2027, 1, 1, 2, 0, 0, 0, loc); at.Month() < time.March; at = at.AddDate(0, 0, 1) {
@@ -138,11 +139,11 @@ func TestZonesOfTheFileAreRead(t *testing.T) {
 	} {
 		text := strings.Replace(string(calendar("DTSTART;TZID="+used+":20270321T023000|DURATION:PT1H|RRULE:FREQ=WEEKLY")),
 			"END:VCALENDAR", strings.ReplaceAll(fmt.Sprintf(definition, defined), "|", "\r\n"), 1)
-		b, err := ParseCalendar([]byte(text), time.UTC)
+		b, err := schedule.ParseCalendar([]byte(text), time.UTC)
 		require.NoError(t, err, used)
 		for _, want := range []string{"2027-03-21 01:30", "2027-03-28 01:30", "2027-04-04 00:30", "2027-10-31 00:30", "2027-11-07 01:30"} {
 			at := utc(t, want)
-			assert.Equal(t, at, b.NextBefore(at.Add(-oneDay), at.Add(oneDay)).UTC(), used)
+			assert.Equal(t, at, b.NextBefore(at.Add(-24*time.Hour), at.Add(24*time.Hour)).UTC(), used)
 		}
 	}
 }
@@ -156,14 +157,14 @@ func TestAWrongEventIsRefusedWithItsCause(t *testing.T) {
 		rule + "FREQ=WEEKLY;BYDAY=1MO": "BYDAY", rule + "FREQ=YEARLY;RSCALE=CHINESE": "RSCALE",
 		rule + "FREQ=HOURLY;BYMINUTE=1,2,3,4,5;BYSECOND=1,2,3": "times a day",
 	} {
-		_, err := ParseCalendar(calendar(event), time.UTC)
+		_, err := schedule.ParseCalendar(calendar(event), time.UTC)
 		assert.ErrorContains(t, err, want, event)
 		assert.ErrorContains(t, err, "line ", event)
 	}
 }
 
 func TestALineIsUnfoldedBeforeItIsDecoded(t *testing.T) {
-	b, err := ParseCalendar(calendar("SUMMARY:K\xc3| \xb6ln|DTST|\tART:20270101"), time.UTC)
+	b, err := schedule.ParseCalendar(calendar("SUMMARY:K\xc3| \xb6ln|DTST|\tART:20270101"), time.UTC)
 	require.NoError(t, err)
 	require.Equal(t, "Köln", b[0].Name)
 }

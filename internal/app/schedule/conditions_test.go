@@ -1,9 +1,10 @@
-package schedule
+package schedule_test
 
 import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/testkit/storedkit"
 	"github.com/stretchr/testify/require"
 )
@@ -19,31 +20,31 @@ func TestAConditionIsNotifiedOnce(t *testing.T) {
 		{3 * day, "#.#.....#", "#.      #"},
 		{day / 2, "#.#.#", "#.#.#"},
 	} {
-		var b Board
+		var b schedule.Board
 		now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 		got := ""
 		for _, state := range c.days {
 			now = now.Add(day)
-			news := b.Observe([]Condition{{Name: "a", Holds: state == '#', News: string(state), Calm: c.calm}}, now)
+			news := b.Observe([]schedule.Condition{{Name: "a", Holds: state == '#', News: string(state), Calm: c.calm}}, now)
 			got += append(news, " ")[0]
 		}
 		require.Equal(t, c.news, got, c.days)
-		b.Observe(nil, now.Add(2*keepConditions))
+		b.Observe(nil, now.AddDate(0, 0, 200))
 		require.Empty(t, b.Schedules)
 	}
 }
 
 func TestStoredConditions(t *testing.T) {
 	const text = `{"a":{"holds":true,"reported":true,"since":"2027-01-01T02:00:00Z","changes":1,"seen":"2027-01-02T00:00:00Z"}}`
-	b := Board{Schedules: map[string]*Entry{"conditions@": {Pause: &Pause{Reason: text}}}}
+	b := schedule.Board{Schedules: map[string]*schedule.Entry{"conditions@": {Pause: &schedule.Pause{Reason: text}}}}
 	stored, err := b.Conditions()
 	require.NoError(t, err)
 	storedkit.Kept(t, text, stored)
 }
 
 func TestDamagedConditionsAreReportedOnce(t *testing.T) {
-	b := Board{Schedules: map[string]*Entry{"conditions@": {Pause: &Pause{Reason: `{"a":`}}}}
-	seen := []Condition{{Name: "a", Holds: true, News: "a holds"}}
+	b := schedule.Board{Schedules: map[string]*schedule.Entry{"conditions@": {Pause: &schedule.Pause{Reason: `{"a":`}}}}
+	seen := []schedule.Condition{{Name: "a", Holds: true, News: "a holds"}}
 	news := b.Observe(seen, time.Now())
 	require.Len(t, news, 2)
 	require.Contains(t, news[1], "is damaged")

@@ -1,10 +1,11 @@
-package schedule
+package schedule_test
 
 import (
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -31,9 +32,9 @@ func TestCronLinesAndEventsFire(t *testing.T) {
 		"2020-03-06 02:00|0 2 6 3 * 2020": "",
 	} {
 		for line := range strings.SplitSeq(lines, "|") {
-			_, err := ParseCron(line)
+			_, err := schedule.ParseCron(line)
 			require.NoError(t, err, line)
-			s := Schedule{Cron: line, Location: time.UTC}
+			s := schedule.Schedule{Cron: line, Location: time.UTC}
 			var got []string
 			for due := s.Next(utc(t, "2027-01-01 12:00")); !due.IsZero() && len(got) < 3; due = s.Next(due) {
 				got = append(got, due.Format("01-02 15:04"))
@@ -41,7 +42,7 @@ func TestCronLinesAndEventsFire(t *testing.T) {
 			assert.Equal(t, want, strings.Join(got, ", "), line)
 		}
 	}
-	rare := Schedule{Cron: "sun 02-29 02:00 UTC", Location: zone(t, "Asia/Tokyo")}
+	rare := schedule.Schedule{Cron: "sun 02-29 02:00 UTC", Location: zone(t, "Asia/Tokyo")}
 	assert.Equal(t, utc(t, "2128-02-29 02:00"), rare.Next(utc(t, "2088-03-01 00:00")).UTC())
 }
 
@@ -56,7 +57,7 @@ func TestWrongCronLinesAreRefusedWithTheirCause(t *testing.T) {
 		" ": "empty",
 	} {
 		for line := range strings.SplitSeq(lines, "|") {
-			_, err := ParseCron(line)
+			_, err := schedule.ParseCron(line)
 			assert.ErrorContains(t, err, want, line)
 		}
 	}
@@ -66,7 +67,7 @@ func TestAmbiguousCronLinesAreWarnedOf(t *testing.T) {
 	for line, want := range map[string]string{
 		"0 0 2 * * SUN": "second", "0 2 1-7 * SUN": "SUN#1", "*/90 * * * *": "step", "sat 2": "every hour", "0 2 1-7 * *": "",
 	} {
-		c, err := ParseCron(line)
+		c, err := schedule.ParseCron(line)
 		require.NoError(t, err)
 		assert.Equal(t, want == "", c.Warnings == nil, line)
 		assert.Contains(t, strings.Join(c.Warnings, ""), want)
@@ -80,7 +81,7 @@ func TestOutlookSaysTheNextFirings(t *testing.T) {
 		"2026-01-01": "has no upcoming run: all its dates have passed",
 		"2027-01-02": "has no upcoming run: blackouts skip 1 scheduled run",
 	} {
-		s := Schedule{Cron: cron, Location: time.UTC, Enabled: true, Blackout: dates(t, "2027-01-02")}
+		s := schedule.Schedule{Cron: cron, Location: time.UTC, Enabled: true, Blackout: dates(t, "2027-01-02")}
 		_, got := s.Outlook(utc(t, "2027-01-01 12:00"))
 		assert.Equal(t, want, got)
 	}
@@ -91,16 +92,16 @@ func FuzzParseCron(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if _, err := ParseCron(text); err == nil {
-			require.NotZero(t, Schedule{Cron: text, Location: time.UTC}.Next(utc(t, "1969-12-31 00:00")))
+		if _, err := schedule.ParseCron(text); err == nil {
+			require.NotZero(t, schedule.Schedule{Cron: text, Location: time.UTC}.Next(utc(t, "1969-12-31 00:00")))
 		}
 	})
 }
 
 func TestAFrequentScheduleHasARunAfterAFreeze(t *testing.T) {
-	freeze, err := ParseDates("2026-12-20..2027-01-06", time.UTC)
+	freeze, err := schedule.ParseDates("2026-12-20..2027-01-06", time.UTC)
 	require.NoError(t, err)
-	s := Schedule{Enabled: true, Cron: "*/5 * * * *", Location: time.UTC, Blackout: Blackout{freeze}}
+	s := schedule.Schedule{Enabled: true, Cron: "*/5 * * * *", Location: time.UTC, Blackout: schedule.Blackout{freeze}}
 	due, _ := s.Outlook(freeze.From)
 	require.Equal(t, freeze.To, due)
 }

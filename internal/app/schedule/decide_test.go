@@ -1,4 +1,4 @@
-package schedule
+package schedule_test
 
 import (
 	"strings"
@@ -6,111 +6,116 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/require"
 )
 
 var (
 	due        = time.Date(2027, 1, 10, 2, 0, 0, 0, time.UTC)
-	one, other = Holder{"a@one", "1"}, Holder{"b@two", "2"}
+	one, other = schedule.Holder{"a@one", "1"}, schedule.Holder{"b@two", "2"}
 )
 
-func nightly() Schedule {
-	return Schedule{Name: "night", Cron: "0 2 * * *", Location: time.UTC, Window: 4 * time.Hour, Enabled: true}
+func nightly() schedule.Schedule {
+	return schedule.Schedule{Name: "night", Cron: "0 2 * * *", Location: time.UTC, Window: 4 * time.Hour, Enabled: true}
 }
 
-func dates(t *testing.T, text string) Blackout {
+func dates(t *testing.T, text string) schedule.Blackout {
 	t.Helper()
-	p, err := ParseDates(text, time.UTC)
+	p, err := schedule.ParseDates(text, time.UTC)
 	require.NoError(t, err)
-	return Blackout{p}
+	return schedule.Blackout{p}
 }
 
 func TestOneControllerClaimsAFiringAndTheOthersStandBy(t *testing.T) {
-	s, b := nightly(), &Board{}
+	s, b := nightly(), &schedule.Board{}
 	first := s.Decide(b, due, due, one)
-	require.Equal(t, Start, first.Action)
+	require.Equal(t, schedule.Start, first.Action)
 	require.Equal(t, due.Add(s.Window), first.Claim.Deadline)
-	for after, want := range map[time.Duration]Action{0: Wait, RenewEvery: Wait, time.Minute: Watch, ClaimTTL: Recover} {
+	for after, want := range map[time.Duration]schedule.Action{0: schedule.Wait, schedule.RenewEvery: schedule.Wait, time.Minute: schedule.Watch, schedule.ClaimTTL: schedule.Recover} {
 		require.Equal(t, want, s.Decide(b, due, due.Add(after), other).Action, after)
 	}
-	b.Entry(s.Name).Settle(Outcome{Firing: first.Claim.Firing, Status: event.Failed})
-	require.Equal(t, Done, s.Decide(b, due, due.Add(time.Hour), other).Action)
+	b.Entry(s.Name).Settle(schedule.Outcome{Firing: first.Claim.Firing, Status: event.Failed})
+	require.Equal(t, schedule.Done, s.Decide(b, due, due.Add(time.Hour), other).Action)
 }
 
 func TestWhatKeepsAFiringFromStarting(t *testing.T) {
-	asked := func(q Question) func(*Schedule, *Board) {
+	asked := func(q schedule.Question) func(*schedule.Schedule, *schedule.Board) {
 		q.Due, q.Until = due, due.Add(time.Hour)
-		return func(s *Schedule, b *Board) { s.Approval, b.Entry(s.Name).Question = &Approval{}, &q }
-	}
-	paused := func(until time.Time) func(*Schedule, *Board) {
-		return func(s *Schedule, b *Board) { b.Entry(s.Name).Pause = &Pause{By: "ann", Until: until} }
-	}
-	busy := func(until time.Duration) func(*Schedule, *Board) {
-		return func(_ *Schedule, b *Board) {
-			b.Entry("backup").Take(Claim{Firing: Firing{Due: due}}, due.Add(until), other)
+		return func(s *schedule.Schedule, b *schedule.Board) {
+			s.Approval, b.Entry(s.Name).Question = &schedule.Approval{}, &q
 		}
 	}
-	catchUp := func(s *Schedule, _ *Board) { s.CatchUp = true }
+	paused := func(until time.Time) func(*schedule.Schedule, *schedule.Board) {
+		return func(s *schedule.Schedule, b *schedule.Board) {
+			b.Entry(s.Name).Pause = &schedule.Pause{By: "ann", Until: until}
+		}
+	}
+	busy := func(until time.Duration) func(*schedule.Schedule, *schedule.Board) {
+		return func(_ *schedule.Schedule, b *schedule.Board) {
+			b.Entry("backup").Take(schedule.Claim{Firing: schedule.Firing{Due: due}}, due.Add(until), other)
+		}
+	}
+	catchUp := func(s *schedule.Schedule, _ *schedule.Board) { s.CatchUp = true }
 	for name, tt := range map[string]struct {
-		setup   func(*Schedule, *Board)
+		setup   func(*schedule.Schedule, *schedule.Board)
 		late    time.Duration
-		want    Action
+		want    schedule.Action
 		outcome string
 	}{
-		"late, within the window": {func(*Schedule, *Board) {}, 3 * time.Hour, Start, ""},
-		"after the window":        {func(*Schedule, *Board) {}, 4 * time.Hour, Drop, "missed no controller started the run in time"},
-		"late without a window":   {func(s *Schedule, _ *Board) { s.Window = 0 }, time.Hour, Drop, "missed no controller started the run in time"},
-		"caught up":               {catchUp, 9 * time.Hour, Start, ""},
-		"caught up only once":     {catchUp, 25 * time.Hour, Drop, "missed no controller started the run in time"},
-		"caught up in a blackout": {func(s *Schedule, _ *Board) { s.CatchUp, s.Blackout = true, dates(t, "2027-01-11") },
-			23 * time.Hour, Drop, "skipped blackout: 2027-01-11"},
-		"a blackout": {func(s *Schedule, _ *Board) { s.Blackout = dates(t, "2027-01-01..2027-01-10") },
-			0, Drop, "skipped blackout: 2027-01-01..2027-01-10"},
-		"a pause":              {paused(time.Time{}), 0, Drop, "skipped paused by ann"},
-		"a pause that is over": {paused(due), 0, Start, ""},
-		"not asked yet":        {func(s *Schedule, _ *Board) { s.Approval = &Approval{} }, 0, Ask, ""},
-		"no answer yet":        {asked(Question{}), 0, Wait, ""},
-		"no answer":            {asked(Question{}), time.Hour, Drop, "skipped nobody approved the run by Sun 2027-01-10 03:00 UTC"},
+		"late, within the window": {func(*schedule.Schedule, *schedule.Board) {}, 3 * time.Hour, schedule.Start, ""},
+		"after the window":        {func(*schedule.Schedule, *schedule.Board) {}, 4 * time.Hour, schedule.Drop, "missed no controller started the run in time"},
+		"late without a window":   {func(s *schedule.Schedule, _ *schedule.Board) { s.Window = 0 }, time.Hour, schedule.Drop, "missed no controller started the run in time"},
+		"caught up":               {catchUp, 9 * time.Hour, schedule.Start, ""},
+		"caught up only once":     {catchUp, 25 * time.Hour, schedule.Drop, "missed no controller started the run in time"},
+		"caught up in a blackout": {func(s *schedule.Schedule, _ *schedule.Board) { s.CatchUp, s.Blackout = true, dates(t, "2027-01-11") },
+			23 * time.Hour, schedule.Drop, "skipped blackout: 2027-01-11"},
+		"a blackout": {func(s *schedule.Schedule, _ *schedule.Board) { s.Blackout = dates(t, "2027-01-01..2027-01-10") },
+			0, schedule.Drop, "skipped blackout: 2027-01-01..2027-01-10"},
+		"a pause":              {paused(time.Time{}), 0, schedule.Drop, "skipped paused by ann"},
+		"a pause that is over": {paused(due), 0, schedule.Start, ""},
+		"not asked yet":        {func(s *schedule.Schedule, _ *schedule.Board) { s.Approval = &schedule.Approval{} }, 0, schedule.Ask, ""},
+		"no answer yet":        {asked(schedule.Question{}), 0, schedule.Wait, ""},
+		"no answer":            {asked(schedule.Question{}), time.Hour, schedule.Drop, "skipped nobody approved the run by Sun 2027-01-10 03:00 UTC"},
 		"nobody was asked": {
-			asked(Question{AskedBy: "ann"}), time.Hour, Drop, `missed no notify block received the approval request: add "paused" to the events of one`,
+			asked(schedule.Question{AskedBy: "ann"}), time.Hour, schedule.Drop, `missed no notify block received the approval request: add "paused" to the events of one`,
 		},
-		"rejected":                   {asked(Question{By: "ann"}), 0, Drop, "skipped rejected by ann"},
-		"approved early":             {asked(Question{By: "ann", Yes: true}), -time.Hour, Wait, ""},
-		"approved":                   {asked(Question{By: "ann", Yes: true}), 0, Start, ""},
-		"another schedule runs":      {busy(0), time.Minute, Wait, ""},
-		"another schedule has died":  {busy(0), 10 * time.Minute, Start, ""},
-		"another one runs all night": {busy(4 * time.Hour), 4 * time.Hour, Drop, "left out a run of schedule backup was still working on the cluster"},
+		"rejected":                   {asked(schedule.Question{By: "ann"}), 0, schedule.Drop, "skipped rejected by ann"},
+		"approved early":             {asked(schedule.Question{By: "ann", Yes: true}), -time.Hour, schedule.Wait, ""},
+		"approved":                   {asked(schedule.Question{By: "ann", Yes: true}), 0, schedule.Start, ""},
+		"another schedule runs":      {busy(0), time.Minute, schedule.Wait, ""},
+		"another schedule has died":  {busy(0), 10 * time.Minute, schedule.Start, ""},
+		"another one runs all night": {busy(4 * time.Hour), 4 * time.Hour, schedule.Drop, "left out a run of schedule backup was still working on the cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, b := nightly(), &Board{}
+			s, b := nightly(), &schedule.Board{}
 			tt.setup(&s, b)
 			d := s.Decide(b, due, due.Add(tt.late), one)
 			require.Equal(t, tt.want, d.Action)
 			require.Equal(t, tt.outcome, strings.TrimSpace(string(d.Outcome.Status)+" "+d.Outcome.Reason))
-			require.Equal(t, tt.want == Drop, s.Decide(b, due, due.Add(tt.late), other).Action == Done)
+			require.Equal(t, tt.want == schedule.Drop, s.Decide(b, due, due.Add(tt.late), other).Action == schedule.Done)
 		})
 	}
 }
 
 func TestADeadRunIsNotTakenOverByDay(t *testing.T) {
-	s, b := nightly(), &Board{}
+	s, b := nightly(), &schedule.Board{}
 	s.Decide(b, due, due, one)
 	require.Empty(t, s.NoTakeover(b, due.Add(3*time.Hour), false))
 	require.Empty(t, s.NoTakeover(b, due.Add(270*time.Minute), true), "a node that was begun is finished")
 	require.NotEmpty(t, s.NoTakeover(b, due.Add(270*time.Minute), false))
 	require.NotEmpty(t, s.NoTakeover(b, due.Add(8*time.Hour), true))
-	b.Entry(s.Name).Claim.Takeovers = maxTakeovers
-	require.NotEmpty(t, s.NoTakeover(b, due.Add(ClaimTTL), true))
+	b.Entry(s.Name).Claim.Takeovers = 3 // the limit
+	require.NotEmpty(t, s.NoTakeover(b, due.Add(schedule.ClaimTTL), true))
 }
 
 func TestGreenBeginsAnewWithOtherVersionsAndEndsWithAFailure(t *testing.T) {
-	e := &Entry{}
+	e := &schedule.Entry{}
 	for day, tt := range []struct {
 		status   event.Status
 		versions string
 		since    int
 	}{{event.Changed, "a", 0}, {event.OK, "a", 0}, {event.Skipped, "", 0}, {event.Changed, "b", 3}, {event.Deferred, "", -1}, {event.OK, "b", 5}} {
-		e.Settle(Outcome{Ended: due.AddDate(0, 0, day), Status: tt.status, Versions: tt.versions})
+		e.Settle(schedule.Outcome{Ended: due.AddDate(0, 0, day), Status: tt.status, Versions: tt.versions})
 		if tt.since < 0 {
 			require.Nil(t, e.Green)
 			continue

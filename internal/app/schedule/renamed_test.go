@@ -1,31 +1,32 @@
-package schedule
+package schedule_test
 
 import (
 	"encoding/json"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/require"
 )
 
 var approvedDue = time.Date(2027, 1, 10, 2, 0, 0, 0, time.UTC)
 
-func approvedSchedule(name, runbook string) Schedule {
-	return Schedule{
+func approvedSchedule(name, runbook string) schedule.Schedule {
+	return schedule.Schedule{
 		Name: name, Runbook: runbook, Cluster: "prod", Enabled: true, Cron: "0 2 * * *", Location: time.UTC,
-		Approval: &Approval{Before: time.Hour}, Settings: &Settings{Fingerprints: map[string]string{"var.size": "1"}},
+		Approval: &schedule.Approval{Before: time.Hour}, Settings: &schedule.Settings{Fingerprints: map[string]string{"var.size": "1"}},
 	}
 }
 
-func boardWithOld(t *testing.T, entry string) *Board {
+func boardWithOld(t *testing.T, entry string) *schedule.Board {
 	t.Helper()
-	b := &Board{}
+	b := &schedule.Board{}
 	require.NoError(t, json.Unmarshal([]byte(`{"format":1,"schedules":{"old":`+entry+`}}`), b))
 	return b
 }
 
 func TestStoredPausesFollowARename(t *testing.T) {
-	site := []Schedule{approvedSchedule("new", "up"), approvedSchedule("used", "up"), approvedSchedule("other", "backup")}
+	site := []schedule.Schedule{approvedSchedule("new", "up"), approvedSchedule("used", "up"), approvedSchedule("other", "backup")}
 	for entry, want := range map[string][]string{
 		`{"pause":{"by":"ann"},"pause_scope":{"work":"up","except":["used"]}}`:   {"new"},
 		`{"pause":{"by":"ann"},"pause_scope":{"work":"up"}}`:                     {"new", "used"},
@@ -55,16 +56,16 @@ func TestStoredPausesFollowARename(t *testing.T) {
 
 func TestAnswersFollowARename(t *testing.T) {
 	old, renamed := approvedSchedule("old", "up"), approvedSchedule("new", "up")
-	early, h := approvedDue.Add(-time.Hour), Holder{Controller: "c"}
-	for yes, want := range map[bool]Action{true: Start, false: Drop} {
-		b := &Board{}
+	early, h := approvedDue.Add(-time.Hour), schedule.Holder{Controller: "c"}
+	for yes, want := range map[bool]schedule.Action{true: schedule.Start, false: schedule.Drop} {
+		b := &schedule.Board{}
 		old.Decide(b, approvedDue, early, h)
 		q := b.Entry("old").Question
 		q.By, q.Yes = "ann", yes
 		old.Decide(b, approvedDue, early, h)
-		b.FollowRenames([]Schedule{renamed}, early)
+		b.FollowRenames([]schedule.Schedule{renamed}, early)
 		require.Equal(t, want, renamed.Decide(b, approvedDue, approvedDue, h).Action)
-		b.FollowRenames([]Schedule{old}, approvedDue)
+		b.FollowRenames([]schedule.Schedule{old}, approvedDue)
 		require.Nil(t, b.Entry("old").Question, "the answer counts once")
 	}
 }
@@ -75,40 +76,40 @@ func TestStoredApprovalsHoldForTheirSettings(t *testing.T) {
 	for name, tt := range map[string]struct {
 		settings     string
 		edited       time.Duration // before the run
-		asker, other Action
+		asker, other schedule.Action
 	}{
-		"same":                    {`,"asked_settings":{"var.size":"1"}`, 0, Start, Start},
-		"changed":                 {`,"asked_settings":{"var.size":"2"}`, 2 * time.Hour, Ask, Wait},
-		"removed":                 {`,"asked_settings":{"var.size":"1","gate.db":"1"}`, 0, Ask, Wait},
-		"earlier release":         {"", 2 * time.Hour, Start, Start},
-		"earlier release, edited": {"", time.Minute, Ask, Wait},
+		"same":                    {`,"asked_settings":{"var.size":"1"}`, 0, schedule.Start, schedule.Start},
+		"changed":                 {`,"asked_settings":{"var.size":"2"}`, 2 * time.Hour, schedule.Ask, schedule.Wait},
+		"removed":                 {`,"asked_settings":{"var.size":"1","gate.db":"1"}`, 0, schedule.Ask, schedule.Wait},
+		"earlier release":         {"", 2 * time.Hour, schedule.Start, schedule.Start},
+		"earlier release, edited": {"", time.Minute, schedule.Ask, schedule.Wait},
 	} {
 		s := approvedSchedule("old", "up")
 		s.Settings.Edited = approvedDue.Add(-tt.edited)
-		for controller, want := range map[string]Action{"c": tt.asker, "d": tt.other} {
+		for controller, want := range map[string]schedule.Action{"c": tt.asker, "d": tt.other} {
 			b := boardWithOld(t, approval+tt.settings+"}")
-			require.Equal(t, want, s.Decide(b, approvedDue, approvedDue, Holder{Controller: controller}).Action, name)
+			require.Equal(t, want, s.Decide(b, approvedDue, approvedDue, schedule.Holder{Controller: controller}).Action, name)
 		}
 		b := boardWithOld(t, approval+tt.settings+`,"claim":{"due":"2027-01-10T02:00:00Z","expires":"2027-01-10T02:00:00Z"}}`)
-		require.Equal(t, tt.asker == Start, s.NoTakeover(b, approvedDue, false) == "", name)
+		require.Equal(t, tt.asker == schedule.Start, s.NoTakeover(b, approvedDue, false) == "", name)
 	}
 }
 
 func TestAControllerWithOtherSettingsLeavesTheRequestOpen(t *testing.T) {
-	s, b := approvedSchedule("old", "up"), &Board{}
-	s.Decide(b, approvedDue, approvedDue, Holder{Controller: "c"})
-	s.Settings = &Settings{}
-	require.Equal(t, Wait, s.Decide(b, approvedDue, approvedDue, Holder{Controller: "d"}).Action)
+	s, b := approvedSchedule("old", "up"), &schedule.Board{}
+	s.Decide(b, approvedDue, approvedDue, schedule.Holder{Controller: "c"})
+	s.Settings = &schedule.Settings{}
+	require.Equal(t, schedule.Wait, s.Decide(b, approvedDue, approvedDue, schedule.Holder{Controller: "d"}).Action)
 	require.Nil(t, b.Entry("old").Obstacle)
 }
 
 func TestSitesThatShareAClusterKeepTheirOwnPauses(t *testing.T) {
-	ours := []Schedule{approvedSchedule("ours", "up")}
-	theirs := []Schedule{approvedSchedule("ran", "up"), approvedSchedule("checked", "up"), approvedSchedule("new", "up")}
-	b := &Board{}
+	ours := []schedule.Schedule{approvedSchedule("ours", "up")}
+	theirs := []schedule.Schedule{approvedSchedule("ran", "up"), approvedSchedule("checked", "up"), approvedSchedule("new", "up")}
+	b := &schedule.Board{}
 	b.Entry("ran").Settled = approvedDue
-	b.SetSuccess("checked", Success{Timing: "daily"})
-	b.SetPause(ours[0], ours, &Pause{By: "ann"})
+	b.SetSuccess("checked", schedule.Success{Timing: "daily"})
+	b.SetPause(ours[0], ours, &schedule.Pause{By: "ann"})
 	b.FollowRenames(theirs, approvedDue)
 	require.Nil(t, b.Entry("ran").Pause)
 	require.Nil(t, b.Entry("checked").Pause)
@@ -124,25 +125,25 @@ func TestStoredPauseOfAKnownFormerName(t *testing.T) {
 	s.Formerly = []string{"old"}
 	for list, paused := range map[string]bool{"except": true, "resumed": false} {
 		b := boardWithOld(t, `{"pause":{"by":"ann"},"pause_scope":{"work":"up","`+list+`":["new"]}}`)
-		b.FollowRenames([]Schedule{s}, approvedDue)
+		b.FollowRenames([]schedule.Schedule{s}, approvedDue)
 		require.Equal(t, paused, b.Entry("new").Pause != nil, list)
 		require.Equal(t, paused, b.Entry("old").Pause != nil, list)
 	}
 }
 
 func TestStoredApprovalOfWaves(t *testing.T) {
-	for stored, want := range map[string]Cause{
-		`{}`: NoHold,
-		`{"approved@w.a":{"pause":{"reason":"{\"b\":\"1\"}"}}}`: NoHold,
-		`{"approved@w.a":{"pause":{"reason":"{\"b\":\"2\"}"}}}`: Unapproved,
-		`{"approved@w.a":{"pause":{"reason":"{\"a\":\"1\"}"}}}`: Unapproved,
-		`{"approved@w.a":{"pause":{"reason":"damaged"}}}`:       Unapproved,
+	for stored, want := range map[string]schedule.Cause{
+		`{}`: schedule.NoHold,
+		`{"approved@w.a":{"pause":{"reason":"{\"b\":\"1\"}"}}}`: schedule.NoHold,
+		`{"approved@w.a":{"pause":{"reason":"{\"b\":\"2\"}"}}}`: schedule.Unapproved,
+		`{"approved@w.a":{"pause":{"reason":"{\"a\":\"1\"}"}}}`: schedule.Unapproved,
+		`{"approved@w.a":{"pause":{"reason":"damaged"}}}`:       schedule.Unapproved,
 	} {
-		b := &Board{}
+		b := &schedule.Board{}
 		require.NoError(t, json.Unmarshal([]byte(stored), &b.Schedules))
-		r := Rollout{
-			{Schedule: Schedule{Cluster: "a", Wave: &Wave{}}, Approved: b.Approved("w.a")},
-			{Schedule: Schedule{Cluster: "b", Wave: &Wave{}}},
+		r := schedule.Rollout{
+			{Schedule: schedule.Schedule{Cluster: "a", Wave: &schedule.Wave{}}, Approved: b.Approved("w.a")},
+			{Schedule: schedule.Schedule{Cluster: "b", Wave: &schedule.Wave{}}},
 		}
 		require.Equal(t, want, r.ApprovalHold(r[1], "1").Cause, stored)
 	}
@@ -150,12 +151,12 @@ func TestStoredApprovalOfWaves(t *testing.T) {
 
 func TestAScheduleInUseTakesNoAnswerOfAnotherSite(t *testing.T) {
 	for _, yes := range []bool{true, false} {
-		b := &Board{}
+		b := &schedule.Board{}
 		b.Entry("theirs").Settled = approvedDue.AddDate(0, 0, -1)
-		approvedSchedule("ours", "up").Decide(b, approvedDue, approvedDue, Holder{Controller: "c"})
+		approvedSchedule("ours", "up").Decide(b, approvedDue, approvedDue, schedule.Holder{Controller: "c"})
 		q := b.Entry("ours").Question
 		q.By, q.Yes = "ann", yes
-		b.FollowRenames([]Schedule{approvedSchedule("theirs", "up")}, approvedDue)
+		b.FollowRenames([]schedule.Schedule{approvedSchedule("theirs", "up")}, approvedDue)
 		require.Nil(t, b.Entry("theirs").Question)
 		require.Equal(t, q, b.Entry("ours").Question)
 	}

@@ -1,15 +1,16 @@
-package schedule
+package schedule_test
 
 import (
 	"encoding/json"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/require"
 )
 
 func TestStoredReviewClaim(t *testing.T) {
-	var b Board
+	var b schedule.Board
 	require.NoError(t, json.Unmarshal([]byte(`{"schedules":{"review@a":{"pause":{"by":"ann","until":"2027-01-01T01:00:00Z"}}}}`), &b))
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	require.False(t, b.ClaimReview("a", "bob", now, time.Hour))

@@ -1,4 +1,4 @@
-package schedule
+package schedule_test
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,7 +32,7 @@ func TestBothNightsOfAClockChangeFireOnce(t *testing.T) {
 		{"America/New_York", "30 1 * * *", "2027-11-06 00:00", "06 01:30-04, 07 01:30-04, 08 01:30-05"},
 		{"America/Havana", "0 0 * * *", "2026-03-07 00:00", "07 00:00-05, 08 01:00-04, 09 00:00-04"},
 	} {
-		s := Schedule{Cron: tt.cron, Location: zone(t, tt.zone), Enabled: true}
+		s := schedule.Schedule{Cron: tt.cron, Location: zone(t, tt.zone), Enabled: true}
 		var fired []string
 		from := utc(t, tt.from)
 		for settled, now := from, from; now.Before(from.Add(72 * time.Hour)); now = now.Add(10 * time.Minute) {
@@ -66,12 +67,12 @@ func TestABlackoutEndsTheWindow(t *testing.T) {
 }
 
 func TestUpdatesAreComparedWithTheTestedVersions(t *testing.T) {
-	staging := Versions{"s1": {"pve-manager": "9.2.2", "zfs": "2.3"}}
+	staging := schedule.Versions{"s1": {"pve-manager": "9.2.2", "zfs": "2.3"}}
 	require.Empty(t, staging.Untested(map[string]string{"pve-manager": "9.2.2", "raid-tool": "7"}))
 	require.Equal(t, []string{"zfs 2.4 (tested: 2.3)"}, staging.Untested(map[string]string{"pve-manager": "9.2.2", "zfs": "2.4"}))
-	require.NotEqual(t, staging.Fingerprint(), Versions{"s1": {"pve-manager": "9.2.2", "zfs": "2.4"}}.Fingerprint())
+	require.NotEqual(t, staging.Fingerprint(), schedule.Versions{"s1": {"pve-manager": "9.2.2", "zfs": "2.4"}}.Fingerprint())
 
 	s := nightly()
-	s.After = &After{Days: 3}
-	require.Equal(t, utc(t, "2027-01-07 00:00"), s.Ready(Green{Since: utc(t, "2027-01-04 03:00")}))
+	s.After = &schedule.After{Days: 3}
+	require.Equal(t, utc(t, "2027-01-07 00:00"), s.Ready(schedule.Green{Since: utc(t, "2027-01-04 03:00")}))
 }

@@ -1,9 +1,10 @@
-package soak
+package soak_test
 
 import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/stretchr/testify/require"
@@ -11,8 +12,8 @@ import (
 
 const image = "proxmox-kernel-6.1-pve-signed"
 
-func upgradeAt(second int64, boot, kernel string, versions map[string]string) Upgrade {
-	u := Upgrade{Ended: time.Unix(second, 0)}
+func upgradeAt(second int64, boot, kernel string, versions map[string]string) soak.Upgrade {
+	u := soak.Upgrade{Ended: time.Unix(second, 0)}
 	u.Fingerprint, u.Baseline.Nodes = u.Ended.String(), map[string]incident.NodeBaseline{"pve1": {At: u.Ended, Boot: boot}}
 	versions[image] = "6.1"
 	u.Installed.Add("pve1", kernel, versions)
@@ -23,7 +24,7 @@ func TestWhatTheNextUpgradeLeavesOfASoak(t *testing.T) {
 	type has = map[string]string
 	first := upgradeAt(1, "a", "6.1-pve", has{"qemu": "1", "tzdata": "1"})
 	for name, c := range map[string]struct {
-		next                 Upgrade
+		next                 soak.Upgrade
 		mark, soak, incident bool
 	}{
 		"nothing":          {upgradeAt(2, "a", "6.1-pve", has{"qemu": "1", "tzdata": "1"}), true, true, true},
@@ -33,7 +34,7 @@ func TestWhatTheNextUpgradeLeavesOfASoak(t *testing.T) {
 		"one suspect":      {upgradeAt(2, "a", "6.1-pve", has{"qemu": "2"}), false, false, true},
 		"all the suspects": {upgradeAt(2, "b", "6.2-pve", has{"qemu": "2"}), false, false, false},
 	} {
-		var r Record
+		var r soak.Record
 		r.AdvanceTo(first)
 		r.Remember([]incident.Incident{{Name: "boot:pve1@1", Packages: []string{"qemu 1", image + " 6.1"}}}, false)
 		r.AdvanceTo(c.next)
@@ -45,7 +46,7 @@ func TestWhatTheNextUpgradeLeavesOfASoak(t *testing.T) {
 
 func TestAnAcceptedIncidentHoldsAgainWhenItRepeats(t *testing.T) {
 	once, again := []incident.Incident{{Name: "boot:pve1@1"}}, []incident.Incident{{Name: "boot:pve1@2"}}
-	var r Record
+	var r soak.Record
 	r.Remember(once, false)
 	r.Accept(once, checks.Policy{}.WithIncidents([]string{"boot:pve2"}))
 	r.Accept(once, checks.PolicyOf([]checks.Acceptance{{Name: "boot:pve1", Place: "site.hcl:1"}}, ""))
@@ -59,7 +60,7 @@ func TestAStateIsRememberedOnlyBeforeTheMarkIsReplaced(t *testing.T) {
 	found := []incident.Incident{
 		{Name: "redundancy:pve1:zfs", Seen: true}, {Name: "unread:pve2", Kind: incident.Unread, Seen: true},
 	}
-	var r Record
+	var r soak.Record
 	r.Remember(found, false)
 	require.Empty(t, r.Open)
 	r.Remember(found, true)
@@ -67,9 +68,9 @@ func TestAStateIsRememberedOnlyBeforeTheMarkIsReplaced(t *testing.T) {
 }
 
 func TestAcceptedNames(t *testing.T) {
-	names, err := ParseAccepted([]string{"policy=shutdown", `accept_incidents=["boot:pve1@1", "nic:*"]`})
+	names, err := soak.ParseAccepted([]string{"policy=shutdown", `accept_incidents=["boot:pve1@1", "nic:*"]`})
 	require.NoError(t, err)
 	require.Equal(t, []string{"boot:pve1@1", "nic:*"}, names)
-	_, err = ParseAccepted([]string{`accept_incidents=["*"]`})
+	_, err = soak.ParseAccepted([]string{`accept_incidents=["*"]`})
 	require.ErrorContains(t, err, "not the name of an incident")
 }

@@ -1,8 +1,9 @@
-package checks
+package checks_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -11,13 +12,13 @@ func TestNoRemedyOffersWhatFailsLater(t *testing.T) {
 		"ha:vm100": true, "ha:pve2": false, "votes:pve2": false, "infrastructure:vm100:clients": false,
 		"next_boot:pve2:service:pvestatd": true, "next_boot:pve2:network:service": false,
 	} {
-		assert.Equal(t, want, Parse(name, "pve2").Advisable(), name)
+		assert.Equal(t, want, checks.Parse(name, "pve2").Advisable(), name)
 	}
 }
 
 func TestOnlyTheStorageOfANodeHasAClusterWideName(t *testing.T) {
 	for name, want := range map[string]string{"storage:pve2:nas": "storage:nas", "storage:nas": "", "zfs:pve2:tank": ""} {
-		assert.Equal(t, want, ClusterWide(name), name)
+		assert.Equal(t, want, checks.ClusterWide(name), name)
 	}
 }
 
@@ -27,7 +28,7 @@ func TestNoAdviceOffersAnOutage(t *testing.T) {
 		"disk:pve2:/+critical": true, "services:pve2:corosync": true, "units:pve2:networking.service": true,
 		"disk:pve2:/": false, "zfs:pve2:tank": false, "next_boot:pve2:service:pvestatd": false, "storage:pbs": false,
 	} {
-		assert.Equal(t, want, RisksOutage(name), name)
-		assert.Equal(t, !want, Parse(name, "pve2").Advisable(), name)
+		assert.Equal(t, want, checks.RisksOutage(name), name)
+		assert.Equal(t, !want, checks.Parse(name, "pve2").Advisable(), name)
 	}
 }

@@ -1,4 +1,4 @@
-package library
+package library_test
 
 import (
 	"encoding/pem"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/git"
+	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/stretchr/testify/require"
 )
 
@@ -33,7 +34,7 @@ func runGit(t *testing.T, dir string, args ...string) string {
 }
 
 // published pins the folder a/lib at the first of a repository's two commits.
-func published(t *testing.T, format string) Source {
+func published(t *testing.T, format string) library.Source {
 	t.Helper()
 	repo := t.TempDir()
 	runGit(t, repo, "init", "--object-format="+format)
@@ -43,15 +44,15 @@ func published(t *testing.T, format string) Source {
 	require.NoError(t, os.Symlink("files/one two", filepath.Join(repo, "a/lib/link")))
 	runGit(t, repo, "add", ".")
 	runGit(t, repo, "commit", "-m", "first")
-	s := Source{Name: "base", Location: repo, Commit: runGit(t, repo, "rev-parse", "HEAD"), Folder: "./a/lib/", Base: t.TempDir()}
+	s := library.Source{Name: "base", Location: repo, Commit: runGit(t, repo, "rev-parse", "HEAD"), Folder: "./a/lib/", Base: t.TempDir()}
 	put(t, repo, "a/lib/files/one two", "second\n")
 	runGit(t, repo, "commit", "-am", "second")
 	return s
 }
 
-func requireFetch(t *testing.T, s Source, want Outcome, env ...string) {
+func requireFetch(t *testing.T, s library.Source, want library.Outcome, env ...string) {
 	t.Helper()
-	outcome, err := Fetch(t.Context(), s, environ(env...))
+	outcome, err := library.Fetch(t.Context(), s, environ(env...))
 	require.NoError(t, err)
 	require.Equal(t, want, outcome)
 }
@@ -65,11 +66,11 @@ func TestFetchTakesThePinnedCommitAndThenNeedsNoRepository(t *testing.T) {
 		repo := s.Location
 		s.Location = prefix + repo
 		require.NoError(t, s.Validate())
-		_, err := Open(s)
-		require.ErrorIs(t, err, ErrNotFetched)
-		requireFetch(t, s, Fetched, ssh...)
+		_, err := library.Open(s)
+		require.ErrorIs(t, err, library.ErrNotFetched)
+		requireFetch(t, s, library.Fetched, ssh...)
 		require.NoError(t, os.RemoveAll(repo))
-		requireFetch(t, s, Verified, ssh...)
+		requireFetch(t, s, library.Verified, ssh...)
 		text, err := os.ReadFile(filepath.Join(s.Dir(), "link"))
 		require.NoError(t, err)
 		require.Equal(t, "first\n", string(text))
@@ -84,49 +85,49 @@ func TestScenarioFetchOverHTTPS(t *testing.T) {
 	put(t, s.Base, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	trust := "GIT_SSL_CAINFO=" + s.Base + "/ca.pem"
 	s.Location = strings.Replace(server.URL, "//", "//ada:hunter2@", 1) + "/.git"
-	requireFetch(t, s, Fetched, trust)
+	requireFetch(t, s, library.Fetched, trust)
 	s.Commit = strings.Repeat("1", 40)
-	_, err := Fetch(t.Context(), s, environ(trust))
+	_, err := library.Fetch(t.Context(), s, environ(trust))
 	require.ErrorContains(t, err, "has no commit 1111")
 	require.NotContains(t, err.Error(), "hunter2")
 }
 
 func TestScenarioAlteredFilesAreRefusedAndRestored(t *testing.T) {
 	s := published(t, "sha1")
-	requireFetch(t, s, Fetched)
+	requireFetch(t, s, library.Fetched)
 	later := s
 	later.Commit = runGit(t, s.Location, "rev-parse", "HEAD")
-	requireFetch(t, later, Fetched)
+	requireFetch(t, later, library.Fetched)
 	for want, alter := range map[string]func(){
 		"files/one two has changed": func() { put(t, s.Dir(), "files/one two", "First\n") },
 		"more.hcl was added":        func() { put(t, s.Dir(), "more.hcl", "") },
 		"empty is missing":          func() { require.NoError(t, os.Remove(s.Dir()+"/empty")) },
 		"belongs to another commit": func() {
 			put(t, s.Dir(), "files/one two", "second\n")
-			proof, err := os.ReadFile(later.gitObjectsFile())
+			proof, err := os.ReadFile(later.Dir() + ".objects")
 			require.NoError(t, err)
-			put(t, "", s.gitObjectsFile(), strings.Replace(string(proof), later.Commit, s.Commit, 1))
+			put(t, "", s.Dir()+".objects", strings.Replace(string(proof), later.Commit, s.Commit, 1))
 		},
 	} {
 		alter()
-		_, err := Open(s)
-		require.ErrorIs(t, err, ErrAltered)
+		_, err := library.Open(s)
+		require.ErrorIs(t, err, library.ErrAltered)
 		require.ErrorContains(t, err, want)
-		requireFetch(t, s, Restored)
+		requireFetch(t, s, library.Restored)
 	}
 }
 
 func TestFetchNamesWhatIsMissing(t *testing.T) {
 	good := published(t, "sha1")
 	runGit(t, good.Location, "tag", "-m", "one", "v1")
-	for want, change := range map[string]func(*Source){
-		"no files in the folder": func(s *Source) { s.Folder = "a/li" },
-		"is the ID of a tag":     func(s *Source) { s.Commit = runGit(t, s.Location, "rev-parse", "v1") },
-		"to be a git repository": func(s *Source) { s.Location += "/gone" },
+	for want, change := range map[string]func(*library.Source){
+		"no files in the folder": func(s *library.Source) { s.Folder = "a/li" },
+		"is the ID of a tag":     func(s *library.Source) { s.Commit = runGit(t, s.Location, "rev-parse", "v1") },
+		"to be a git repository": func(s *library.Source) { s.Location += "/gone" },
 	} {
 		s := good
 		change(&s)
-		_, err := Fetch(t.Context(), s, environ())
+		_, err := library.Fetch(t.Context(), s, environ())
 		require.ErrorContains(t, err, want)
 		require.NoDirExists(t, s.Dir())
 	}
@@ -134,23 +135,23 @@ func TestFetchNamesWhatIsMissing(t *testing.T) {
 
 func TestLinksMustStayInTheLibrary(t *testing.T) {
 	for _, target := range []string{"../private", "..", ".git/config", "gone"} {
-		s := Source{Name: "base", Location: "lib", Base: t.TempDir()}
+		s := library.Source{Name: "base", Location: "lib", Base: t.TempDir()}
 		put(t, s.Base, "private", "")
 		put(t, s.Dir(), ".git/config", "")
 		require.NoError(t, os.Symlink(target, s.Dir()+"/link"))
-		_, err := Open(s)
+		_, err := library.Open(s)
 		require.ErrorContains(t, err, "does not lead to a file inside the library", target)
 	}
 }
 
 func TestAFolderDoesNotIncludeToolFilesOrItsSite(t *testing.T) {
 	root := t.TempDir()
-	s := Source{Name: "base", Location: "..", Base: root + "/tests"}
-	before, err := Open(s)
+	s := library.Source{Name: "base", Location: "..", Base: root + "/tests"}
+	before, err := library.Open(s)
 	require.NoError(t, err)
 	for _, name := range []string{".git/HEAD", ".a.hcl.swp", "tests/saved.plan"} {
 		put(t, root, name, "x")
-		after, err := Open(s)
+		after, err := library.Open(s)
 		require.NoError(t, err)
 		require.Equal(t, before.Digest, after.Digest, name)
 		require.Error(t, after.CheckPath(filepath.Join(root, name)))
@@ -159,7 +160,7 @@ func TestAFolderDoesNotIncludeToolFilesOrItsSite(t *testing.T) {
 
 func TestACommittedLibrarySurvivesAutocrlfAndAFileManager(t *testing.T) {
 	s := published(t, "sha1")
-	requireFetch(t, s, Fetched)
+	requireFetch(t, s, library.Fetched)
 	runGit(t, s.Base, "init")
 	runGit(t, s.Base, "add", ".")
 	runGit(t, s.Base, "commit", "-m", "site")
@@ -167,7 +168,7 @@ func TestACommittedLibrarySurvivesAutocrlfAndAFileManager(t *testing.T) {
 	runGit(t, clone, "clone", "--config", "core.autocrlf=true", s.Base, ".")
 	s.Base = clone
 	put(t, s.Dir(), "files/.DS_Store", "x")
-	l, err := Open(s)
+	l, err := library.Open(s)
 	require.NoError(t, err)
 	require.Error(t, l.CheckPath(filepath.Join(s.Dir(), "files/.DS_Store")), "an unverified file must not be readable")
 }

@@ -1,33 +1,34 @@
-package nodestate
+package nodestate_test
 
 import (
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/stretchr/testify/assert"
 )
 
 func TestAdviceNamesOnlyCommandsThatFit(t *testing.T) {
 	const resume, release, rollback = "pxrun resume R", "pxrun release pve1", "pxrun apply rollback --arg run=U"
-	for n, want := range map[Node][]string{
-		{State: InService}:                                        nil,
-		{State: Draining, Run: "R"}:                               {resume, release},
-		{State: Drained, Run: "R"}:                                {resume, release},
-		{State: Drained, Run: "R", Silent: true}:                  {resume},
-		{State: Drained, Run: "R", Manual: true}:                  {resume},
-		{State: Drained, Run: "R", Manual: true, Running: true}:   {"pxrun approve R"},
-		{State: Installing, Run: "R"}:                             {resume},
-		{State: HalfInstalled, Run: "R", Rollback: "U"}:           {resume, rollback},
-		{State: Rebooting, Run: "R"}:                              {resume},
-		{State: Upgraded, Run: "R", Rollback: "U"}:                {resume, rollback, release},
-		{State: Upgraded, Run: "R", Rollback: "U", Running: true}: nil,
-		{State: RolledBack, Run: "R"}:                             {resume, release},
-		{State: Unknown, Run: "R"}:                                {resume},
+	for n, want := range map[nodestate.Node][]string{
+		{State: nodestate.InService}:                                        nil,
+		{State: nodestate.Draining, Run: "R"}:                               {resume, release},
+		{State: nodestate.Drained, Run: "R"}:                                {resume, release},
+		{State: nodestate.Drained, Run: "R", Silent: true}:                  {resume},
+		{State: nodestate.Drained, Run: "R", Manual: true}:                  {resume},
+		{State: nodestate.Drained, Run: "R", Manual: true, Running: true}:   {"pxrun approve R"},
+		{State: nodestate.Installing, Run: "R"}:                             {resume},
+		{State: nodestate.HalfInstalled, Run: "R", Rollback: "U"}:           {resume, rollback},
+		{State: nodestate.Rebooting, Run: "R"}:                              {resume},
+		{State: nodestate.Upgraded, Run: "R", Rollback: "U"}:                {resume, rollback, release},
+		{State: nodestate.Upgraded, Run: "R", Rollback: "U", Running: true}: nil,
+		{State: nodestate.RolledBack, Run: "R"}:                             {resume, release},
+		{State: nodestate.Unknown, Run: "R"}:                                {resume},
 	} {
 		n.Name = "pve1"
 		assert.Equal(t, want, regexp.MustCompile(`pxrun [^;]+`).FindAllString(n.Advice(), -1), "%+v", n)
-		assert.Equal(t, n.Run == "" || strings.Contains(n.Advice(), release), Nodes{n}.Releasable("R"), "%+v", n)
-		assert.True(t, Nodes{n}.Releasable("another"))
+		assert.Equal(t, n.Run == "" || strings.Contains(n.Advice(), release), nodestate.Nodes{n}.Releasable("R"), "%+v", n)
+		assert.True(t, nodestate.Nodes{n}.Releasable("another"))
 	}
 }

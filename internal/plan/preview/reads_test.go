@@ -1,39 +1,40 @@
-package preview
+package preview_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/stretchr/testify/assert"
 )
 
 func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
-	reads := map[string]Read{
-		"host":        {Source: Host, Subject: Subject{Host: "pve1"}, Path: "/etc/motd"},
-		"other host":  {Source: Host, Subject: Subject{Host: "pve2"}, Path: "/etc/motd"},
-		"command":     {Source: Host, Subject: Subject{Host: "pve2"}, IsCommand: true},
-		"shared file": {Source: Host, Subject: Subject{Host: "pve2"}, Path: "/etc/pve/storage.cfg"},
-		"guest":       {Source: Guest, Subject: Subject{Guest: 100}},
-		"other guest": {Source: Guest, Subject: Subject{Guest: 101}},
-		"config":      {Source: GuestConfig, Subject: Subject{Guest: 100}},
-		"cluster":     {Source: Cluster},
-		"server":      {Source: Server},
+	reads := map[string]preview.Read{
+		"host":        {Source: preview.Host, Subject: preview.Subject{Host: "pve1"}, Path: "/etc/motd"},
+		"other host":  {Source: preview.Host, Subject: preview.Subject{Host: "pve2"}, Path: "/etc/motd"},
+		"command":     {Source: preview.Host, Subject: preview.Subject{Host: "pve2"}, IsCommand: true},
+		"shared file": {Source: preview.Host, Subject: preview.Subject{Host: "pve2"}, Path: "/etc/pve/storage.cfg"},
+		"guest":       {Source: preview.Guest, Subject: preview.Subject{Guest: 100}},
+		"other guest": {Source: preview.Guest, Subject: preview.Subject{Guest: 101}},
+		"config":      {Source: preview.GuestConfig, Subject: preview.Subject{Guest: 100}},
+		"cluster":     {Source: preview.Cluster},
+		"server":      {Source: preview.Server},
 	}
-	onNode := Effect{Hosts: []string{"pve1"}}
+	onNode := preview.Effect{Hosts: []string{"pve1"}}
 	for name, c := range map[string]struct {
-		about   Subject
-		effect  Effect
+		about   preview.Subject
+		effect  preview.Effect
 		doubted []string
 	}{
-		"a task":    {Subject{}, onNode, []string{"host", "command", "shared file", "guest", "other guest", "config", "cluster", "server"}},
-		"a guest":   {Subject{Guest: 100}, onNode, []string{"command", "shared file", "guest", "cluster", "server"}},
-		"a request": {Subject{}, Effect{}, []string{"command", "shared file", "server"}},
+		"a task":    {preview.Subject{}, onNode, []string{"host", "command", "shared file", "guest", "other guest", "config", "cluster", "server"}},
+		"a guest":   {preview.Subject{Guest: 100}, onNode, []string{"command", "shared file", "guest", "cluster", "server"}},
+		"a request": {preview.Subject{}, preview.Effect{}, []string{"command", "shared file", "server"}},
 	} {
-		var tracker Tracker
-		call := &Call{Subject: c.about}
-		Skip(call.In(tracker.In(t.Context())), c.effect)
+		var tracker preview.Tracker
+		call := &preview.Call{Subject: c.about}
+		preview.Skip(call.In(tracker.In(t.Context())), c.effect)
 		var doubted []string
 		for what, read := range reads {
-			assert.Empty(t, new(Tracker).Doubt(read))
+			assert.Empty(t, new(preview.Tracker).Doubt(read))
 			if tracker.Doubt(read) != "" {
 				doubted = append(doubted, what)
 			}

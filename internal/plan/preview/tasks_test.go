@@ -1,24 +1,25 @@
-package preview
+package preview_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/stretchr/testify/assert"
 	"github.com/zclconf/go-cty/cty"
 )
 
 func TestATaskIsInDoubtAfterOneThatChangesTheSameThing(t *testing.T) {
-	busy := func(module, host, name string) Task {
+	busy := func(module, host, name string) preview.Task {
 		args := cty.ObjectVal(map[string]cty.Value{"name": cty.StringVal(name)})
-		return Task{Module: module, Hosts: []string{host}, Args: args, Changes: true, IsCommand: module == "run", Drains: module == "drain"}
+		return preview.Task{Module: module, Hosts: []string{host}, Args: args, Changes: true, IsCommand: module == "run", Drains: module == "drain"}
 	}
-	idle := func(module, host, name string) Task {
+	idle := func(module, host, name string) preview.Task {
 		task := busy(module, host, name)
 		task.Changes, task.IdleOnSomeHost = false, true
 		return task
 	}
 	for name, c := range map[string]struct {
-		first, second Task
+		first, second preview.Task
 		doubted       bool
 	}{
 		"stop, then start":         {busy("service", "a", "cron"), idle("service", "a", "cron"), true},
@@ -34,10 +35,10 @@ func TestATaskIsInDoubtAfterOneThatChangesTheSameThing(t *testing.T) {
 		"two commands":             {busy("run", "a", ""), busy("run", "a", ""), false},
 		"methods of a guest":       {busy("guest", "a", ""), idle("guest", "a", ""), false},
 	} {
-		ctx := new(Tracker).In(t.Context())
-		var first, second Call
-		Planned(first.In(ctx), []Task{c.first})
-		Planned(second.In(ctx), []Task{c.second})
+		ctx := new(preview.Tracker).In(t.Context())
+		var first, second preview.Call
+		preview.Planned(first.In(ctx), []preview.Task{c.first})
+		preview.Planned(second.In(ctx), []preview.Task{c.second})
 		assert.Empty(t, first.Doubt, name)
 		assert.Equal(t, c.doubted, second.Doubt != "", name)
 	}

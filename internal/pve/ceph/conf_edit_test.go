@@ -1,9 +1,10 @@
-package ceph
+package ceph_test
 
 import (
 	"net/netip"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,6 +19,6 @@ func TestConfWithoutKeepsTheOtherMonitors(t *testing.T) {
 	} {
 		const other = "[mon.pve11]\n\tpublic_addr = 10.0.0.11\n"
 		text := "[global]\n\tmon_host = " + c.before + "\n[mds.pve1]\n[mds.second]\n\thost = pve1\n[mon.a]\n\tpublic_addr = " + c.address + "\n" + other
-		require.Equal(t, "[global]\n\tmon_host = "+c.after+"\n"+other, ConfWithout(text, "pve1", map[string]netip.Addr{"a": {}}, "mgr", "mds"))
+		require.Equal(t, "[global]\n\tmon_host = "+c.after+"\n"+other, ceph.ConfWithout(text, "pve1", map[string]netip.Addr{"a": {}}, "mgr", "mds"))
 	}
 }

@@ -1,8 +1,9 @@
-package ceph
+package ceph_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,7 +17,7 @@ func TestValuesAsMonitorsStoreThem(t *testing.T) {
 		{"addr", "10.0.0.1:6800", "v2:10.0.0.1:6800/0"}, {"addr", "fd00:0::1", "v2:[fd00::1]:0/0"}, {"addr", "pve1", ""},
 		{"addr", "v1:10.0.0.1", "v1:10.0.0.1:0/0"}, {"addr", "[fd00::1]", "v2:[fd00::1]:0/0"},
 	} {
-		got, err := Option{Type: c.kind}.Normal(c.given)
+		got, err := ceph.Option{Type: c.kind}.Normal(c.given)
 		if c.stored == "" {
 			require.Error(t, err, c.given)
 		} else {

@@ -1,9 +1,10 @@
-package ceph
+package ceph_test
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
 )
 
@@ -47,43 +48,43 @@ dumped fsmap epoch 1
 
 func TestParseKindNeedsOnlyItsOwnAnswers(t *testing.T) {
 	out, _, _ := strings.Cut(halfUpgraded, "#mgr 0")
-	r, err := ParseKind([]byte(out), "mon")
+	r, err := ceph.ParseKind([]byte(out), "mon")
 	require.NoError(t, err)
-	require.Equal(t, []Process{{"mon", "a", "20.2.4", true}, {"mon", "b", "20.2.4", false}}, r.Processes)
+	require.Equal(t, []ceph.Process{{"mon", "a", "20.2.4", true}, {"mon", "b", "20.2.4", false}}, r.Processes)
 	require.Equal(t, "squid", r.MonRelease)
 
-	_, err = ParseKind([]byte(out), "osd")
+	_, err = ceph.ParseKind([]byte(out), "osd")
 	require.ErrorContains(t, err, `"osd" is missing`)
-	_, err = ParseKind([]byte(strings.Replace(halfUpgraded, "#dump 0", "#dump 1", 1)), "osd")
+	_, err = ceph.ParseKind([]byte(strings.Replace(halfUpgraded, "#dump 0", "#dump 1", 1)), "osd")
 	require.ErrorContains(t, err, "exit 1")
 }
 
 func TestParseRunning(t *testing.T) {
-	r, err := ParseRunning([]byte(halfUpgraded))
+	r, err := ceph.ParseRunning([]byte(halfUpgraded))
 	require.NoError(t, err)
-	require.Equal(t, []Process{{"mgr", "b", "19.2.3", true}, {"mgr", "a", "19.2.3", true}, {"osd", "0", "19.2.3", true}}, r.Outdated("tentacle"))
-	require.True(t, r.Runs(Process{Kind: "mon", ID: "a"}, "tentacle"))
-	require.False(t, r.Runs(Process{Kind: "mon", ID: "b"}, "tentacle"), "it is not in quorum")
-	require.Equal(t, map[string]string{NotePrefix + "noout": "set"}, r.Notes)
+	require.Equal(t, []ceph.Process{{"mgr", "b", "19.2.3", true}, {"mgr", "a", "19.2.3", true}, {"osd", "0", "19.2.3", true}}, r.Outdated("tentacle"))
+	require.True(t, r.Runs(ceph.Process{Kind: "mon", ID: "a"}, "tentacle"))
+	require.False(t, r.Runs(ceph.Process{Kind: "mon", ID: "b"}, "tentacle"), "it is not in quorum")
+	require.Equal(t, map[string]string{ceph.NotePrefix + "noout": "set"}, r.Notes)
 
 	for _, broken := range []string{"", halfUpgraded[:len(halfUpgraded)-3], strings.Replace(halfUpgraded, "#mds 0", "#mds 124", 1)} {
-		_, err := ParseRunning([]byte(broken))
+		_, err := ceph.ParseRunning([]byte(broken))
 		require.Error(t, err)
 	}
-	_, err = ParseRunning([]byte(strings.Replace(halfUpgraded, "#status 0", "#status 124", 1)))
+	_, err = ceph.ParseRunning([]byte(strings.Replace(halfUpgraded, "#status 0", "#status 124", 1)))
 	require.ErrorContains(t, err, "timed out")
 	require.NotContains(t, err.Error(), "HEALTH_OK", "an answer that came too late is not the reason")
 }
 
 func TestJudgeCluster(t *testing.T) {
-	step, _ := StepTo("tentacle")
-	for saw, edit := range map[string]func(*Running){
-		"zabbix is in use":   func(r *Running) { r.Modules = []string{"zabbix"} },
-		"restful is in use":  func(r *Running) { r.Services["restful"] = "https://a:8003/" },
-		"was not finished":   func(r *Running) { r.OSDRelease = "reef" },
-		"an unknown version": func(r *Running) { r.Processes[0].Version = "" },
+	step, _ := ceph.StepTo("tentacle")
+	for saw, edit := range map[string]func(*ceph.Running){
+		"zabbix is in use":   func(r *ceph.Running) { r.Modules = []string{"zabbix"} },
+		"restful is in use":  func(r *ceph.Running) { r.Services["restful"] = "https://a:8003/" },
+		"was not finished":   func(r *ceph.Running) { r.OSDRelease = "reef" },
+		"an unknown version": func(r *ceph.Running) { r.Processes[0].Version = "" },
 	} {
-		r, err := ParseRunning([]byte(halfUpgraded))
+		r, err := ceph.ParseRunning([]byte(halfUpgraded))
 		require.NoError(t, err)
 		require.Nil(t, step.JudgeCluster(r))
 		edit(r)
@@ -97,7 +98,7 @@ func TestJudgeCluster(t *testing.T) {
 func FuzzParseRunning(f *testing.F) {
 	f.Add([]byte(halfUpgraded))
 	f.Fuzz(func(t *testing.T, out []byte) {
-		if r, err := ParseRunning(out); err == nil {
+		if r, err := ceph.ParseRunning(out); err == nil {
 			require.Subset(t, r.Processes, r.Outdated("squid"))
 		}
 	})

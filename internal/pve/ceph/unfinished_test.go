@@ -1,9 +1,10 @@
-package ceph
+package ceph_test
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,17 +21,17 @@ func TestUnfinishedUpgrade(t *testing.T) {
 		{`{"mon": {S}, "osd": {S}, "mds": {R}}`, "19.2.3-pve1", []string{"mds"}},
 		{"", "19.2.3-pve1", nil},
 	} {
-		var want Unfinished
+		var want ceph.Unfinished
 		if c.behind != nil {
-			want = Unfinished{From: "reef", To: "squid", Behind: c.behind}
+			want = ceph.Unfinished{From: "reef", To: "squid", Behind: c.behind}
 		}
-		require.Equal(t, want, ParseVersions(banners.Replace(c.running)).Unfinished(c.installed), c.running)
+		require.Equal(t, want, ceph.ParseVersions(banners.Replace(c.running)).Unfinished(c.installed), c.running)
 	}
 }
 
 func TestFileStoreIsRefusedWithoutCephsWarning(t *testing.T) {
-	step, _ := StepTo("tentacle")
-	r, err := ParseRunning([]byte(strings.Replace(halfUpgraded, `{"id":1}`, `{"id":1,"osd_objectstore":"filestore"}`, 1)))
+	step, _ := ceph.StepTo("tentacle")
+	r, err := ceph.ParseRunning([]byte(strings.Replace(halfUpgraded, `{"id":1}`, `{"id":1,"osd_objectstore":"filestore"}`, 1)))
 	require.NoError(t, err)
 	require.Equal(t, "FileStore is in use by osd.1", step.JudgeCluster(r).Saw)
 }

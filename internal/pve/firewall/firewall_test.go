@@ -1,10 +1,11 @@
-package firewall
+package firewall_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/stretchr/testify/require"
 )
 
@@ -60,15 +61,15 @@ IN ACCEPT -dport 8006 --proto tcp -source OFFICE
 GROUP web -i vmbr0
 |IN ACCEPT -p tcp -dport domain
 IN SSH(ACCEPT) -source 10.77.1.0/24 #second ü`
-	f := Parse(Cluster, rewritten)
+	f := firewall.Parse(firewall.Cluster, rewritten)
 	require.Empty(t, f.Skipped)
 	require.Empty(t, f.Check(nil))
-	require.Equal(t, f.Normal().String(), Parse(Cluster, byHand).Normal().String())
+	require.Equal(t, f.Normal().String(), firewall.Parse(firewall.Cluster, byHand).Normal().String())
 	for _, edit := range [][2]string{
 		{"|IN", "IN"}, {"!10", "10"}, {"DROP", "REJECT"}, {"+dc/admins", "+dc/Admins"}, {"10.77.1.0/24", "10.77.1.1/24"},
 		{"[RULES]\n", "[RULES]\nIN ACCEPT -bogus 1\n"}, {"[OPTIONS]", "[IPSET admins]\none\n[OPTIONS]"},
 	} {
-		other := Parse(Cluster, strings.Replace(rewritten, edit[0], edit[1], 1))
+		other := firewall.Parse(firewall.Cluster, strings.Replace(rewritten, edit[0], edit[1], 1))
 		require.NotEqual(t, f.Normal().String(), other.Normal().String(), edit)
 	}
 }
@@ -76,16 +77,16 @@ IN SSH(ACCEPT) -source 10.77.1.0/24 #second ü`
 func FuzzParse(f *testing.F) {
 	f.Add(rewritten)
 	f.Fuzz(func(t *testing.T, text string) {
-		file := Parse(Cluster, text).Normal()
-		NewFilter(file, File{Scope: Node}, Host{}, nil).Decide(Packet{Direction: In, Protocol: tcp, Ports: migrationPorts})
+		file := firewall.Parse(firewall.Cluster, text).Normal()
+		firewall.NewFilter(file, firewall.File{Scope: firewall.Node}, firewall.Host{}, nil).Decide(firewall.Packet{Direction: firewall.In, Protocol: "tcp", Ports: firewall.Ports{60000, 60050}})
 		if len(file.Skipped)+len(file.Check(nil)) == 0 {
-			require.Equal(t, file.String(), Parse(Cluster, file.String()).Normal().String())
+			require.Equal(t, file.String(), firewall.Parse(firewall.Cluster, file.String()).Normal().String())
 		}
 	})
 }
 
 func TestCheckFindsWhatProxmoxSkips(t *testing.T) {
-	cluster := Parse(Cluster, rewritten)
+	cluster := firewall.Parse(firewall.Cluster, rewritten)
 	for line, want := range map[string]string{
 		"IN SHS(ACCEPT)":                                          `macro: there is no macro "SHS"`,
 		"IN SSH(ACCEPT) -dport 2222":                              "macro: a macro sets the protocol",
@@ -107,7 +108,7 @@ func TestCheckFindsWhatProxmoxSkips(t *testing.T) {
 		"[IPSET all]\n0.0.0.0/0":                                  "entries: an IP set cannot contain a /0 network: to match all",
 		"[IPSET two]\n10.0.0.1\n!10.0.0.1/32":                     "twice",
 	} {
-		faults := Parse(Guest, "[RULES]\n"+line).Check(&cluster)
+		faults := firewall.Parse(firewall.Guest, "[RULES]\n"+line).Check(&cluster)
 		require.Len(t, faults, 1, line)
 		require.Contains(t, fmt.Sprint(faults[0].At, ": ", faults[0].Err), want)
 	}

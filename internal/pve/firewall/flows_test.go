@@ -1,4 +1,4 @@
-package firewall
+package firewall_test
 
 import (
 	"errors"
@@ -8,23 +8,24 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/stretchr/testify/require"
 )
 
 // pair has two nodes with management on vmbr0, a second link, and Ceph and migration on a third network.
-func pair() Topology {
-	storage := []netip.Prefix{prefix("10.0.3.0/24")}
-	t := Topology{
-		Uses:    map[string]Use{Ceph: {Networks: storage}, Migration: {Networks: storage, Insecure: true}},
+func pair() firewall.Topology {
+	storage := []netip.Prefix{netip.MustParsePrefix("10.0.3.0/24")}
+	t := firewall.Topology{
+		Uses:    map[string]firewall.Use{firewall.Ceph: {Networks: storage}, firewall.Migration: {Networks: storage, Insecure: true}},
 		QDevice: netip.MustParseAddrPort("192.0.2.9:5403"),
 	}
 	for i := 1; i <= 2; i++ {
-		h := Host{Name: fmt.Sprint("pve", i), Interfaces: []string{"vmbr0", "eno2", "eno3"}}
+		h := firewall.Host{Name: fmt.Sprint("pve", i), Interfaces: []string{"vmbr0", "eno2", "eno3"}}
 		for n, network := range []string{"192.0.2.", "10.0.2.", "10.0.3."} {
-			h.Addresses = append(h.Addresses, Address{prefix(fmt.Sprint(network, i, "/24")), h.Interfaces[n]})
+			h.Addresses = append(h.Addresses, firewall.Address{netip.MustParsePrefix(fmt.Sprint(network, i, "/24")), h.Interfaces[n]})
 		}
 		h.Address = h.Addresses[0].Prefix.Addr()
-		h.Login = &Login{netip.MustParseAddr("192.0.2.200"), netip.AddrPortFrom(h.Address, 22)}
+		h.Login = &firewall.Login{netip.MustParseAddr("192.0.2.200"), netip.AddrPortFrom(h.Address, 22)}
 		h.Links = map[int]netip.Addr{0: h.Address, 1: h.Addresses[1].Prefix.Addr()}
 		t.Hosts = append(t.Hosts, h)
 	}
@@ -32,21 +33,21 @@ func pair() Topology {
 }
 
 // under is a topology with the firewall on, and the same file on each node.
-func under(t Topology, cluster, node string, allow bool) State {
-	s := State{Topology: t, Cluster: Parse(Cluster, "[OPTIONS]\nenable: 1\n"+cluster), Nodes: map[string]File{}}
+func under(t firewall.Topology, cluster, node string, allow bool) firewall.State {
+	s := firewall.State{Topology: t, Cluster: firewall.Parse(firewall.Cluster, "[OPTIONS]\nenable: 1\n"+cluster), Nodes: map[string]firewall.File{}}
 	if allow {
 		s.Cluster = s.Cluster.AllowCluster(t).Normal()
 	}
 	for _, h := range t.Hosts {
-		s.Nodes[h.Name] = Parse(Node, node)
+		s.Nodes[h.Name] = firewall.Parse(firewall.Node, node)
 	}
 	return s
 }
 
 // lost names the flows that a change closes. A ? marks what cannot be decided, a ~ what is spare.
-func lost(before, after State) string {
+func lost(before, after firewall.State) string {
 	var names []string
-	for _, l := range Losses(before, after) {
+	for _, l := range firewall.Losses(before, after) {
 		if !l.Old {
 			names = append(names, l.Flow.Name+map[bool]string{false: "?"}[l.Verdict.Certain]+map[bool]string{true: "~"}[l.Flow.Spare != ""])
 		}
@@ -88,25 +89,25 @@ func TestWhichFlowsAreClosed(t *testing.T) {
 	} {
 		after := under(pair(), c.cluster, c.node, c.allow)
 		require.Empty(t, after.Cluster.Check(nil))
-		require.Equal(t, c.closed, lost(State{Topology: pair()}, after), "%+v", c)
+		require.Equal(t, c.closed, lost(firewall.State{Topology: pair()}, after), "%+v", c)
 	}
 }
 
 func TestMigrationAndReplicationFollowTheirSettings(t *testing.T) {
-	third := []netip.Prefix{prefix("10.0.3.0/24")}
+	third := []netip.Prefix{netip.MustParsePrefix("10.0.3.0/24")}
 	for _, c := range []struct {
 		name          string
-		use           Use
+		use           firewall.Use
 		rules, closed string
 	}{
-		{Replication, Use{Networks: third}, "", "replication"},
-		{Replication, Use{Networks: third}, "IN SSH(ACCEPT)", ""},
-		{Replication, Use{Networks: third, Insecure: true}, "IN SSH(ACCEPT)", "replication"},
-		{Migration, Use{}, "IN DROP -p tcp -dport 60010", "migration~"},
-		{Migration, Use{Insecure: true}, "IN DROP -p tcp -dport 60010", "migration"},
+		{firewall.Replication, firewall.Use{Networks: third}, "", "replication"},
+		{firewall.Replication, firewall.Use{Networks: third}, "IN SSH(ACCEPT)", ""},
+		{firewall.Replication, firewall.Use{Networks: third, Insecure: true}, "IN SSH(ACCEPT)", "replication"},
+		{firewall.Migration, firewall.Use{}, "IN DROP -p tcp -dport 60010", "migration~"},
+		{firewall.Migration, firewall.Use{Insecure: true}, "IN DROP -p tcp -dport 60010", "migration"},
 	} {
-		topology := Topology{Hosts: pair().Hosts, Uses: map[string]Use{c.name: c.use}}
-		require.Equal(t, c.closed, lost(State{}, under(topology, "[RULES]\n"+c.rules, "", false)), "%+v", c)
+		topology := firewall.Topology{Hosts: pair().Hosts, Uses: map[string]firewall.Use{c.name: c.use}}
+		require.Equal(t, c.closed, lost(firewall.State{}, under(topology, "[RULES]\n"+c.rules, "", false)), "%+v", c)
 	}
 }
 
@@ -145,12 +146,14 @@ func TestWhatSDNNeeds(t *testing.T) {
 		{fabrics: wireGuard, closed: "wireguard", opens: "IN ACCEPT -p udp -dport 51820", almost: "IN ACCEPT -p udp -dport 51999"},
 		{fabrics: unnumbered, closed: "bfd bgp", opens: "IN ACCEPT -i eno9 -source fe80::/10", almost: "IN ACCEPT -i eno2"},
 	} {
-		sdn := SDN{}
+		sdn := firewall.SDN{}
 		sdn.ReadSections("zones", c.zones)
 		sdn.ReadSections("controllers", c.controllers)
 		sdn.ReadSections("fabrics", c.fabrics)
-		topology := Topology{Hosts: pair().Hosts, SDN: []SDN{sdn}}
-		closedBy := func(cluster string, allow bool) string { return lost(State{}, under(topology, cluster, "", allow)) }
+		topology := firewall.Topology{Hosts: pair().Hosts, SDN: []firewall.SDN{sdn}}
+		closedBy := func(cluster string, allow bool) string {
+			return lost(firewall.State{}, under(topology, cluster, "", allow))
+		}
 		require.Equal(t, c.closed, closedBy("", false), "%+v", c)
 		require.Empty(t, closedBy("[RULES]\n"+c.opens, false), "%+v", c)
 		require.Equal(t, c.closed == "", closedBy("[RULES]\n"+c.almost, false) == "", "%+v", c)
@@ -160,14 +163,14 @@ func TestWhatSDNNeeds(t *testing.T) {
 }
 
 func TestTheRunningSDNReadsLikeItsFiles(t *testing.T) {
-	running, err := ParseRunningSDN(`{"version":3,"zones":{"ids":{"z":{"type":"vxlan","vxlan-port":8472,"nodes":{"b":1,"a":1}}}},
+	running, err := firewall.ParseRunningSDN(`{"version":3,"zones":{"ids":{"z":{"type":"vxlan","vxlan-port":8472,"nodes":{"b":1,"a":1}}}},
 		"fabrics":{"ids":{"f_a":{"type":"ospf_node","interfaces":["name=x","name=y,ip=10.0.0.1/31"]}}}}`)
 	require.NoError(t, err)
-	files := SDN{}
+	files := firewall.SDN{}
 	files.ReadSections("zones", "vxlan: z\n\tvxlan-port 8472\n\tnodes a,b\n")
 	files.ReadSections("fabrics", "ospf_node: f_a\n\tinterfaces name=x\n\tinterfaces name=y,ip=10.0.0.1/31\n")
 	require.Equal(t, files, running)
-	_, err = ParseRunningSDN(`{"zones":`)
+	_, err = firewall.ParseRunningSDN(`{"zones":`)
 	require.Error(t, err)
 }
 
@@ -185,19 +188,19 @@ func TestAMoveIsJudgedByWhatItCloses(t *testing.T) {
 		{0, "192.0.2.1/25", both, ""},
 	} {
 		moved := pair()
-		moved.Hosts[0].Addresses[c.at].Prefix = prefix(c.to)
+		moved.Hosts[0].Addresses[c.at].Prefix = netip.MustParsePrefix(c.to)
 		require.Equal(t, c.closed, lost(under(pair(), c.rules, "", false), under(moved, c.rules, "", false)), "%+v", c)
 	}
 	narrow := pair()
-	narrow.Hosts[0].Addresses[0].Prefix = prefix("192.0.2.1/25")
-	losses := Losses(under(narrow, "", "", true), under(pair(), "", "", true))
+	narrow.Hosts[0].Addresses[0].Prefix = netip.MustParsePrefix("192.0.2.1/25")
+	losses := firewall.Losses(under(narrow, "", "", true), under(pair(), "", "", true))
 	require.Contains(t, losses[0].String(), "treats 192.0.2.0/25 as the local network until it restarts")
 }
 
 func TestAllowClusterDependsOnlyOnTheNodesAndSDN(t *testing.T) {
-	bare := Topology{Hosts: pair().Hosts}
+	bare := firewall.Topology{Hosts: pair().Hosts}
 	bare.Hosts[0].Login = nil
-	require.Equal(t, File{}.AllowCluster(pair()), File{}.AllowCluster(bare))
+	require.Equal(t, firewall.File{}.AllowCluster(pair()), firewall.File{}.AllowCluster(bare))
 }
 
 // The verdicts are those of iptables-restore 1.8.9 (legacy).
@@ -216,10 +219,10 @@ func TestWhatIptablesRefuses(t *testing.T) {
 		"[OPTIONS]\nlog_ratelimit: 1,rate=10001/second": true, "[OPTIONS]\nlog_ratelimit: 1,burst=10001": true,
 		"[ALIASES]\nlocal_network 0.0.0.0/0": true,
 	} {
-		faults := Parse(Cluster, "[RULES]\n"+text).Check(nil)
+		faults := firewall.Parse(firewall.Cluster, "[RULES]\n"+text).Check(nil)
 		require.Equal(t, refused, len(faults) > 0, text)
-		require.Equal(t, refused, slices.ContainsFunc(faults, func(f Fault) bool { return errors.Is(f.Err, ErrUnloadable) }), text)
+		require.Equal(t, refused, slices.ContainsFunc(faults, func(f firewall.Fault) bool { return errors.Is(f.Err, firewall.ErrUnloadable) }), text)
 	}
-	require.NotEmpty(t, Parse(Guest, "[OPTIONS]\nips_queues: 1:1").Check(nil))
-	require.NotEmpty(t, Parse(Node, "[OPTIONS]\nprotection_synflood_burst: 2000000").Check(nil))
+	require.NotEmpty(t, firewall.Parse(firewall.Guest, "[OPTIONS]\nips_queues: 1:1").Check(nil))
+	require.NotEmpty(t, firewall.Parse(firewall.Node, "[OPTIONS]\nprotection_synflood_burst: 2000000").Check(nil))
 }

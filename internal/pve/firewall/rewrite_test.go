@@ -1,9 +1,10 @@
-package firewall
+package firewall_test
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -25,7 +26,7 @@ func TestAnEditLeavesTheOtherLinesAsTheyAre(t *testing.T) {
 	} {
 		edited := strings.Replace(old, from, to, 1)
 		assert.NotEqual(t, old, edited)
-		assert.Equal(t, edited, Parse(Cluster, edited).Rewrite(old))
+		assert.Equal(t, edited, firewall.Parse(firewall.Cluster, edited).Rewrite(old))
 	}
 }
 
@@ -38,9 +39,9 @@ func TestNoLineIsKeptWhoseMeaningWouldChange(t *testing.T) {
 		{"[OPTIONS]\nenable: 0\nenable: 1\n", alias, "lan"},
 		{"[OPTIONS]\nenable: 0\n", alias, "enable: 0"},
 	} {
-		want := Parse(Guest, c.want)
+		want := firewall.Parse(firewall.Guest, c.want)
 		text := want.Rewrite(c.old)
-		assert.Equal(t, want.Normal().String(), Parse(Guest, text).Normal().String())
+		assert.Equal(t, want.Normal().String(), firewall.Parse(firewall.Guest, text).Normal().String())
 		assert.Contains(t, text, c.has)
 	}
 }

@@ -1,4 +1,4 @@
-package function
+package function_test
 
 import (
 	"os"
@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/stretchr/testify/require"
 )
 
@@ -21,7 +22,7 @@ func TestAwaitReportWaitsForAWholeRoundOfTheNewDaemon(t *testing.T) {
 		} {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
 		}
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", "PATH=$PWD:$PATH; "+AwaitReport.Command+"; cat clock")
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", "PATH=$PWD:$PATH; "+function.AwaitReport.Command+"; cat clock")
 		cmd.Dir = dir
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err)

@@ -1,4 +1,4 @@
-package guestconf
+package guestconf_test
 
 import (
 	"crypto/ecdsa"
@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/ssh"
 )
@@ -27,8 +28,8 @@ func TestAKeyThatIsCutAnywhereIsRefused(t *testing.T) {
 		line := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 		for end := 1; end <= len(line); end++ {
 			keys := []string{`from="192.0.2.1" ` + line + " ann", line[:end]}
-			_, ofContainer := Container{SSHKeys: keys}.Want()
-			_, ofVM := VM{CloudInit: &CloudInit{SSHKeys: keys}}.Want()
+			_, ofContainer := guestconf.Container{SSHKeys: keys}.Want()
+			_, ofVM := guestconf.VM{CloudInit: &guestconf.CloudInit{SSHKeys: keys}}.Want()
 			for _, err := range []error{ofContainer, ofVM} {
 				if end == len(line) {
 					require.NoError(t, err)

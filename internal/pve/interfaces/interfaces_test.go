@@ -1,4 +1,4 @@
-package interfaces
+package interfaces_test
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/stretchr/testify/require"
 )
 
@@ -40,26 +41,26 @@ iface nic2 inet manual
 source /etc/network/interfaces.d/*
 `
 
-func parse(t testing.TB, text string) *File {
+func parse(t testing.TB, text string) *interfaces.File {
 	t.Helper()
-	f, err := Parse(text)
+	f, err := interfaces.Parse(text)
 	require.NoError(t, err)
 	return f
 }
 
-func merge(t testing.TB, text string, declared ...Declared) string {
+func merge(t testing.TB, text string, declared ...interfaces.Declared) string {
 	t.Helper()
 	f, err := parse(t, text).Merge(declared)
 	require.NoError(t, err)
 	return f.String()
 }
 
-func at(address string) Family {
+func at(address string) interfaces.Family {
 	p, _ := netip.ParsePrefix(address) // "" removes
-	return Family{Address: &p}
+	return interfaces.Family{Address: &p}
 }
 
-func via(address, gateway string) Family {
+func via(address, gateway string) interfaces.Family {
 	f := at(address)
 	f.Gateway = new(netip.MustParseAddr(gateway))
 	return f
@@ -69,30 +70,30 @@ func ports(names ...string) *[]string { return &names }
 
 func TestMergeChangesOnlyItsOwnLines(t *testing.T) {
 	for name, tt := range map[string]struct {
-		Declared
+		interfaces.Declared
 		replaced []string // pairs
 	}{
-		"old spellings":  {Declared{Name: "vmbr0", Kind: Bridge, Ports: ports("nic0"), Comment: new("front")}, nil},
-		"a netmask":      {Declared{Name: "nic1", Kind: NIC, V4: at("10.0.1.5/24")}, nil},
-		"second address": {Declared{Name: "nic1", Kind: NIC, V4: at("10.0.3.6/24")}, []string{"10.0.3.5", "10.0.3.6"}},
-		"first address": {Declared{Name: "nic1", Kind: NIC, V4: at("10.0.2.5/25")},
+		"old spellings":  {interfaces.Declared{Name: "vmbr0", Kind: interfaces.Bridge, Ports: ports("nic0"), Comment: new("front")}, nil},
+		"a netmask":      {interfaces.Declared{Name: "nic1", Kind: interfaces.NIC, V4: at("10.0.1.5/24")}, nil},
+		"second address": {interfaces.Declared{Name: "nic1", Kind: interfaces.NIC, V4: at("10.0.3.6/24")}, []string{"10.0.3.5", "10.0.3.6"}},
+		"first address": {interfaces.Declared{Name: "nic1", Kind: interfaces.NIC, V4: at("10.0.2.5/25")},
 			[]string{"10.0.1.5\n    netmask 255.255.255.0", "10.0.2.5/25"}},
-		"no address": {Declared{Name: "vmbr0", Kind: Bridge, V4: at("")},
+		"no address": {interfaces.Declared{Name: "vmbr0", Kind: interfaces.Bridge, V4: at("")},
 			[]string{"static\n\taddress 192.0.2.11/24\n\tgateway 192.0.2.1\n", "manual\n"}},
-		"ports and comment": {Declared{Name: "vmbr0", Kind: Bridge, Ports: ports("nic2"), Comment: new("back")},
+		"ports and comment": {interfaces.Declared{Name: "vmbr0", Kind: interfaces.Bridge, Ports: ports("nic2"), Comment: new("back")},
 			[]string{"bridge_ports nic0", "bridge_ports nic2", "#front", "#back"}},
-		"a hook": {Declared{Name: "vmbr0", Kind: Bridge, Options: map[string]string{"post_up": "true"}},
+		"a hook": {interfaces.Declared{Name: "vmbr0", Kind: interfaces.Bridge, Options: map[string]string{"post_up": "true"}},
 			[]string{"#front", "\tpost-up true\n#front"}},
-		"IPv6": {Declared{Name: "nic1", Kind: NIC, V6: via("2001:db8::5/64", "fe80::1")},
+		"IPv6": {interfaces.Declared{Name: "nic1", Kind: interfaces.NIC, V6: via("2001:db8::5/64", "fe80::1")},
 			[]string{"\n# about", "\niface nic1 inet6 static\n\taddress 2001:db8::5/64\n\tgateway fe80::1\n\n# about"}},
-		"absent": {Declared{Name: "nic1", Kind: NIC, Absent: true}, []string{
+		"absent": {interfaces.Declared{Name: "nic1", Kind: interfaces.NIC, Absent: true}, []string{
 			"auto lo nic1", "auto lo",
 			"iface nic1 inet static\n    address 10.0.1.5\n    netmask 255.255.255.0\n    address 10.0.3.5/24\n\n", "",
 		}},
-		"a new bridge": {Declared{Name: "vmbr1", Kind: Bridge, Options: map[string]string{"bridge-vlan-aware": "yes"}},
+		"a new bridge": {interfaces.Declared{Name: "vmbr1", Kind: interfaces.Bridge, Options: map[string]string{"bridge-vlan-aware": "yes"}},
 			[]string{"source", "auto vmbr1\niface vmbr1 inet manual\n\tbridge-ports none\n\tbridge-stp off\n\tbridge-fd 0\n" +
 				"\tbridge-vlan-aware yes\n\tbridge-vids 2-4094\n\nsource"}},
-		"a named VLAN": {Declared{Name: "vlan30", Kind: VLAN, Parent: "vmbr0", Tag: 30},
+		"a named VLAN": {interfaces.Declared{Name: "vlan30", Kind: interfaces.VLAN, Parent: "vmbr0", Tag: 30},
 			[]string{"source", "auto vlan30\niface vlan30 inet manual\n\tvlan-raw-device vmbr0\n\nsource"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,24 +107,24 @@ func TestWhatTheWebInterfaceWritesIsNoChange(t *testing.T) {
 		"auto vmbr1\niface vmbr1 inet manual\n\tbridge-ports bond0\n\tbridge-stp off\n\tbridge-fd 0\n" +
 		"\tbridge-vlan-aware yes\n\tbridge-vids 10 20-30\n#guests ü\n"
 	require.Equal(t, rewritten, merge(t, rewritten,
-		Declared{Name: "bond0", Kind: Bond, Ports: ports("nic3", "nic2"), Options: map[string]string{"bond-mode": "802.3ad"}},
-		Declared{Name: "vmbr1", Kind: Bridge, Comment: new("guests ü"), Options: map[string]string{
+		interfaces.Declared{Name: "bond0", Kind: interfaces.Bond, Ports: ports("nic3", "nic2"), Options: map[string]string{"bond-mode": "802.3ad"}},
+		interfaces.Declared{Name: "vmbr1", Kind: interfaces.Bridge, Comment: new("guests ü"), Options: map[string]string{
 			"bridge-vlan-aware": "yes", "bridge-vids": "25-30 10 20 21-26", "bridge_stp": "no",
 		}}))
 }
 
-func drawn(r *rand.Rand) Declared {
-	kinds := []Declared{
-		{Name: "vmbr0", Kind: Bridge}, {Name: "vmbr1", Kind: Bridge}, {Name: "bond0", Kind: Bond},
-		{Name: "nic1", Kind: NIC}, {Name: "nic2", Kind: NIC}, {Name: "bond0.20", Kind: VLAN},
+func drawn(r *rand.Rand) interfaces.Declared {
+	kinds := []interfaces.Declared{
+		{Name: "vmbr0", Kind: interfaces.Bridge}, {Name: "vmbr1", Kind: interfaces.Bridge}, {Name: "bond0", Kind: interfaces.Bond},
+		{Name: "nic1", Kind: interfaces.NIC}, {Name: "nic2", Kind: interfaces.NIC}, {Name: "bond0.20", Kind: interfaces.VLAN},
 	}
 	d := kinds[r.IntN(len(kinds))]
 	d.Absent, d.MTU = r.IntN(6) == 0, []int{0, 1500, 9000}[r.IntN(3)]
 	v4, v6 := fmt.Sprintf("10.0.%d.%d/24", r.IntN(4), 4+r.IntN(2)), fmt.Sprintf("2001:db8::%d/64", 2+r.IntN(2))
-	d.V4 = []Family{{}, at(""), at(v4), via(v4, "10.0.0.1")}[r.IntN(4)]
-	d.V6 = []Family{{}, at(""), at(v6), via(v6, "fe80::1")}[r.IntN(4)]
+	d.V4 = []interfaces.Family{{}, at(""), at(v4), via(v4, "10.0.0.1")}[r.IntN(4)]
+	d.V6 = []interfaces.Family{{}, at(""), at(v6), via(v6, "fe80::1")}[r.IntN(4)]
 	d.Comment = []*string{nil, new(""), new("one"), new("two")}[r.IntN(4)]
-	if d.Kind == Bridge || d.Kind == Bond {
+	if d.Kind == interfaces.Bridge || d.Kind == interfaces.Bond {
 		d.Ports = []*[]string{nil, ports(), ports("nic0"), ports("nic2", "nic3")}[r.IntN(4)]
 	}
 	return d
@@ -134,12 +135,12 @@ func TestScenarioMergeMeansWhatIsDeclaredAndNothingElse(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		text := []string{byHand, strings.TrimSpace(byHand), strings.ReplaceAll(byHand, "\n\n", "\n"), ""}[seed%4]
 		for range 8 {
-			d, old := drawn(r), Read(parse(t, text))
+			d, old := drawn(r), interfaces.Read(parse(t, text))
 			text = merge(t, text, d)
 			require.Equal(t, text, merge(t, text, d), "seed %d: a second merge", seed)
-			now := Read(parse(t, text))
-			others := func(c Config) Config {
-				return slices.DeleteFunc(append(Config{}, c...), func(i Interface) bool { return i.Name == d.Name })
+			now := interfaces.Read(parse(t, text))
+			others := func(c interfaces.Config) interfaces.Config {
+				return slices.DeleteFunc(append(interfaces.Config{}, c...), func(i interfaces.Interface) bool { return i.Name == d.Name })
 			}
 			require.Equal(t, others(old), others(now), "seed %d", seed)
 			was, _ := old.Get(d.Name)
@@ -151,7 +152,7 @@ func TestScenarioMergeMeansWhatIsDeclaredAndNothingElse(t *testing.T) {
 	}
 }
 
-func requireDeclared(t *testing.T, d Declared, was, is Interface) {
+func requireDeclared(t *testing.T, d interfaces.Declared, was, is interfaces.Interface) {
 	t.Helper()
 	require.True(t, is.Auto)
 	require.Equal(t, d.Kind, is.Kind)
@@ -160,8 +161,8 @@ func requireDeclared(t *testing.T, d Declared, was, is Interface) {
 	if d.Ports != nil {
 		require.ElementsMatch(t, *d.Ports, is.Ports)
 	}
-	for four, f := range map[bool]Family{true: d.V4, false: d.V6} {
-		own := func(i Interface) []netip.Prefix {
+	for four, f := range map[bool]interfaces.Family{true: d.V4, false: d.V6} {
+		own := func(i interfaces.Interface) []netip.Prefix {
 			return slices.DeleteFunc(slices.Clone(i.Addresses), func(p netip.Prefix) bool { return p.Addr().Is4() != four })
 		}
 		switch {
@@ -183,22 +184,22 @@ func FuzzParse(f *testing.F) {
 	f.Add(byHand)
 	f.Add("iface a\r\n\taddress \\\r\n ::1\r\n\tnetmask\n\taddress\n\tbridge-ports a")
 	f.Fuzz(func(t *testing.T, text string) {
-		file, err := Parse(text)
+		file, err := interfaces.Parse(text)
 		if err != nil {
 			return
 		}
 		require.Equal(t, text, file.String())
-		if merged, err := file.Merge([]Declared{{Name: "a", Kind: Bridge, V6: at("2001:db8::2/64")}}); err == nil {
-			c := Change{Old: Read(file), New: Read(merged)}
+		if merged, err := file.Merge([]interfaces.Declared{{Name: "a", Kind: interfaces.Bridge, V6: at("2001:db8::2/64")}}); err == nil {
+			c := interfaces.Change{Old: interfaces.Read(file), New: interfaces.Read(merged)}
 			c.Problems()
 			c.Lost()
 		}
 	})
 }
 
-func running(t *testing.T) Links {
+func running(t *testing.T) interfaces.Links {
 	t.Helper()
-	links, err := ParseLinks([]byte(`[
+	links, err := interfaces.ParseLinks([]byte(`[
 {"ifname":"nic0","master":"vmbr0","mtu":1500,"operstate":"UP"},
 {"ifname":"nic1","mtu":1500,"addr_info":[{"local":"10.0.1.5","prefixlen":24},{"local":"10.0.3.5","prefixlen":24},
   {"local":"10.0.4.5","prefixlen":24},{"local":"fe80::5","prefixlen":64}]},
@@ -209,29 +210,33 @@ func running(t *testing.T) Links {
 	return links
 }
 
-func changeOf(t *testing.T, declared ...Declared) Change {
+func changeOf(t *testing.T, declared ...interfaces.Declared) interfaces.Change {
 	t.Helper()
-	return Change{Old: Read(parse(t, byHand)), New: Read(parse(t, merge(t, byHand, declared...))), Links: running(t)}
+	return interfaces.Change{Old: interfaces.Read(parse(t, byHand)), New: interfaces.Read(parse(t, merge(t, byHand, declared...))), Links: running(t)}
 }
 
 func TestProblems(t *testing.T) {
-	bridge := func(names ...string) Declared { return Declared{Name: "vmbr1", Kind: Bridge, Ports: &names} }
-	nic2 := func(f Family) Declared { return Declared{Name: "nic2", Kind: NIC, V4: f} }
-	for want, declared := range map[string][]Declared{
-		"":                           {bridge("enp2s0", "nic0.7"), {Name: "nic2", Kind: NIC, MTU: 9000}},
+	bridge := func(names ...string) interfaces.Declared {
+		return interfaces.Declared{Name: "vmbr1", Kind: interfaces.Bridge, Ports: &names}
+	}
+	nic2 := func(f interfaces.Family) interfaces.Declared {
+		return interfaces.Declared{Name: "nic2", Kind: interfaces.NIC, V4: f}
+	}
+	for want, declared := range map[string][]interfaces.Declared{
+		"":                           {bridge("enp2s0", "nic0.7"), {Name: "nic2", Kind: interfaces.NIC, MTU: 9000}},
 		"there is no interface nic9": {bridge("nic9.20")},
 		"nic0 would be a port of both vmbr0 and vmbr1":                                   {bridge("nic0")},
-		"enp2s0 would be a port of both vmbr1 and bond0":                                 {bridge("nic2"), {Name: "bond0", Kind: Bond, Ports: ports("enp2s0")}},
+		"enp2s0 would be a port of both vmbr1 and bond0":                                 {bridge("nic2"), {Name: "bond0", Kind: interfaces.Bond, Ports: ports("enp2s0")}},
 		"nic1 would have an address and also be a port of vmbr1":                         {bridge("nic1")},
 		"vmbr1 would depend on itself":                                                   {bridge("vmbr1.5")},
-		"vmbr0.5 would have MTU 9000, but the MTU of vmbr0 is only 1500":                 {{Name: "vmbr0.5", Kind: VLAN, MTU: 9000}},
+		"vmbr0.5 would have MTU 9000, but the MTU of vmbr0 is only 1500":                 {{Name: "vmbr0.5", Kind: interfaces.VLAN, MTU: 9000}},
 		"both vmbr0 and nic2 would have a gateway":                                       {nic2(via("10.0.7.5/24", "10.0.7.1"))},
 		"both nic1 and nic2 would have the address 10.0.1.5":                             {nic2(at("10.0.1.5/24"))},
 		"10.0.7.0/24 of nic2 is the network address or the broadcast address":            {nic2(at("10.0.7.0/24"))},
 		"10.0.7.255/24 of nic2 is the network address or the broadcast address":          {nic2(at("10.0.7.255/24"))},
-		"the gateway 192.0.2.1 is not the address of another host in a network of vmbr0": {{Name: "vmbr0", Kind: Bridge, V4: at("10.0.7.5/24")}},
-		"vmbr0 would be removed; running guests use it: 100":                             {{Name: "vmbr0", Kind: Bridge, Absent: true}},
-		"vmbr0 would lose its last port; running guests use it: 100":                     {{Name: "vmbr0", Kind: Bridge, Ports: ports()}},
+		"the gateway 192.0.2.1 is not the address of another host in a network of vmbr0": {{Name: "vmbr0", Kind: interfaces.Bridge, V4: at("10.0.7.5/24")}},
+		"vmbr0 would be removed; running guests use it: 100":                             {{Name: "vmbr0", Kind: interfaces.Bridge, Absent: true}},
+		"vmbr0 would lose its last port; running guests use it: 100":                     {{Name: "vmbr0", Kind: interfaces.Bridge, Ports: ports()}},
 	} {
 		var saw []string
 		for _, p := range changeOf(t, declared...).Problems() {
@@ -242,8 +247,8 @@ func TestProblems(t *testing.T) {
 }
 
 func TestAnAddressThatMovesIsNotLost(t *testing.T) {
-	c := changeOf(t, Declared{Name: "nic1", Kind: NIC, V4: at("")},
-		Declared{Name: "vmbr1", Kind: Bridge, Ports: ports("nic1"), V4: at("10.0.1.5/24")})
+	c := changeOf(t, interfaces.Declared{Name: "nic1", Kind: interfaces.NIC, V4: at("")},
+		interfaces.Declared{Name: "vmbr1", Kind: interfaces.Bridge, Ports: ports("nic1"), V4: at("10.0.1.5/24")})
 	require.Equal(t, "[10.0.3.5 10.0.4.5]", fmt.Sprint(c.Lost()), "the second was added by hand")
 	require.Empty(t, c.Gained())
 	require.Empty(t, c.Unproved([]string{"nic1", "vmbr1"}, c.After()))
@@ -252,7 +257,7 @@ func TestAnAddressThatMovesIsNotLost(t *testing.T) {
 }
 
 func TestAPortWithoutACableIsNoProof(t *testing.T) {
-	c := changeOf(t, Declared{Name: "vmbr0", Kind: Bridge, Ports: ports("nic2")})
+	c := changeOf(t, interfaces.Declared{Name: "vmbr0", Kind: interfaces.Bridge, Ports: ports("nic2")})
 	now := c.After()
 	require.Empty(t, c.Unproved(nil, now))
 	now[2].State = "DOWN"
@@ -260,6 +265,6 @@ func TestAPortWithoutACableIsNoProof(t *testing.T) {
 }
 
 func TestANICKeepsTheNameThatTheFileHas(t *testing.T) {
-	declared := Respell([]Declared{{Name: "vmbr1", Ports: ports("enp2s0")}}, Read(parse(t, byHand)), running(t))
+	declared := interfaces.Respell([]interfaces.Declared{{Name: "vmbr1", Ports: ports("enp2s0")}}, interfaces.Read(parse(t, byHand)), running(t))
 	require.Equal(t, ports("nic2"), declared[0].Ports)
 }

@@ -1,10 +1,11 @@
-package interfaces
+package interfaces_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/stretchr/testify/require"
 )
 
@@ -44,18 +45,18 @@ func TestDeclaredValuesAreComparedWithTheKernel(t *testing.T) {
 		{lacp + "layer2+3", `"mode":"802.3ad","xmit_hash_policy":"layer2"`, all, "vmbr1", 1, "bond0 has the hash policy layer2 instead of layer2+3"},
 		{"bond-xmit-hash-policy layer2+3", `"mode":"active-backup","xmit_hash_policy":"layer2"`, all, "vmbr1", 1, ""},
 	} {
-		links, err := ParseLinks(fmt.Appendf(nil, kernel, c.runs, c.pvid))
+		links, err := interfaces.ParseLinks(fmt.Appendf(nil, kernel, c.runs, c.pvid))
 		require.NoError(t, err)
-		config := Read(parse(t, fmt.Sprintf(file, c.bond, c.vids, c.parent)))
+		config := interfaces.Read(parse(t, fmt.Sprintf(file, c.bond, c.vids, c.parent)))
 		var saw []string
 		for _, d := range config.Differences(links) {
 			text, _, _ := strings.Cut(d.Text, " (")
 			saw = append(saw, text)
 		}
 		require.Equal(t, c.want, strings.Join(saw, "\n"), "%+v", c)
-		require.Empty(t, config.Differences(Change{Old: config, New: config, Links: links}.After()), "a forecast is as configured")
+		require.Empty(t, config.Differences(interfaces.Change{Old: config, New: config, Links: links}.After()), "a forecast is as configured")
 	}
-	_, err := ParseLinks([]byte("[]"))
+	_, err := interfaces.ParseLinks([]byte("[]"))
 	require.ErrorContains(t, err, "bridge -j vlan")
 }
 
@@ -72,8 +73,8 @@ func TestAVLANNeedsItsTagOnTheBridgeItself(t *testing.T) {
 		{"yes", 1, 1, 1, []string{"bridge vlan add dev vmbr1 vid 20 self"}},
 		{"no", 0, 1, 0, nil},
 	} {
-		config := Read(parse(t, "auto vmbr1.20\niface vmbr1.20\niface vmbr1\nbridge-ports none\nbridge-vlan-aware "+c.aware))
-		links, err := ParseLinks(fmt.Appendf(nil, kernel, c.filtering, c.tag))
+		config := interfaces.Read(parse(t, "auto vmbr1.20\niface vmbr1.20\niface vmbr1\nbridge-ports none\nbridge-vlan-aware "+c.aware))
+		links, err := interfaces.ParseLinks(fmt.Appendf(nil, kernel, c.filtering, c.tag))
 		require.NoError(t, err)
 		require.Len(t, config.Differences(links), c.differences, "%+v", c)
 		require.Equal(t, c.commands, config.TagBridges())

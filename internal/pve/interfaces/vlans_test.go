@@ -1,11 +1,23 @@
-package interfaces
+package interfaces_test
 
 import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/stretchr/testify/assert"
 )
+
+// guestProblem finds the problem that a change causes for running guests.
+func guestProblem(c interfaces.Change) (checks.Diagnosis, bool) {
+	for _, p := range c.Problems() {
+		if p.Want == "running guests keep their network" {
+			return p, true
+		}
+	}
+	return checks.Diagnosis{}, false
+}
 
 func TestGuestsThatChangeTheirVLANAreNamed(t *testing.T) {
 	const (
@@ -13,8 +25,8 @@ func TestGuestsThatChangeTheirVLANAreNamed(t *testing.T) {
 		named = "up|iface up|vlan-raw-device nic0|vlan-id "
 		lower = "vmbr0.30|iface vmbr0|bridge-ports "
 	)
-	bridgeOn := func(ports string) Config {
-		return Read(parse(t, strings.ReplaceAll("auto vmbr7|iface vmbr7|bridge-ports "+ports, "|", "\n")))
+	bridgeOn := func(ports string) interfaces.Config {
+		return interfaces.Read(parse(t, strings.ReplaceAll("auto vmbr7|iface vmbr7|bridge-ports "+ports, "|", "\n")))
 	}
 	for _, c := range []struct{ before, after, want string }{
 		{"nic0.30", "nic0.31", "VLAN 30 to VLAN 31"},
@@ -33,13 +45,12 @@ func TestGuestsThatChangeTheirVLANAreNamed(t *testing.T) {
 		{"none", "nic0.30", ""},
 		{"nic0", "vmbr7.5", ""},
 	} {
-		change := Change{Old: bridgeOn(c.before), New: bridgeOn(c.after)}
-		bridge, _ := change.Old.Get("vmbr7")
-		_, refused := change.guestProblem(bridge)
+		change := interfaces.Change{Old: bridgeOn(c.before), New: bridgeOn(c.after)}
+		_, refused := guestProblem(change)
 		assert.False(t, refused, "without guests: %+v", c)
 
-		change.Links = Links{{Name: "tap103i1", Master: "vmbr7"}}
-		p, refused := change.guestProblem(bridge)
+		change.Links = interfaces.Links{{Name: "tap103i1", Master: "vmbr7"}}
+		p, refused := guestProblem(change)
 		if assert.Equal(t, c.want != "", refused, "%+v", c) && refused {
 			assert.Equal(t, "vmbr7 would move from "+c.want+"; running guests use it: 103", p.Saw)
 			assert.Equal(t, "guests:vmbr7", p.Allow)

@@ -1,4 +1,4 @@
-package reach
+package reach_test
 
 import (
 	"fmt"
@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/stretchr/testify/require"
 )
 
-var way = Probe{From: netip.MustParseAddr("10.0.1.1"), To: netip.MustParseAddr("10.0.1.2"), Ping: true, Size: 1500}
+var way = reach.Probe{From: netip.MustParseAddr("10.0.1.1"), To: netip.MustParseAddr("10.0.1.2"), Ping: true, Size: 1500}
 
 const (
 	pong    = "0 ping 5 packets transmitted, 5 received, 0% packet loss, time 204ms rtt min/avg/max/mdev = 0.1/0.2/0.3/0.0 ms\n"
@@ -67,7 +68,7 @@ func TestSignsOfLife(t *testing.T) {
 		{name: "no output", silence: "nothing could be sent"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			r := Parse([]Probe{way}, tt.out)[0]
+			r := reach.Parse([]reach.Probe{way}, tt.out)[0]
 			require.Equal(t, tt.answer, r.Answer)
 			require.Equal(t, tt.timed, r.Trips.Timed)
 			require.Equal(t, tt.tooBig, r.TooBig)
@@ -91,7 +92,7 @@ func TestPresentLatencyFollowsFromCorosyncsAverage(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.before.connected = 1
 			after := tt.before.beat(tt.micros).beat(tt.micros)
-			trips := Parse([]Probe{way}, dropped+links+tt.before.at("before")+after.at("after"))[0].Trips
+			trips := reach.Parse([]reach.Probe{way}, dropped+links+tt.before.at("before")+after.at("after"))[0].Trips
 			require.GreaterOrEqual(t, trips.Average, tt.atLeast)
 			require.LessOrEqual(t, trips.Average, tt.atMost)
 		})
@@ -101,7 +102,7 @@ func TestPresentLatencyFollowsFromCorosyncsAverage(t *testing.T) {
 func TestLostHeartbeats(t *testing.T) {
 	for pongs, lost := range map[int]int{20: 0, 19: 0, 15: 4} {
 		after := knet{connected: 1, pings: 20, pongs: pongs}
-		trips := Parse([]Probe{way}, dropped+links+knet{}.at("before")+after.at("after"))[0].Trips
+		trips := reach.Parse([]reach.Probe{way}, dropped+links+knet{}.at("before")+after.at("after"))[0].Trips
 		require.Equal(t, lost, trips.Sent-trips.Received, "%d of 20 are back", pongs)
 	}
 }
@@ -109,7 +110,7 @@ func TestLostHeartbeats(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(dropped + links + knet{connected: 1, pongs: 1}.at("after") + "0 port 22 124\n7 login 255 x\n")
 	f.Fuzz(func(t *testing.T, out string) {
-		if r := Parse([]Probe{way}, out)[0]; r.Answer == "" && r.Trips.Timed {
+		if r := reach.Parse([]reach.Probe{way}, out)[0]; r.Answer == "" && r.Trips.Timed {
 			t.Errorf("round trips without an answer: %+v", r)
 		}
 	})
@@ -122,6 +123,6 @@ func TestWhyALinkWasNotMeasured(t *testing.T) {
 		"0 ping bash: line 12: ping: command not found\n": "apt install iputils-ping",
 		"0 ping ping: socket: Operation not permitted\n":  "Operation not permitted",
 	} {
-		require.Contains(t, Parse([]Probe{way}, out+"0 port 22 0\n")[0].Unmeasured(0), want)
+		require.Contains(t, reach.Parse([]reach.Probe{way}, out+"0 port 22 0\n")[0].Unmeasured(0), want)
 	}
 }

@@ -1,8 +1,9 @@
-package sshd
+package sshd_test
 
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,7 +33,7 @@ func TestWhatEndsALiveMigration(t *testing.T) {
 		{"restrict" + key + "laptop", "", false},
 		{`restrict,command="zfs receive"` + key + "pve2", "", false},
 	} {
-		why, _ := AgainstMigration("peer pve2\n" + c.facts + "\n@ user=root,addr=10.0.0.2\n" + c.settings)
+		why, _ := sshd.AgainstMigration("peer pve2\n" + c.facts + "\n@ user=root,addr=10.0.0.2\n" + c.settings)
 		require.Equal(t, c.ends, why != "", "%+v", c)
 	}
 }

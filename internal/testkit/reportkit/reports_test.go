@@ -1,9 +1,10 @@
-package reportkit
+package reportkit_test
 
 import (
 	"flag"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/testkit/reportkit"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -13,8 +14,8 @@ func TestShow(t *testing.T) {
 	if *reportFile == "" {
 		t.Skip("needs -report FILE")
 	}
-	report := Load(t, *reportFile)
-	result := Replay(t, report, "")
+	report := reportkit.Load(t, *reportFile)
+	result := reportkit.Replay(t, report, "")
 	t.Logf("pxrun %s found: %v", report.Version, report.Problems)
 	for _, name := range result.Problems.Names() {
 		t.Logf("%s: %s", name, result.Problems[name])
@@ -31,7 +32,7 @@ func TestStoredReports(t *testing.T) {
 		{"unknown-apt-summary.json", []string{"read:pve1:apt-get+essential"}, []string{"read:pve1:dpkg-query+essential"}},
 	} {
 		t.Run(row.file, func(t *testing.T) {
-			result := Replay(t, Load(t, "testdata/"+row.file), "")
+			result := reportkit.Replay(t, reportkit.Load(t, "testdata/"+row.file), "")
 			assert.Subset(t, result.Problems.Names(), row.present, "the report lacks %q", result.Missing)
 			for _, name := range row.absent {
 				assert.NotContains(t, result.Problems, name)
@@ -41,10 +42,10 @@ func TestStoredReports(t *testing.T) {
 }
 
 func TestAReportOutlivesEditsOfItsCommands(t *testing.T) {
-	report := Load(t, "testdata/unknown-apt-summary.json")
-	want := Replay(t, report, "").Problems.Names()
+	report := reportkit.Load(t, "testdata/unknown-apt-summary.json")
+	want := reportkit.Replay(t, report, "").Problems.Names()
 	for i := range report.Reads {
 		report.Reads[i].Command += " --older"
 	}
-	assert.Equal(t, want, Replay(t, report, "").Problems.Names())
+	assert.Equal(t, want, reportkit.Replay(t, report, "").Problems.Names())
 }

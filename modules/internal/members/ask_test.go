@@ -1,4 +1,4 @@
-package members
+package members_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
 
@@ -30,7 +31,7 @@ func TestAskTakesTheFirstAnswer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var asked atomic.Int32
 				began := time.Now()
-				got, err := Ask(t.Context(), c.nodes, func(ctx context.Context, node string) (string, error) {
+				got, err := members.Ask(t.Context(), c.nodes, func(ctx context.Context, node string) (string, error) {
 					asked.Add(1)
 					select {
 					case <-ctx.Done():

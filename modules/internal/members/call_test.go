@@ -1,4 +1,4 @@
-package members
+package members_test
 
 import (
 	"net/http"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
 
@@ -30,7 +31,7 @@ func callTask(t *testing.T, log string, states ...testkit.Reply) (*testkit.Targe
 	target := testkit.NewTarget(t, "pve1", conn)
 	var answer string
 	c := api.Call{Method: http.MethodPut, Path: "/nodes/pve2/network", Timeout: time.Minute}
-	err := Call(t.Context(), target, "pve1", c, &answer)
+	err := members.Call(t.Context(), target, "pve1", c, &answer)
 	require.Equal(t, upid, answer)
 	return target, err
 }
@@ -71,6 +72,6 @@ func TestACallWhoseTaskDidNotStartIsRepeated(t *testing.T) {
 		On(taskPath+"/status --output-format json", ended("OK"))
 	c := api.Call{Method: http.MethodPut, Path: "/nodes/pve2/network"}
 	var answer string
-	require.NoError(t, Call(t.Context(), testkit.NewTarget(t, "pve1", conn), "pve1", c, &answer))
+	require.NoError(t, members.Call(t.Context(), testkit.NewTarget(t, "pve1", conn), "pve1", c, &answer))
 	require.Equal(t, upid, answer)
 }

@@ -1,4 +1,4 @@
-package members
+package members_test
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
 
@@ -49,9 +50,9 @@ func TestCallsThroughTheEngineUnderSudo(t *testing.T) {
 					Secrets: map[string][]secret.String{"password": {secret.New(password)}},
 				}
 				apply := func(ctx context.Context, target module.Target) error {
-					require.NoError(t, Call(ctx, target, "pve1", user, nil))
-					failedTask = Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/nodes/pve1/qemu/100/status/start"}, nil)
-					return Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/access/users/ann@pve/token/ci", SecretAnswer: true}, &token)
+					require.NoError(t, members.Call(ctx, target, "pve1", user, nil))
+					failedTask = members.Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/nodes/pve1/qemu/100/status/start"}, nil)
+					return members.Call(ctx, target, "pve1", api.Call{Method: http.MethodPost, Path: "/access/users/ann@pve/token/ci", SecretAnswer: true}, &token)
 				}
 				events, slow := applyOnLab(t, l, func(ctx context.Context, target module.Target, _ struct{}) ([]module.Change, error) {
 					conn, err := target.Conn(ctx, "pve1")

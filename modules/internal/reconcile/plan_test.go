@@ -1,4 +1,4 @@
-package reconcile
+package reconcile_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -19,7 +20,7 @@ type values = object.Values
 
 // bench has a kind whose objects are in memory.
 type bench struct {
-	*Planner[struct{}]
+	*reconcile.Planner[struct{}]
 	have   object.Objects
 	unread error
 	conn   *testkit.Conn
@@ -30,10 +31,10 @@ func newBench(t *testing.T) *bench {
 	b := &bench{conn: testkit.NewConn(t, "pve1").On("")}
 	b.have = object.Objects{"corp": {"type": "ldap", "port": "389", "digest": "d1"}, "pam": {"type": "pam"}}
 	b.target = testkit.NewTarget(t, "pve1", b.conn)
-	b.Planner = NewPlanner(Kind[struct{}]{
-		Collection: &Collection{
+	b.Planner = reconcile.NewPlanner(reconcile.Kind[struct{}]{
+		Collection: &reconcile.Collection{
 			Name: "realm", Noun: "realm", Path: "/access/domains", Key: "realm",
-			List: func(context.Context, *Session) (object.Objects, error) { return b.have, b.unread },
+			List: func(context.Context, *reconcile.Session) (object.Objects, error) { return b.have, b.unread },
 		},
 		Known:     []string{"type,fixed"},
 		Lost:      "its users",
@@ -42,7 +43,9 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) session() *Session { return &Session{Node: "pve1", Conn: b.conn, Target: b.target} }
+func (b *bench) session() *reconcile.Session {
+	return &reconcile.Session{Node: "pve1", Conn: b.conn, Target: b.target}
+}
 
 func (b *bench) plan(want object.Object) ([]module.Change, error) {
 	b.Wants = func(struct{}, object.Object) []object.Object { return []object.Object{want} }
@@ -113,7 +116,9 @@ func TestARemovalThatLosesSomethingIsDestructive(t *testing.T) {
 
 func TestAPlanMasksSecrets(t *testing.T) {
 	b := newBench(t)
-	b.Holds = func(context.Context, *Session, Step, string, []secret.String) (bool, error) { return false, nil }
+	b.Holds = func(context.Context, *reconcile.Session, reconcile.Step, string, []secret.String) (bool, error) {
+		return false, nil
+	}
 	for _, key := range []string{"corp", "new"} {
 		changes, err := b.plan(object.Object{Key: key, Secrets: map[string][]secret.String{"password": {secret.New("x")}}})
 		require.NoError(t, err)
@@ -165,6 +170,6 @@ func TestAnUpdateSendsItsDigestAndGivesUpInTheEnd(t *testing.T) {
 	require.NoError(t, err)
 	b.conn.On("", testkit.Reply{Exit: 255, Stderr: "detected modified configuration - file changed by other user?"})
 	require.ErrorContains(t, testkit.Apply(t.Context(), b.target, changes), "detected modified configuration")
-	require.Len(t, b.conn.Mutations(), digestTries)
+	require.Len(t, b.conn.Mutations(), 5)
 	assert.Regexp(t, "digest.d1", b.conn.Mutations()[0])
 }

@@ -1,23 +1,24 @@
-package generator
+package generator_test
 
 import (
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/test/internal/generator"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestASeedRepeatsItsProgram(t *testing.T) {
-	require.Equal(t, Draw(7), Draw(7))
-	require.NotEqual(t, Draw(7), Draw(8))
+	require.Equal(t, generator.Draw(7), generator.Draw(7))
+	require.NotEqual(t, generator.Draw(7), generator.Draw(8))
 }
 
 func TestThreeHundredProgramsUseEachFeature(t *testing.T) {
 	var texts []string
 	for seed := range uint64(300) {
-		p := Draw(seed + 1)
+		p := generator.Draw(seed + 1)
 		texts = append(texts, p.Runbook()+strings.Join(p.Flags(), " "))
 	}
 	for _, feature := range []string{
