@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -117,9 +118,17 @@ func (p *past) callOfTask(registeredAt int) (begunAt int, found bool) {
 	// The registration names its task by a path such as "job/file-2". The call lists only the stem "job/file".
 	taskPath := p.entries[registeredAt].Value
 	for i, e := range slices.Backward(p.entries[:registeredAt]) {
-		if e.Kind == ChangeBegun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return strings.HasPrefix(taskPath, stem) }) {
+		if e.Kind == ChangeBegun && slices.ContainsFunc(e.Tasks, func(stem string) bool { return hasStem(taskPath, stem) }) {
 			return i, true
 		}
 	}
 	return 0, false
+}
+
+// afterStem matches what may follow a stem: a number, and the path of a task within a called runbook.
+var afterStem = regexp.MustCompile(`^(-\d+)?(/|$)`)
+
+func hasStem(taskPath, stem string) bool {
+	rest, found := strings.CutPrefix(taskPath, stem)
+	return found && afterStem.MatchString(rest)
 }

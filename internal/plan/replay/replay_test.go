@@ -133,3 +133,15 @@ func TestADigestHasNoTraceOfASecret(t *testing.T) {
 	assert.NotEqual(t, s.NewCall([]string{"id=7 old"}).Digest, s.NewCall([]string{"id=8 old"}).Digest)
 	assert.NotEqual(t, s.NewCall([]string{"a", "b"}).Digest, s.NewCall([]string{"ab"}).Digest)
 }
+
+func TestAnUndoBelongsToTheCallOfItsTask(t *testing.T) {
+	for _, path := range []string{"job/drain_all", "job/drain_all-2", "job/drain_all-2/first"} {
+		p := readPast([]Entry{
+			{Kind: ChangeBegun, Key: "own", Tasks: []string{"job/drain_all"}},
+			{Kind: ChangeBegun, Key: "parallel", Tasks: []string{"job/drain"}},
+			{Kind: TaskUndoAdded, Key: "undo", Value: path},
+		})
+		assert.True(t, p.calls[address{key: "own"}].invalidated, path)
+		assert.False(t, p.calls[address{key: "parallel"}].invalidated, path)
+	}
+}
