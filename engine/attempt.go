@@ -39,6 +39,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		if outputs := look.output.value; err != nil && outputs != nil {
 			o.result.Outputs = n.encode(outputs)
 		}
+		r.saveFirstResult(n, act.currentCall(), o.result, err)
 	}()
 	if n.needsHost() {
 		if err := look.connectWhenBooted(ctx, on[0]); err != nil {
@@ -51,7 +52,6 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	look.resumed = r.b.past.decideResumption(n, c, scope, &r.fresh)
 	if r.b.scripted {
 		look.resumed = r.e.resumeInScript(ctx, r.b, n, c)
-		r.warnOfOmittedTask(ctx, n, c)
 	}
 	if refusal := r.checkResumedCall(ctx, n, c, scope, look.resumed); refusal != nil {
 		return refusal

@@ -44,6 +44,8 @@ type book struct {
 	ledger     *salvage.SetbackLog // nil unless a task keeps going
 	// scriptCall is the recorded call of a Lua script from which the tasks come, or nil.
 	scriptCall *replay.Call
+	// review says which results a retry of scriptCall keeps.
+	review callReview
 }
 
 // node is one task of the runbook.

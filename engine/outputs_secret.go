@@ -39,6 +39,9 @@ func (e *Engine) looksSecret(text string) bool {
 
 // takesSecrets reports whether a task may use another task's result as a secret.
 func (b *book) takesSecrets(n *node) bool {
+	if b.scripted && !n.task.Sensitive && !b.argumentsUseResults(n) { // The retry of a called runbook needs the result for a condition.
+		return false
+	}
 	if n.task.Sensitive || !n.usesGeneralModule() { // Many modules for Proxmox objects take a password or key.
 		return true
 	}

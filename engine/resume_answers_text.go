@@ -19,7 +19,11 @@ const maxShownLength = 200
 
 // showAnswer returns the outputs of a read as text, unless they may be secret.
 func (w *pastWork) showAnswer(pc pastCall, outputs cty.Value) string {
-	if w.engine.mayBeSecret(w.book, pc.node, pc.call.args, outputs) {
+	return w.engine.showOutputs(w.book, pc.node, pc.call.args, outputs)
+}
+
+func (e *Engine) showOutputs(b *book, n *node, args any, outputs cty.Value) string {
+	if e.mayBeSecret(b, n, args, outputs) {
 		return secret.Masked
 	}
 	if outputs == cty.NilVal {

@@ -34,6 +34,8 @@ type resumption struct {
 
 	// result is the result that the call had, as far as it is known.
 	result HostResult
+	// replacesOutputs says that later tasks get the outputs in result, even if the call runs again.
+	replacesOutputs bool
 	// ranUnchanged says that the command has run, but its changed_when was false.
 	ranUnchanged bool
 	// ownAnswerDigest is, for a read that runs again, the digest of its output when the run stopped. Suppose that the read printed

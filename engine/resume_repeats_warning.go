@@ -10,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// This file warns when a resume repeats or skips work unexpectedly. r.b.past is the work done before the resume. If a Lua script
+// This file warns when a resume repeats work unexpectedly. r.b.past is the work done before the resume. If a Lua script
 // has started this run by calling task(), r.b.scriptCall is that call, which is retried if it has failed or was interrupted.
 
 // warnOfRepeatedCommand warns before a resume repeats a command that has already succeeded. The plan normally lists such
@@ -38,21 +38,4 @@ func hasSucceeded(entries []progress.Entry, task progress.Key, changeID string) 
 		isSuccess := e.Kind == progress.Made || e.Kind == progress.Unchanged
 		return isSuccess && e.Step == task.Step && e.Host == task.Host && e.Change == changeID
 	})
-}
-
-// warnOfOmittedTask warns if a retried task() call skips a task whose condition may use an earlier task's output. Take "read
-// the service's state, stop it, and start it if it was running". If the first attempt failed after the stop, the retry reads
-// "stopped", and skips the start.
-func (r *run) warnOfOmittedTask(ctx context.Context, n *node, c *call) {
-	isSkippedByCondition := c != nil && c.skip != "" && n.task.Condition != ""
-	if !isSkippedByCondition || !n.isUserTask() || !r.b.scriptCall.IsRetried() {
-		return
-	}
-	for _, source := range r.b.nodes[:n.index] {
-		if source.outputsUsed() && r.b.refersToResult(n, source) {
-			r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "task " + n.nameInScriptLog() + " is skipped, but the first attempt may have changed what " +
-				source.nameInScriptLog() + " reports. Check whether the task is still needed"})
-			return
-		}
-	}
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,6 +180,13 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	if err := stop.stopped(); err != nil {
 		return TaskResult{}, err
 	}
+	b.review = s.reviewCall(b.scriptCall.In(going), steps)
+	if err := cmp.Or(context.Cause(going), b.review.unansweredDoubt()); err != nil {
+		return TaskResult{}, err
+	}
+	if !s.previews {
+		s.e.saveTaskPaths(b)
+	}
 	found, p, err := s.look(going, b, earlier)
 	if err != nil {
 		return TaskResult{}, err
@@ -241,13 +249,19 @@ func (s *Series) until(ctx context.Context) (own *stopper, release func()) {
 	}
 }
 
-// look plans a book. The result is that of a task which has nothing to do, or would change something.
-func (s *Series) look(going context.Context, b *book, earlier []module.Planned) (TaskResult, *Plan, error) {
+// planBook plans b as if the earlier changes had been made, and also returns the changes that b adds.
+func (s *Series) planBook(going context.Context, b *book, earlier []module.Planned) (*planner, []module.Planned) {
 	s.e.links.anew() // time has passed, and the script may have changed something in its own way
 	s.e.reach(going, b)
 	s.e.leaveOutOffline(going, b)
 	p := s.e.newPlanner(b, &Plan{Format: PlanFormat, Created: s.e.cfg.Clock.Now(), Runbook: s.rb.Name, Cluster: s.plan.Cluster, Source: s.plan.Source}, nil)
 	planned := p.steps(going, b.rb.Steps, earlier, nil)[len(earlier):]
+	return p, planned
+}
+
+// look plans a book. The result is that of a task which has nothing to do, or would change something.
+func (s *Series) look(going context.Context, b *book, earlier []module.Planned) (TaskResult, *Plan, error) {
+	p, planned := s.planBook(going, b, earlier)
 	p.addOffline()
 	if s.previews || p.plan.changeCount() > 1 { // the host judges a lone change anyway, before it is made
 		p.runLateChecks(going)

@@ -78,7 +78,10 @@ func (r *run) outputsForScriptLog(act *target) string {
 // resumeInScript decides how to resume a task within a script's task() call. A finished command that the script has called
 // directly gets its recorded result instead of running again.
 func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) resumption {
-	if e.cfg.Past == nil || n.isInCalledRunbook() || !b.resumesByScriptLog(n) || !c.runs() {
+	if n.isInCalledRunbook() {
+		return e.keepFirstResult(b, n, c)
+	}
+	if e.cfg.Past == nil || !b.resumesByScriptLog(n) || !c.runs() {
 		return resumption{}
 	}
 	matches := func(old replay.Command, own bool) bool { return b.isSameCommand(n, c, old, own) }

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // Suppose that a Lua script writes a file and then fails. Before the resume, somebody may edit the script, or the file on the
@@ -81,6 +82,8 @@ func (s *scriptRun) dryRunSteps(ctx context.Context, steps []engine.Step) (resul
 	} else {
 		result.Changed = true
 		preview.Skip(ctx, preview.Effect{}) // Note that the call was not executed.
+		// The review runs after the script has ended, and so cannot use ctx.
+		call.SetTaskReview(func() []resume.Item { return s.series.ReviewCall(call.In(s.series.Context()), steps) })
 	}
 	if result.Changed {
 		s.changed.Add(1)

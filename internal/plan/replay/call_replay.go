@@ -1,6 +1,10 @@
 package replay
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
 
 // A resume executes a Lua script again from its first line. This file decides for each call whether it is executed, or
 // replayed: it then only returns the result that an earlier process has recorded. The first rule that applies decides:
@@ -141,6 +145,26 @@ func (c *Call) FinishedBefore() bool {
 
 // IsRetried reports whether the call has failed or was interrupted in an earlier process. c may be nil.
 func (c *Call) IsRetried() bool { return c != nil && c.IsRecorded() && !c.FinishedBefore() }
+
+// MayBeRetried is like IsRetried, but also covers a call that looks new because its arguments were edited.
+func (c *Call) MayBeRetried() bool {
+	if c == nil || c.IsRecorded() {
+		return c.IsRetried()
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	for _, old := range c.scope.past.calls {
+		if !old.isFinished() && old.Scope == c.scope.name && slices.Equal(old.Tasks, c.tasks) {
+			return true
+		}
+	}
+	return false
+}
+
+// StorageKey returns a key for the named record of this call. The key is the same in every process of the run.
+func (c *Call) StorageKey(name []string) string {
+	return fmt.Sprintf("call %q %q %q", c.scope.name, c.key, name)
+}
 
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {

@@ -3,6 +3,8 @@ package replay
 import (
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // Before a Lua runbook is resumed, a review (see ReviewPast) must know what the script would do, for example if one
@@ -40,6 +42,8 @@ type dryRunCall struct {
 	inCompletedStep bool // the call is inside a step that an earlier process has completed
 	// record is the recorded call whose result was returned, if the call was replayed.
 	record *pastCall
+	// reviewTasks is nil, or the argument of Call.SetTaskReview.
+	reviewTasks func() []resume.Item
 }
 
 // findings is shared by all dry runs of one review. Only one dry run is active at a time, and the mutex of its log

@@ -1,6 +1,10 @@
 package replay
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // Suppose that a Lua script has read "v1" from a file and then failed, and that the file now says "v2". Before the resume, a
 // review finds out whether that matters. It does so with dry runs: executions of the script that change nothing.
@@ -120,4 +124,12 @@ func (c *Call) NoteOutputUsed() {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	c.scope.dryRun.outputUsed[c.inDryRun.address] = true
+}
+
+// SetTaskReview sets the function that decides about earlier work within the call. That function reads from the hosts, so the
+// review calls it only for the dry run that predicts the resume. c may be nil.
+func (c *Call) SetTaskReview(review func() []resume.Item) {
+	if c != nil && c.inDryRun != nil {
+		c.inDryRun.reviewTasks = review
+	}
 }

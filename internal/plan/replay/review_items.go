@@ -21,6 +21,11 @@ func (r *reviewer) items() (items []resume.Item) {
 			items = append(items, item)
 		}
 	}
+	for _, c := range r.predictedResume.callsByScope() {
+		if c.reviewTasks != nil {
+			items = append(items, c.reviewTasks()...)
+		}
+	}
 	return items
 }
 
