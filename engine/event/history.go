@@ -156,6 +156,7 @@ type Folding struct {
 	imperative []Completed // since the run last ended
 
 	planning bool                 // the latest task was only planned
+	applying map[string]bool      // by path: the latest start of a script's task was not for a plan
 	subjects map[changeKey]string // the hosts for which the open changes are made
 }
 

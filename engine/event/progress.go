@@ -18,7 +18,7 @@ func (f *Folding) addProgress(e Event) {
 	entry := progress.Entry{Step: e.Step, Host: e.Host}
 	switch b := e.Body.(type) {
 	case StepStarted:
-		f.planning = b.Planning
+		f.noteStart(e.Step, b)
 		return
 	case RunDone:
 		entry.Kind = progress.RunEnded
@@ -67,7 +67,7 @@ func (f *Folding) addProgress(e Event) {
 			entry.Kind = progress.Unchanged
 		}
 	case HostDone:
-		if f.planning { // a plan that fails says nothing about the work that was done before it
+		if f.planning && !f.applying[e.Step] { // a plan that fails says nothing about the work that was done before it
 			return
 		}
 		entry.Kind = endingOf(b.Status)
@@ -81,6 +81,18 @@ func (f *Folding) addProgress(e Event) {
 		return
 	}
 	f.h.Progress = append(f.h.Progress, entry)
+}
+
+// noteStart notes whether a task is only being planned. A script with parallel calls can plan one task while another one runs.
+func (f *Folding) noteStart(path string, started StepStarted) {
+	f.planning = started.Planning
+	if isScript := len(f.h.Calls) > 0; !isScript {
+		return
+	}
+	if f.applying == nil {
+		f.applying = map[string]bool{}
+	}
+	f.applying[path] = !started.Planning
 }
 
 // belongsToTaskHook reports whether an undo comes from the before or after script of a task.
