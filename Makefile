@@ -34,13 +34,13 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
-# The demo and the checks share one compilation, mostly without inlining, which saves a quarter of the time. The packages in
-# which tests spend their time keep it. `make build`, packages and releases are fully optimised.
-# Keep the patterns few: the go command compiles each one again for every dependency of every test.
-INLINED := $(addprefix github.com/,hashicorp/... zclconf/go-cty/... yuin/...) \
-  $(addprefix github.com/pxrun/pxrun/lab/,internal/... machine/... vfs)
-NO_INLINING := '-gcflags=github.com/...=-l -dwarf=false' '-gcflags=net/...=-l -dwarf=false' $(INLINED:%=-gcflags=%=-dwarf=false)
-demo demo-night quick test stories simulations race e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
+# The demo and the checks share one compilation without inlining, which saves a quarter of the time. Most of the standard library
+# keeps it, because tests spend their time there. `make build`, packages and releases are fully optimised.
+# Avoid patterns of import paths: the go command compiles each one again for every dependency of every test.
+NO_INLINING := '-gcflags=all=-l -dwarf=false' -gcflags=std=-dwarf=false '-gcflags=net/...=-l -dwarf=false'
+demo demo-night quick test stories simulations e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
+# The race detector needs its own compilation, and makes each call costly. There, the libraries and the lab keep their inlining.
+race: GOFLAGS += '-gcflags=work=-l -dwarf=false' -gcflags=./lab/...=-dwarf=false
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
