@@ -207,10 +207,10 @@ func (s *session) askForApproval(ctx context.Context, plan *engine.Plan) error {
 	return s.c.View.Suspend(func() error { return s.c.Prompter.ApprovePlan(ctx) })
 }
 
-// reviewLatePlan shows a plan that is created during the run. Only an --auto-approve typed by a person approves it,
-// because a saved plan, a schedule or the web page did not show it.
+// reviewLatePlan shows a plan that is created during the run. It is approved only if a person typed --auto-approve.
+// The approval of a saved plan, a schedule or the web page does not cover a plan that did not exist yet.
 func (s *session) reviewLatePlan(plan *engine.Plan) (approved bool, err error) {
-	// HandsOver marks a process that runs without a person.
+	// HandsOver also covers the web server's runs, whose requests are not unattended because a person has started them.
 	approved = s.req.approvesAnyPlan() && !s.req.unattended() && !s.signals.HandsOver.Load()
 	return approved, s.showPlan(plan)
 }

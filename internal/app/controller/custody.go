@@ -106,7 +106,7 @@ func (k *custody) claimRecords(ctx context.Context, hosts []string) error {
 	return s.mirror.Start(ctx)
 }
 
-// dial makes the engine's connections.
+// dial makes the engine's connections. The mirror wraps each one, to send the run record along with the run's commands.
 func (k *custody) dial(ctx context.Context, h inventory.Host) (transport.Conn, error) {
 	bare, err := k.s.net.Dial(ctx, h)
 	conn, err := k.s.mirror.Dialed(h.Name, bare, err)
@@ -121,7 +121,7 @@ func (k *custody) dial(ctx context.Context, h inventory.Host) (transport.Conn, e
 // fencedConn is a connection that changes nothing once another controller may have taken over.
 type fencedConn struct {
 	transport.Conn
-	bare  transport.Conn // for the lease's own commands
+	bare  transport.Conn // Conn without the mirror's wrapper, for the commands that take, renew or release the lease
 	check func(context.Context) error
 }
 

@@ -39,14 +39,14 @@ func (c *Controller) loadFindingsCache(site *inventory.Site, cluster *inventory.
 	return loadCache[findingsCache](c, "findings", fmt.Sprintf("%q %q %t", cluster.Name, first.Address, lab))
 }
 
-// dropOtherLabs removes the findings of earlier labs. Real hosts have the ID "".
+// dropOtherLabs removes the findings of earlier labs. id identifies the current lab, and is "" for real hosts.
 func (cache findingsCache) dropOtherLabs(id string) {
 	maps.DeleteFunc(cache, func(_ string, entry cachedFindings) bool { return entry.LabID != id })
 }
 
 // coversWholeRunbook reports whether the session is for all tasks and hosts of its runbook.
 func (s *session) coversWholeRunbook() bool {
-	resumesRollback := s.past != nil && s.past.Rollback.Last.State.Binds()
+	resumesRollback := s.past != nil && s.past.Rollback.Last.State.Binds() // the resume continues a rollback, not the upgrade
 	return !resumesRollback && len(s.req.Limit) == 0 && s.req.selectsAllTasks()
 }
 
@@ -108,7 +108,7 @@ func (cache findingsCache) merge(now func() time.Time) *health.Declared {
 	return d
 }
 
-// isObsoleteEntry reports whether the findings that were cached for a runbook at the time seen no longer count:
+// isObsoleteEntry reports whether the named runbook's findings no longer count. seen is when they were cached. The cases are:
 //
 //   - Another runbook, which uses this one as a task, has newer findings.
 //   - The runbook was deleted, or drift checks leave it out, so that nothing would refresh its findings.

@@ -177,7 +177,7 @@ func (g *incidentGate) readBlockingIncidents(ctx context.Context, name, next str
 		return nil, saveIncidentsBeforeUpgrade(ctx, cluster, record, g.policies[name])
 	}
 	if waitsForThisUpdate := slices.Contains(record.For, next); !waitsForThisUpdate {
-		record = soak.Record{Accepted: record.Accepted} // ignore that update's baseline and incidents
+		record = soak.Record{Accepted: record.Accepted} // The record is not kept for next, so only its acceptances count.
 	}
 	return collectUnacceptedIncidents(ctx, cluster, record, g.policies[name])
 }
@@ -189,7 +189,7 @@ const persistIncidents = true
 // otherwise hide them as old problems.
 func saveIncidentsBeforeUpgrade(ctx context.Context, cluster soak.Cluster, record soak.Record, accepted checks.Policy) error {
 	found := soak.Unaccepted(cluster.FindIncidents(ctx, record, accepted, persistIncidents), accepted)
-	const baselineEnds = true
+	const baselineEnds = true // Remember then also keeps the incidents that may be temporary.
 	return cluster.Update(ctx, func(r *soak.Record) { r.Remember(found, baselineEnds) })
 }
 

@@ -98,7 +98,7 @@ func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling)
 		nodes.Hosts = s.book.Cluster.Nodes
 	}
 	if s.mayLackObligations(store, blocks) {
-		if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, matchRunIDs())); err != nil {
+		if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, matchRunIDs())); err != nil { // only the records that every pull copies
 			return nil, err
 		}
 	}
@@ -117,7 +117,7 @@ func (s *session) readObligations(ctx context.Context, blocks []*engine.Rolling)
 }
 
 // mayLackObligations reports whether the nodes may know of obligations that the local store does not have. Each node
-// lists the runs with unfinished business in its first response to this run, and s.mirror keeps these lists.
+// lists the runs that may have left something pending in its first response to this run. s.mirror keeps these lists.
 func (s *session) mayLackObligations(store *journal.Store, blocks []*engine.Rolling) bool {
 	if nodesHaveNewerRecords := len(s.mirror.Unsettled(store)) > 0; nodesHaveNewerRecords {
 		return true

@@ -58,7 +58,7 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 		return nil, err
 	}
 	if save != nil {
-		if err := s.digestSources(); err != nil {
+		if err := s.digestSources(); err != nil { // a saved plan needs a digest of the site's files and values
 			return nil, stateError(err)
 		}
 	}

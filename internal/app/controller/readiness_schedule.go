@@ -28,7 +28,7 @@ type nextRun struct {
 	board  *schedule.Board // nil if it could not be read
 	policy checks.Policy
 	now    time.Time
-	// onTimer says that this process has the timer's secrets. Somebody who only reads the status may lack them.
+	// onTimer says that this process has the same secrets as a scheduled run. Only then is an unreadable notify URL an obstacle.
 	onTimer bool
 }
 

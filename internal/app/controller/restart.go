@@ -74,7 +74,7 @@ func (k *restarter) Prepare(ctx context.Context) error {
 		return nil
 	}
 	k.prepared = true // so that finish removes what a failure leaves
-	// Tell the signal handler that the coming SIGTERM is no cancellation. With several runs, it uses the command's signals.
+	// Tell the signal handler that the coming SIGTERM is no cancellation. The handler reads s.signals.command, if set.
 	cmp.Or(s.signals.command, s.signals).ExpectsRestart.Store(true)
 	if s.req.Schedule != "" {
 		return nil // the scheduler finds the run through its claim on the board
@@ -97,7 +97,7 @@ func (k *restarter) finish() (awaitsReboot bool) {
 		return false
 	}
 	s := k.s
-	if stoppedForReboot := s.run.History().HandedOver != nil; stoppedForReboot { // the event, unlike Prepare's mark in Meta
+	if stoppedForReboot := s.run.History().HandedOver != nil; stoppedForReboot { // Meta.HandedOver only shows the intent
 		return true
 	}
 	err := s.c.removeUnit(s.run.Meta())

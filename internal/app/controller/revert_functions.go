@@ -60,7 +60,7 @@ func (s *session) testNode(ctx context.Context, facts drainrecord.Facts) (refusa
 		}
 	}
 	names := function.All()
-	if len(facts.Record.Servers()) > 0 { // pvestatd may be waiting for a storage server that the release will start
+	if len(facts.Record.Servers()) > 0 { // Skip the tests of pvestatd's reports: it may be waiting for a stopped storage server.
 		names = lists.Filter(names, func(name string) bool { return !function.ComesFromReports(name) })
 	}
 	required := requiredFunctions(facts.Record)

@@ -9,9 +9,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 )
 
-// A hook or script can register an undo, whose code is in the site's files. To run that undo later, for example in
-// `pxrun release`, the engine needs the runbook as the original run had loaded it. This file has the engine's callbacks
-// for that.
+// A hook or script can register an undo, whose code is in the site's files. To run that undo later, as `pxrun release`
+// does, the engine needs the runbook as the original run had loaded it. The callbacks in this file provide it.
 
 // loadUndoRunbook loads the runbook that declares a pending undo; see engine.Config.Declaring. It reads the site as a
 // resume would, so the same restrictions apply to an untrusted record from the nodes.
@@ -23,10 +22,11 @@ func (s *session) loadUndoRunbook(ctx context.Context, p event.Pending) (book *e
 	return book, err
 }
 
-// readUndoRunbook loads the runbook in which an undo was registered.
+// readUndoRunbook loads the runbook in which an undo was registered. The undo's Origin names the task as RUNBOOK/TASK. It
+// names no task if a Lua runbook has registered the undo itself; undoBook then wraps that script in a runbook of one task.
 func (s *session) readUndoRunbook(ctx context.Context, p event.Pending) (*engine.Runbook, error) {
 	origin := p.Undo.Origin
-	ofLuaRunbook := origin.Task == ""    // otherwise Task is a path, which begins with the name of its runbook
+	ofLuaRunbook := origin.Task == ""
 	if ofLuaRunbook && s.script != nil { // this session has already loaded the script
 		return s.undoBook(origin.Host)
 	}
@@ -35,7 +35,7 @@ func (s *session) readUndoRunbook(ctx context.Context, p event.Pending) (*engine
 		return nil, err
 	}
 	declaring, _, _ := strings.Cut(origin.Task, "/")
-	if calledByScript := declaring != "" && declaring != r.Runbook; calledByScript { // load that runbook, not the script
+	if calledByScript := declaring != "" && declaring != r.Runbook; calledByScript { // r describes the calling script
 		r.Runbook = declaring
 		r.Arguments = s.req.Arguments
 		r.Cluster = cmp.Or(r.Cluster, r.Script.Cluster)

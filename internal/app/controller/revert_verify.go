@@ -52,8 +52,8 @@ func (s *session) verifyRelease(ctx context.Context, scope releaseScope, kept []
 		}
 		node, _ := s.doc.Site.Host(before.Node)
 		record := *before.Record
-		record.Node = node.Name // a damaged record has no name
-		remains, err := record.ReadRemainders(ctx, s.together(node), s.net.Conn)
+		record.Node = node.Name                                                  // a damaged record has no name
+		remains, err := record.ReadRemainders(ctx, s.together(node), s.net.Conn) // together lists the nodes of the node's cluster
 		switch {
 		case unfit.has(node.Name), slices.Contains(subjectsOf(kept), node.Name): // the release has failed already
 		case err != nil:

@@ -27,8 +27,8 @@ import (
 // Each case is a schedule.Condition: a named statement, whose text (News) is sent only when its truth (Holds) changes.
 // Cases 3 and 4 are the same statement, once true and once false.
 
-// acceptanceQuietPeriod suppresses notifications about a problem that comes and goes. It exceeds the cycle of a server
-// that runs once a month.
+// acceptanceQuietPeriod is how long a problem that comes and goes must be stable before it is notified again. It exceeds
+// a month, so that a server that is switched on monthly is not reported every month.
 const acceptanceQuietPeriod = 35 * 24 * time.Hour
 
 // expiryNoticeDays is how long before its expiry an acceptance is notified. An acceptance ends at midnight, so a
