@@ -15,7 +15,7 @@ import (
 //
 //   - InPlace: the node is not drained.
 //   - MayStay: undecided, because the packages are not known yet.
-//   - Neither: the node is drained. Drain gives the reason, unless that is a reboot, whose reason is in Why.
+//   - Neither: the node is drained. Why explains a reboot, and Drain holds any other reason for the drain.
 
 // drainAuto is the mode that drains a node only if the node's update requires a drain.
 const drainAuto = "auto"

@@ -52,9 +52,8 @@ func (h drainHistory) canaryOfEarlierRun() string {
 	return latest.Node
 }
 
-// belongsToPresentUpdate guesses which update a drain was for. Suppose that pve1 was drained on Monday and pve2 on Tuesday,
-// and that pve2 is still waiting for the present update. Then Tuesday's drain was for an older update, and so was Monday's.
-// The same holds if one run drained both nodes.
+// belongsToPresentUpdate guesses whether a drain was for the present update. The waiting nodes still lack that update,
+// so their last drains were for an older one. Any drain before one of those, or in the same run, counts as old too.
 func (h drainHistory) belongsToPresentUpdate(drain *ledger) bool {
 	return !slices.ContainsFunc(h.waiting, func(other *ledger) bool { return other.Since > drain.Since || other.Run == drain.Run })
 }

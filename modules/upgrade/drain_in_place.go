@@ -18,7 +18,7 @@ import (
 //     pxrun can check after the upgrade that the same guests run.
 //  3. Before the installation, refuseIfDrainNeeded checks that the update still needs no drain.
 
-// predictDrain returns the forecast that stands for the drain, or for its omission, in a rolling block's plan.
+// predictDrain returns the forecast that tells the user whether the node will be drained or upgraded in place.
 func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.Change, error) {
 	node := t.Host().Name
 	c := module.Change{
@@ -45,7 +45,7 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 	return []module.Change{c}, nil
 }
 
-// rejectForecast is the Apply of a change that only stands in a plan.
+// rejectForecast is the Apply of a forecast, which is shown in the plan but must never run.
 func rejectForecast(context.Context, module.Target) error {
 	return errors.New("a predicted change cannot be applied")
 }

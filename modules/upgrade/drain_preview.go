@@ -13,8 +13,8 @@ import (
 // cluster state (world) that the plan has read. The user then learns of a lasting problem, such as a broken corosync
 // link, from the plan and not in the middle of the run.
 
-// previewNodeCount is the number of nodes whose gates must be checked to find all problems of the cluster. A gate
-// ignores its own node, so a broken link between two nodes needs a third node to report it.
+// previewNodeCount is the number of nodes whose gates must be checked to find all problems of the cluster. The gates ignore
+// the node to be drained, so a broken link between pve1 and pve2 shows only in the gates of pve3.
 const previewNodeCount = 3
 
 // previewGates returns a refusal for each lasting problem that would stop the drain of the given nodes. If an earlier
@@ -25,7 +25,7 @@ func (w *world) previewGates(t module.Target, block module.Roll, nodes []string)
 	drained := slices.Collect(maps.Keys(w.ledgers))
 	options := gateOptions{
 		Away: slices.Concat(block.Away, block.Failed, drained),
-		// Tolerate HA maintenance mode on these nodes. Their drains refuse it themselves, unless pxrun has enabled it.
+		// Ours may be in HA maintenance mode. Each drain later checks that it was pxrun that enabled the mode.
 		Ours:   nodes,
 		Policy: blockArgsOf(block.Hosts).gatePolicy(t, nodes),
 	}

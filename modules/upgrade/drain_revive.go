@@ -51,8 +51,8 @@ const reviveAllTimeout = time.Hour
 // up, it reads the drain record there, and revives the guests that the HA manager was to migrate.
 // leaveScript defines the functions "up", which tests that the node is online, and "on NODE COMMAND".
 //
-// It only warns about guests that stay down: a line that begins with module.UndoCaveat becomes a warning. A failure
-// here would keep revertDrainRecordScript from running, which comes later and does fail for such guests.
+// A guest that stays down causes only a warning (a line that begins with module.UndoCaveat), so that the later undo
+// revertDrainRecordScript still runs. That undo tries the guest again, and fails if it stays down.
 const reviveHAScript = `
 if up; then
 	lost=$(on "$1" "cat ` + ledgerFile + `" 2>/dev/null | revive_all "$1" ` + drainrecord.StoredMovesByHA + `) ||

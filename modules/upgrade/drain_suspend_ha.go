@@ -66,7 +66,7 @@ func restoreHACommand(sid, state string) transport.Command {
 
 func suspendHAChangeID(node, sid string) string { return node + "/ha/" + sid }
 
-// planSuspendHA suspends HA for a guest. The evacuation that follows waits until the HA manager has dropped the service.
+// planSuspendHA suspends HA for a guest. A later step of the drain waits until the HA manager no longer tracks the guest.
 // The undo may run on any node with quorum (Anywhere), even after another undo has failed (Apart). Notifications omit it (Minor).
 func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 	sid, state := g.SID(), g.Managed.State

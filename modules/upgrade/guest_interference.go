@@ -41,17 +41,17 @@ func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Mo
 	case g.Node != move.Guest.Node && g.Node != move.Target:
 		return fmt.Sprintf("%s was migrated to %s outside this run", g, g.Node)
 	case known && !runs:
-		if byHand, _ := stoppedOnPurpose(ctx, t, g, since, move.Guest.Node); byHand { // in doubt the move has failed
+		if byHand, _ := stoppedOnPurpose(ctx, t, g, since, move.Guest.Node); byHand { // an unreadable task log proves nothing
 			return g.String() + " was stopped outside this run"
 		}
 	}
 	return ""
 }
 
-// restartedInPlace reports whether somebody has started a guest on the migration's source node since the given Unix
-// time.
+// restartedInPlace reports whether somebody has started a guest on the source node of its failed migration since the given
+// Unix time. It is false if the guest has reached the target and is stopped there (DownOnTarget).
 func restartedInPlace(ctx context.Context, t module.Target, move *moves.Move, since int64) bool {
-	order, _ := readLastOrder(ctx, t, move.Guest.Node, move.Guest.ID, since) // in doubt the move has failed
+	order, _ := readLastOrder(ctx, t, move.Guest.Node, move.Guest.ID, since) // an unreadable task log proves nothing
 	return order == orderStart && !move.DownOnTarget
 }
 
@@ -69,7 +69,7 @@ func wasChangedExternally(ctx context.Context, t module.Target, was guest.Guest,
 	if g.Node != was.Node && !g.ByHA() { // an HA guest may move without a person
 		return true
 	}
-	byHand, _ := stoppedOnPurpose(ctx, t, g, since) // in doubt the start has failed
+	byHand, _ := stoppedOnPurpose(ctx, t, g, since) // an unreadable task log proves nothing
 	timeKnown := since > 0                          // otherwise the stop may be an old one
 	return byHand && timeKnown
 }

@@ -85,15 +85,15 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 			return nil, refusals
 		}
 	}
-	// After a failure, the engine returns a node to service if only changes with Prepares have begun. That must not
-	// happen while a person may be working on it, so neither the wait nor a resumed reservation has Prepares.
+	// Prepares lets the engine revert a change after a failure and return the node to service. That is unsafe once a
+	// person may be working on the node, so only a new reservation sets Prepares.
 	return []module.Change{{
 		ID: HoldID(host), Host: host, Action: module.Run, Imperative: true, Undo: reservationUndo(host), Prepares: !h.resumed,
 		Summary: "verify that the cluster tolerates losing " + host + ", and reserve it", Apply: h.reserve,
 	}, {
 		ID: host + "/handover", Host: host, Action: module.Run, Imperative: true, Risk: module.RiskDisruptive,
 		Summary: "wait until the work on " + host + " is confirmed as done", Apply: h.await,
-		Impact: module.Impact{Excludes: []string{"the manual work"}}, // from the estimated duration
+		Impact: module.Impact{Excludes: []string{"the manual work"}}, // the plan's estimated duration omits this
 	}}, nil
 }
 

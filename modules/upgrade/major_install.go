@@ -79,8 +79,8 @@ func planMajorInstall(ctx context.Context, t module.Target, args majorInstallArg
 	return nil, nil
 }
 
-// majorPackagesRemain reports whether an installation may only look complete. apt may have stopped between two runs of
-// dpkg, after the packages from which the stage is read.
+// majorPackagesRemain reports whether apt may have work left although s.Stage is Installed. Stage considers the versions of
+// only a few key packages, and apt may have been interrupted after installing those.
 func majorPackagesRemain(s major.AptState) bool {
 	if s.Stage != major.Installed || !s.Staging {
 		return false

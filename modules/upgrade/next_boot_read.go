@@ -22,7 +22,7 @@ import (
 
 // nextBoot is the boot state of a drained node.
 type nextBoot struct {
-	start // the node's kernels and pins, and pxrun's note of its last reboot (sent)
+	start // the node's kernels (Boot), its fallback pins (pinned), and pxrun's last reboot request (sent)
 	// drain is nil if the node is in service, or if its record is damaged.
 	drain       *ledger
 	recordErr   error         // why the drain record cannot be parsed
@@ -74,7 +74,8 @@ var nextBootProbe = sync.OnceValue(func() transport.Command {
 	}
 })
 
-// rollbackRead prints a line if a rollback has begun to install packages since the node was drained.
+// rollbackRead prints "begun" if a rollback has begun to install packages since the node was drained. It compares the
+// times of two files: a rollback touches "back" in the package archive, and a drain writes baselineFile.
 var rollbackRead = frame.Read{Name: "rollback", Seconds: 5, Command: `sh -c 'for f in ` + packages.ArchiveDir +
 	`/*/back; do if [ -e "$f" ] && [ ! ` + baselineFile + ` -nt "$f" ]; then echo begun; fi; done'`}
 

@@ -45,7 +45,7 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 		s.Within = s.args.Deadline
 		c.After = s.timetable()
 		c.Varies = true                              // the stages may differ when the plan is applied
-		c.Prose = []string{"then", "without quorum"} // the wording of these rows is not compared
+		c.Prose = []string{"then", "without quorum"} // timetable keys whose text may differ from a saved plan
 		c.Facts = append(c.Facts, s.powerOffFacts())
 	}
 	changes := []module.Change{c}

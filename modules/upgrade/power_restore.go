@@ -55,7 +55,8 @@ type clusterRestore struct {
 }
 
 func planPowerRestore(ctx context.Context, t module.Target, args powerRestoreArgs) ([]module.Change, error) {
-	// While a cluster is stopped, other tasks leave its temporary settings alone. After this task, they no longer need to.
+	// Tasks normally skip settings that a cluster stop has changed, such as noout. This task restores those settings, so
+	// held.Ends lets the later tasks manage them again.
 	held.Ends(t)
 	nodes, err := nodesExceptDead(t, args.Dead)
 	if err != nil {

@@ -49,7 +49,7 @@ func startQDevice(ctx context.Context, t module.Target) error {
 	}})
 }
 
-// startQDeviceScript prints something only if it has started the unit. It leaves a stopped corosync alone, which the unit would pull in.
+// startQDeviceScript prints only if it starts the daemon. If corosync is stopped, it does nothing, as systemd would start corosync too.
 const startQDeviceScript = `grep -Eqs '^[[:space:]]*device[[:space:]]*[{]' /etc/corosync/corosync.conf || exit 0
 systemctl -q is-enabled ` + qdevice + ` && systemctl -q is-active corosync || exit 0
 systemctl -q is-active ` + qdevice + ` || { systemctl start ` + qdevice + ` && echo started; }`

@@ -61,7 +61,7 @@ func unpinFallbackChange(host string, stateAtPlan start, args rebootArgs, d deci
 		}
 		err = removeFallbackPins(ctx, t, host, stateNow)
 		failed, kernelFailed := errors.AsType[fellBackError](err)
-		pxrunRunsOnNode := d.own // such a run resumes with nobody reading its plan, so it must fail to be noticed
+		pxrunRunsOnNode := d.own // the run then resumes unattended after the reboot, so a warning would go unnoticed
 		if kernelFailed && planShowsFailure && !pxrunRunsOnNode {
 			t.Warn(host, failed.summary()+". To roll back the rest of the upgrade: pxrun apply rollback")
 			return nil

@@ -52,8 +52,8 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 
 // deferredStopChanges plans three steps: check that the node may reboot, shut the guests down, and ensure that they are down.
 //
-// If the run fails before the reboot, the guests must start again. The engine reverts the shutdowns only if every change
-// that has begun since is marked as a preparation, so all three steps set Change.Prepares.
+// All three steps set Change.Prepares, so that the guests start again if the run fails before the reboot. Once a later
+// change without Prepares has begun, the engine no longer reverts the shutdowns.
 func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs) []module.Change {
 	drain := emptying{
 		node: node, w: w, old: record, workers: record.Deferred.Workers,
@@ -66,7 +66,7 @@ func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs)
 	}
 	for i := range shutdowns {
 		shutdowns[i].Prepares = true
-		// Interim has the shutdown reverted even if the installed update keeps the node out of service.
+		// After a failure, restart the guest even if the installed update keeps the node out of service.
 		shutdowns[i].Interim = true
 	}
 	checkGates := module.Change{

@@ -46,7 +46,7 @@ func (e emptying) thenAwaitRestartedServers(c module.Change, plans ...rolling.Pl
 	return c
 }
 
-// awaitServers keeps the next node from beginning while a server of this one still boots.
+// awaitServers waits until the node's restarted servers provide their services, before the next node is drained.
 func (f filling) awaitServers(ctx context.Context, t module.Target) error {
 	for _, entry := range f.l.Servers() { // f.l is the drain record
 		g, exists := f.guest(entry.SID)
@@ -86,7 +86,7 @@ func awaitTests(ctx context.Context, t module.Target, node, what string, tests [
 	return onlyWarn(ctx, t, err)
 }
 
-// awaitScript waits until all tests pass, and meanwhile repeats the logins to remote disks. Its status says whether they did.
+// awaitScript waits until all tests pass, and meanwhile retries the logins to remote disks. It fails after serverBootTimeout.
 func awaitScript(tests []string) string {
 	return fmt.Sprintf(`(
 	end=$(($(date +%%s) + %d))

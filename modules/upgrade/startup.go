@@ -15,9 +15,8 @@ import (
 // task startall starts the database, waits 30 seconds, and starts the web VM. Its task stopall stops them in reverse.
 // This file keeps that order when a drain (type emptying) stops guests, and when the return to service (type filling) starts them.
 //
-// pxrun adds one rule: a "server", such as a VM that provides a storage, starts before the guests that need it. If the database
-// needs a server, that server gets Startup.Rank 1 and Startup.Lead 1, which means "one place ahead of order 1".
-// Ordinary guests have a Lead of 0.
+// pxrun adds one rule: a "server", such as a VM that provides a storage, starts before the guests that need it. A server that is
+// moved forward for this starts Startup.Lead places before the order Startup.Rank. For other guests, Lead is 0.
 
 // isSmallCluster reports whether the site is a single node, two without a QDevice, or two of which one is a spare (a node
 // that the run skips because it is off). There, most guests stop instead of migrating, as in a plain reboot. So pxrun
@@ -114,5 +113,5 @@ func (f filling) maxParallelStarts(g guest.Guest) int {
 	if slices.ContainsFunc(f.w.Guests, delaysSameOrder) {
 		return 1
 	}
-	return max(f.args.Parallel, 2) // Parallel limits migrations, so it may only raise the number of starts
+	return max(f.args.Parallel, 2) // as many as may migrate at once, but at least two
 }

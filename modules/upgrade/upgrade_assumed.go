@@ -23,7 +23,7 @@ import (
 
 var _ readiness.Assumer = (*upgradeArgs)(nil)
 
-// assumedKernel matches kernelPackage, and is not a real package.
+// assumedKernel is a made-up package name that the boot checks recognize as a kernel (by the pattern kernelPackage).
 const assumedKernel = "proxmox-kernel-0"
 
 // AssumeKernelUpdate returns the imaginary installation of a kernel, which requires a reboot.
