@@ -22,7 +22,7 @@ import (
 // boot, and select the old kernel for later boots. The "lasting pin" keeps a node off a kernel that was rolled back.
 // Before a drained node returns to service, pxrun reads its boot state (type nextBoot) and takes three steps:
 //
-//  1. If there is a hazard, remove the fallback pins, because removing them later would overwrite a pin that fixes it.
+//  1. If there is a hazard, remove the fallback pins, because a later removal could undo a manual pin on the old kernel.
 //  2. Correct the lasting pin.
 //  3. Refuse the hazards that remain, unless the user has accepted them.
 
