@@ -33,7 +33,8 @@ func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.Sta
 	d := demandOf(ctx, t, s, withoutHeld)
 	d.Unsure = !allPackagesKnown
 
-	// A reboot is certain only if the package that needs it cannot drop out of the upgrade.
+	// A reboot is only possible, and not certain, if the package that needs it may drop out of the upgrade: because of a hold,
+	// because the list is an estimate from the versions that another cluster has tested, or because the repositories change.
 	sourcesWillChange := planned(t, forecast.Sources)
 	holdsPackages := len(withoutHeld.Installs) < len(s.Upgrade.Installs)
 	packagesMayDropOut := holdsPackages || s.EstimatedFromStaging() || sourcesWillChange
@@ -55,8 +56,7 @@ func installsOnlyShownPackages(c module.Change, s packages.State) bool {
 	return !isForecast || onlyAwaitsDownload
 }
 
-// demand returns the demand of a rollback. The packages that it removes require no drain: they came with the upgrade, so
-// no older guest depends on them.
+// demand returns the demand of a rollback. Removals need no drain, because they only remove what the upgrade has added.
 func (plan rollback) demand(ctx context.Context, t module.Target) packages.Demand {
 	d := demandOf(ctx, t, plan.state, packages.Simulation{Installs: plan.Packages.Installs})
 	const newerKernelInstalled = "kernel" // the code of that reason for a reboot

@@ -87,7 +87,7 @@ func (a downgradeArgs) intent() rollbackIntent {
 
 // planDowngrade has three cases:
 //
-//  1. Nothing is left to roll back, or an earlier task plans the same rollback. At most a kernel remains to be removed.
+//  1. Nothing is left to roll back, or an earlier task plans the same rollback. Only predictKernelRemoval may add a change.
 //  2. An installation is still running on the host. The change is a forecast, and the packages are not checked yet.
 //  3. Otherwise the rollback is checked, and planned with its exact packages.
 func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]module.Change, error) {

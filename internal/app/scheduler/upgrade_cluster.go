@@ -53,7 +53,7 @@ func (w *worker) adoptApprovalOf(part *controller.Part) {
 		return
 	}
 	if part.PlansAtStart {
-		// The plan was shown before the first wave had determined the package versions, so the run needs a new plan.
+		// Drop the approved plan, because it was made before the first wave had determined the package versions.
 		part.Request.Saved = nil
 	}
 	w.approvedRequest = &part.Request
@@ -91,7 +91,7 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, state schedule.Me
 	if begunBeforePlan {
 		claim.Run = w.unfinishedRunID(ctx, state)
 	}
-	// A dead process may have left an expired claim. These two reads are needed to record how its run has ended.
+	// If a dead process has left a claim, its outcome is recorded below. That needs its run's record and the installed versions.
 	lastRun, _ := w.readRunRecord(ctx, state.OpenRun(state.Now))
 	versions := w.fingerprintAfter(ctx, lastRun)
 
@@ -101,7 +101,7 @@ func (u *Upgrade) claimCluster(ctx context.Context, w *worker, state schedule.Me
 		if entry.Claim != nil && !entry.Claim.Live(now) {
 			entry.Settle(outcomeOfExpiredClaim(entry.Claim, lastRun, versions, now))
 		}
-		// The entry is newer than state, but only state includes the outcome of a manual `pxrun resume`.
+		// Either source may miss a success: state was read earlier, and the board's entry does not show a manual `pxrun resume`.
 		boardShowsSuccess := entry.Green != nil
 		alreadyUpgraded = begunBeforePlan && (boardShowsSuccess || state.LastRunSucceeded())
 		if alreadyUpgraded {

@@ -100,7 +100,7 @@ func (s *Scheduler) unfinishedRunID(ctx context.Context, m schedule.Member) stri
 	if err != nil {
 		return ""
 	}
-	const hasPlan = true                                // the board gets a run's ID only when its plan is approved
+	const hasPlan = true                                // id comes from the board, which lists only runs with an approved plan
 	deferred := record.History.Status == event.Deferred // it has postponed some nodes on purpose
 	incomplete := !deferred && controller.Incomplete(record.Info, hasPlan)
 	halfway := incomplete && s.describeReplacement(record) == "" // no later run has done its work

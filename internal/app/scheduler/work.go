@@ -64,7 +64,7 @@ func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
 	if w.controller.ScheduleMemory(w.siteRequest, w.sch.Name).Lost > 0 { // an earlier run did not succeed
 		_ = w.refreshOutcome(ctx) // a person may have finished that run; handleDueRun reports an unreadable board
 	}
-	defer w.wakeMonitor()       // another controller may have done the run, and so begun a soak
+	defer w.wakeMonitor()       // the next tick checks whether a run, here or on another controller, has begun a soak
 	began := w.controller.Now() // later scheduled runs are for later processes, which read the files anew
 	progress, err := loadOrCreateCursor(dir, w.sch, began)
 	for finished := true; finished && err == nil; {

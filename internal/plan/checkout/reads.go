@@ -28,8 +28,8 @@ const (
 	Secret
 	// loadedFile is a file that was passed to File with its text. Both checkouts must read it.
 	loadedFile
-	// namedFile is a file that a task's arguments name. Such files are discovered at varying times, so they are compared only
-	// if both checkouts know them.
+	// namedFile is a file that a task's arguments name. One checkout may not have evaluated those arguments yet, so the file
+	// is compared only if both have read it.
 	namedFile
 )
 
@@ -81,8 +81,8 @@ func (r *Reads) add(name string, kind Kind, content func() string) bool {
 	return true
 }
 
-// Loaded marks the end of loading the site. Later runbook arguments are ignored: they come from a script that calls
-// other runbooks.
+// Loaded marks the end of loading the site. From then on, Value ignores "--arg" names: they come from a script that calls
+// another runbook, and not from the user.
 func (r *Reads) Loaded() {
 	if r != nil {
 		r.mu.Lock()

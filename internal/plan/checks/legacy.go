@@ -18,7 +18,7 @@ import (
 // Overrides are a task's old override arguments, which predate acceptances. Each keeps its released meaning: it
 // applies only to that task, and may excuse a problem that cannot be accepted.
 type Overrides struct {
-	// Ignore lists problems by their old names (Problem.Legacy). Decided maps such names to the user's reasons.
+	// Ignore lists the problems to excuse, by their old names (Problem.Legacy). Decided does the same, with a reason for each name.
 	Ignore  []string
 	Decided map[string]string
 	// Tolerate are nodes that may be down or in maintenance. TolerateAll are nodes whose problems are all excused.
@@ -62,11 +62,11 @@ func (p Policy) withLegacyList(argument string, words []string, matches func(wor
 
 func hasLegacyName(name string, p Problem) bool { return p.Legacy == name }
 
-// isOnNode reports whether a problem belongs to a node. LegacyNode is set if earlier releases blamed another node than
-// Problem.Node.
+// isOnNode reports whether earlier releases blamed a problem on a node. They blamed LegacyNode if it is set, and otherwise Node.
 func isOnNode(node string, p Problem) bool { return cmp.Or(p.LegacyNode, p.Node) == node }
 
-// isAbsence reports whether a problem only says that the node is down or in maintenance, or follows from that.
+// isAbsence reports whether a problem only says that the node is down or in maintenance, or follows from that. A running
+// node that has left the cluster ("membership") counts only if the reporting check has named it in LegacyNode.
 func isAbsence(node string, p Problem) bool {
 	switch p.Check {
 	case "ceph", "ha": // tolerate never excused these, even if an absent node caused them

@@ -22,11 +22,11 @@ type Task struct {
 	// Makes are the names of the objects that the task would create. Uses has one line for each value in its arguments.
 	Makes []string
 	Uses  string
-	// Unreached means that the task failed only because a host is unreachable, and that the task does not need all of its hosts.
-	// Nothing is wrong with the task itself, so Explains does not count it as a failed prerequisite.
+	// Unreached means that the task failed only because of an unreachable host that it can do without. Its objects from
+	// earlier runs still exist, so Explains does not count it as a failed prerequisite.
 	Unreached bool
 
-	moduleTraits traits.Traits // their Makes is the kind of object, and not its name
+	moduleTraits traits.Traits // what the module declares, such as the kind of object that it creates
 }
 
 // Explains reports whether the failure of t may have caused a later task's problem, whose text is saw. Either t is a prerequisite
@@ -64,8 +64,8 @@ func (t Task) isPrerequisiteOf(later Task) bool {
 	return (t.moduleTraits.CreatesCluster && worksOnCluster) || slices.Contains(later.moduleTraits.DependsOn, t.Module)
 }
 
-// ExclusionExplains is like Explains for a task t that is excluded from the run, and has usually done its work in an earlier
-// run. With byName, the later task must name an object that t creates. The caller tries that strict test first.
+// ExclusionExplains is like Explains for a task t that a flag such as --only excludes from the run. With byName, it is not
+// enough that t is a prerequisite: the later task must name an object that t creates.
 func (t Task) ExclusionExplains(later Task, saw string, byName bool) bool {
 	if t.isOnOtherHostThan(later) {
 		return false

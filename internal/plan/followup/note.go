@@ -26,13 +26,13 @@ type Note struct {
 	// Host and Item are those of Step in a change, and of FollowUp in a completion. Host is "" for a task that runs once.
 	Host string `json:"host,omitempty"`
 	Item string `json:"item,omitempty"`
-	// Machine is where the change was made, and Limit the hosts to which its run was limited.
+	// Machine is the host that was changed, which differs from Host if the task delegates. Limit is the run's --limit.
 	Machine string   `json:"at,omitempty"`
 	Limit   []string `json:"limit,omitempty"`
 	// Withdraws cancels one change with the same Token, Host, Item and Machine.
 	Withdraws bool `json:"withdraws,omitempty"`
 
-	// The next four fields recognise an item in a later run, when its position in a list may have changed.
+	// Item is a key of for_each. In a list it is an index, which an edit may shift. The next four fields find the item again.
 
 	// Digest identifies the value of Item if Item is an index, and Length is the length of its list, if known.
 	Digest string `json:"digest,omitempty"`

@@ -28,7 +28,7 @@ type file struct {
 	link, executable bool
 }
 
-// newObjectHash starts the ID of a git object, with the algorithm of a commit ID. Without a commit, that is SHA-256.
+// newObjectHash hashes a git object's header; the caller adds the content. It uses SHA-1 if commit is a SHA-1 ID, else SHA-256.
 func newObjectHash(commit, kind string, size int64) hash.Hash {
 	h := sha256.New()
 	if len(commit) == 2*sha1.Size {

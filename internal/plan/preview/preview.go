@@ -39,9 +39,9 @@ type Tracker struct {
 	// RealSleeps makes the script's sleeps real until the first change is planned. Up to then, everything that the script
 	// reads is accurate.
 	RealSleeps bool
-	// PlanIsBinding means that the user is applying a saved plan that has no gaps. This preview must not find gaps that the release
-	// which saved the plan did not look for. So Doubt assumes, as earlier releases did, that a change on one machine cannot affect
-	// a read on another.
+	// PlanIsBinding means that the user is applying a saved plan without gaps, so the run refuses any change that it does not show.
+	// The plan may come from an earlier release, which assumed that a change on one machine cannot affect a read on another.
+	// Doubt then assumes the same, so that it adds no gap to that plan.
 	PlanIsBinding bool
 
 	mu               sync.Mutex

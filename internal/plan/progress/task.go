@@ -71,9 +71,9 @@ func addTaskEntry(task *Task, e Entry, position int) {
 		task.addSuccess(e.Change, position)
 		addItems(task.UnchangedItems, e.Change)
 	case Reverted:
-		// An undo of the task's hook, such as the rollback of a snapshot, may have reverted the item's changes. If another run
-		// has executed that undo, its entry may follow all entries of this run, even if a resume has completed the task since.
-		// A task that is done therefore keeps its changes.
+		// A hook's undo, such as the rollback of a snapshot, may have reverted the item's changes, so they no longer count as made.
+		// A task that is done keeps them, because a resume may have completed it after the undo. The order of the entries does not
+		// show that: an undo that another run has executed may be listed last, whenever it ran.
 		if !task.IsDone() {
 			maps.DeleteFunc(task.Made, func(id string, _ int) bool { return belongsToItem(id, e.Item) })
 		}

@@ -72,8 +72,8 @@ func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choi
 	}
 }
 
-// afterPolicyOption returns the invocation as if the user had copied the first option's HCL into the site. That HCL has a
-// defaults block, and replaces the overrides of the original command.
+// afterPolicyOption returns the invocation as if the user had copied the first option's HCL into the site. The site then has
+// a defaults block and the original command's overrides, so the second option's HCL need not repeat them.
 func (in Invocation) afterPolicyOption() Invocation {
 	in.Accept, in.Arguments = nil, nil
 	in.HasDefaults = true

@@ -33,7 +33,7 @@ type Traits struct {
 	Guards bool
 	// NeedsEveryNode means that a runbook with this module never skips an offline node, even if that problem is accepted.
 	NeedsEveryNode bool
-	// Finds means that the module's warnings are listed as findings. By default, only those of modules that declare a state are.
+	// Finds means that the module's findings (package finding) are listed even if its Spec.Purpose is not module.State.
 	Finds bool
 
 	// Part is the phase in which a recovery applies the module's tasks.

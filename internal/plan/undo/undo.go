@@ -100,8 +100,8 @@ type Recorder interface {
 // Inputs are the saved data that the Lua function of an undo needs when it finally runs.
 type Inputs struct {
 	Origin
-	// Keepers are names of hosts, and are unrelated to the interface Keeper. If the Origin is not Trusted, any of these
-	// hosts could have forged it. The function may then send text from it only to them, so a forgery reaches no other host.
+	// Keepers are the hosts that may store a copy of the Origin, and so could forge it: Origin.Host and the hosts of its cluster.
+	// Unless the Origin is Trusted, the function may send the Origin's text only to these hosts.
 	Keepers []string
 	// LoadText gives what SaveUndoText has stored in the undo's run; "" if this machine does not have it.
 	LoadText func(name string) string
