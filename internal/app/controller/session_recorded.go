@@ -100,7 +100,7 @@ func (s *session) setEngineHistory(cfg *engine.Config, past *event.History) {
 	cfg.Past = past
 	cfg.Edited = s.edited
 	cfg.OnDoubt = s.req.OnDoubt
-	// Replay means that an unedited run continues without checking its earlier reads, and without asking.
+	// Directly after a crash, an unedited run trusts what it read before the crash, and asks the user nothing.
 	cfg.Replay = s.followsCrash
 	if cfg.Redial != nil && past != nil {
 		for host, address := range past.Addresses {
@@ -138,9 +138,9 @@ func (s *session) mirrorTo(run *journal.Run) *records.Mirror {
 	})
 }
 
-// pendingUndosOfOtherRuns returns the temporary changes that other runs have left on the cluster. A task that reverts
-// such a change permanently also clears its undo. Runs that share no file with this run are ignored, because their
-// host names may mean other machines.
+// pendingUndosOfOtherRuns returns the undos of the temporary changes that other runs have left. If a task of this run
+// reverts such a change, its undo is no longer pending. Runs that share no site file with this run are ignored, because
+// their host names may mean other machines.
 func (s *session) pendingUndosOfOtherRuns(run *journal.Run) []event.Pending {
 	store, err := s.c.Store()
 	if err != nil {

@@ -80,7 +80,8 @@ func (s *session) revokedAccess(ctx context.Context, task engine.TaskPlan) (name
 			conns[host], _ = conn.(transport.Conn)
 		}
 	}
-	// surveyAccess lists the undeclared access. For the task's own kind, it must do so even if the site declares none.
+	// surveyAccess lists undeclared access, but skips kinds (such as API tokens) that the site never declares.
+	// isKindOfTask makes it list the kind that this task manages anyway.
 	isKindOfTask := func(kind rights.Surveyor) bool { return slices.Contains(kind.Granting(), task.Module) }
 	for _, right := range s.surveyAccess(ctx, conns, nil, isKindOfTask) {
 		if readFailed := right.Object == rights.Unread; readFailed {

@@ -61,7 +61,7 @@ func (c *Controller) siteMatcher(ctx context.Context, r Request) func(journal.Me
 			return true
 		case !siteSpecified:
 			return false
-		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, isMissingFile): // rule 2; an outline lists the blocks of files
+		case len(m.Files) == 0 || slices.ContainsFunc(m.Files, isMissingFile): // rule 2
 			return m.Cluster == "" || slices.Contains(readOutline(paths...).names, "cluster."+m.Cluster)
 		}
 		return c.isCopyOfSite(ctx, r, m)
@@ -81,7 +81,7 @@ func (c *Controller) isCopyOfSite(ctx context.Context, r Request, m journal.Meta
 	return len(recorded) > 0 && containsAll(hostsOf(r), recorded)
 }
 
-// realPath is absolute, and has no links in its folder. A link to a file stays, since several sites may link to one file.
+// realPath makes path absolute and resolves symlinks to folders. It keeps a symlink to a file, since sites may share its target.
 func realPath(path string) string {
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute

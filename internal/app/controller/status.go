@@ -61,7 +61,7 @@ func (c *Controller) Monitor(sites ...Site) *Monitor {
 	return m
 }
 
-// Open loads the sites, shows their problems, and counts their clusters. Without it, Read loads them and returns problems as values.
+// Open loads the sites, shows their problems, and counts their clusters. It is optional: Read loads any site that is not open.
 func (m *Monitor) Open(ctx context.Context) (clusters int, err error) {
 	for _, s := range m.sites {
 		if err := m.open(ctx, s, m.c.showProblems); err != nil {
@@ -139,7 +139,7 @@ func (m *Monitor) Read(ctx context.Context, ready func(ClusterStatus)) []Cluster
 		wg.Go(func() { bySite[i] = m.readClustersOfSite(ctx, s, announce) })
 	}
 	wg.Wait()
-	// An accept block of the site is stale if its problem is gone. It may cover several clusters, so that is certain only now.
+	// An accept block is stale if none of the clusters that it covers has its problem, so all clusters must be read first.
 	for i, s := range m.sites {
 		for j := range bySite[i] {
 			r := &bySite[i][j].Report

@@ -35,7 +35,7 @@ const (
 
 var errReadinessLate = errors.New("planning timed out; use pxrun schedule check, which has a longer timeout")
 
-// cachedReadiness holds a monitor's last answers for a cluster.
+// cachedReadiness holds a cluster's last readiness (the field answers) and its last forecast.
 type cachedReadiness struct {
 	answers     []readiness.Readiness
 	forecast    failure.Forecast
@@ -43,7 +43,7 @@ type cachedReadiness struct {
 	until       time.Time
 }
 
-// readWithReadiness reads a cluster's status. m.Readiness asks for both answers, and m.Failures for the forecast in any case.
+// readWithReadiness reads a cluster's status. m.Readiness adds the readiness and the forecast; m.Failures alone, only the forecast.
 // planner is a copy of the monitor's controller, in which the plans of all clusters share the work of loading the site.
 func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
 	if !m.Readiness {

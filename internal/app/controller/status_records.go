@@ -53,9 +53,9 @@ func (s *ClusterStatus) addWarning(f pve.Finding) {
 	s.Report.Findings = append(s.Report.Findings, f)
 }
 
-// addTemporaryChanges sets status.Left from the local journals. These may be out of date in two cases: the nodes list
-// newer records, or there are temporary changes, which another controller may have reverted. It then pulls the records
-// from the nodes, and looks again.
+// addTemporaryChanges sets status.Left to the temporary changes that the local journals show as not reverted. If there are
+// any, another controller may have reverted them. In that case, or if the nodes list newer records, it fetches the
+// records from the nodes and sets status.Left again.
 func (m *Monitor) addTemporaryChanges(
 	ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, lookout *records.Lookout, status *ClusterStatus,
 ) {
@@ -110,8 +110,8 @@ func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster)
 	return slices.DeleteFunc(slices.Clone(pending), isUnrelated), err
 }
 
-// undoConcernsCluster reports whether an undo runs on a node of the cluster, or is about one (its Subject). A host outside
-// all clusters has no status of its own, so what hooks and scripts have left there concerns every cluster.
+// undoConcernsCluster reports whether a cluster's status shows a pending undo: one that runs on or is about one of its nodes.
+// Hosts outside all clusters have no status, so every cluster also shows the undos of hooks and scripts about those hosts.
 func undoConcernsCluster(p event.Pending, site *inventory.Site, cluster *inventory.Cluster) bool {
 	if slices.Contains(cluster.Nodes, p.Undo.Host) || slices.Contains(cluster.Nodes, p.Subject()) {
 		return true

@@ -43,7 +43,7 @@ func (c *Controller) StalledFinding(doc *runbooks.Document, r Request, sch sched
 		cause = "the run on " + entry.Claim.Controller + " has not finished"
 		remedy = "check that run: pxrun runs show " + cmp.Or(entry.Claim.Run, "last") + c.Hint(r)
 	case len(entry.History) > 0 && !count.Counted.After(entry.Settled):
-		// Settled is the due time of the latest run with an outcome. No later run was counted, so that outcome is the cause.
+		// Runs up to the due time entry.Settled have an outcome. That includes the last counted run, so show the latest outcome.
 		outcome := entry.History[len(entry.History)-1]
 		cause = "last result: " + string(outcome.Status)
 		if outcome.Reason != "" {

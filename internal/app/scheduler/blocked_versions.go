@@ -71,11 +71,11 @@ func (s *Scheduler) withRejections(
 
 // inherited returns own, the blocked versions of cluster, plus those of the clusters in ahead.
 //
-// The origin of an entry is the cluster that has rolled the version back. Suppose that this is "test", and that "staging"
-// has inherited a copy. That copy is ignored in two cases:
+// Suppose that the cluster "test" has rolled a version back. It is the origin of that entry, and "staging" has inherited a
+// copy. A user can mark either entry as unblocked, and that mark is inherited too. The copy on staging is ignored:
 //
-//   - test never takes its own entry back from staging.
-//   - "prod" ignores it if test's own list was read, so that unblocking the version on staging does not unblock it on prod.
+//   - by test, which has the original;
+//   - by a third cluster, if all has the list of test. The original then decides, even if the copy was unblocked.
 func (all blockedByCluster) inherited(cluster string, own packages.Rejections, ahead []string) packages.Rejections {
 	for _, other := range ahead {
 		own = own.Inherit(other, lists.Filter(all[other], func(r packages.Rejection) bool {

@@ -30,16 +30,16 @@ type cursor struct {
 	// Description is the runbook, cluster and arguments (Schedule.Terms) at the last check. A change needs a new approval,
 	// and so causes a check at once.
 	Description string `json:"terms,omitempty"`
-	// Settings is a hash of the site's settings that an approval covers. It is updated between the request for approval and
-	// the due time. A change also causes a check at once.
+	// Settings is a hash of the site's settings that an approval covers. While a run that needs an approval is pending but
+	// not yet due, ticks compute the hash again. A change also causes a check at once.
 	Settings string `json:"settings,omitempty"`
 	// Failing is since when the board cannot be reached.
 	Failing time.Time `json:"failing,omitzero"`
 	// SawRunInProgress says that the cluster had a scheduled run when the board was last read. That run may reboot the only
 	// node, so an unreachable board is not reported at once.
 	SawRunInProgress bool `json:"claimed,omitempty"`
-	// Orphan is true if an earlier run may still need a takeover: the timing changed while a run was pending, or this
-	// machine first saw the schedule shortly after a due time.
+	// Orphan says that a run that was due before this cursor was created may need a takeover. Either the cursor was reset
+	// while a run was pending, or this machine first saw the schedule shortly after a due time.
 	Orphan bool `json:"orphan,omitempty"`
 	// Soak is the state of the job that watches an upgraded cluster; other jobs leave it empty.
 	Soak soakMonitorState `json:"soak,omitzero"`

@@ -19,10 +19,9 @@ import (
 // a local record of each schedule, its memory. At each tick of the timer, it looks for remembered schedules that are gone, and
 // notifies the user.
 //
-// But "nightly" may only have been renamed. pxrun has to guess that from the schedules that are new in the site:
-//
-//   - The successor is a new schedule with the same runbook and cluster. It takes over the memory, and no message is sent.
-//   - The heirs are all new schedules that might be "nightly". If "nightly" was paused, they are all paused too.
+// But "nightly" may only have been renamed. A new schedule with the same runbook and cluster counts as its successor: it gets
+// the memory, and no message is sent. The new name is only a guess, so a pause of "nightly" passes to every new schedule
+// that could be the renamed one. These schedules are the heirs (see heirsOf).
 
 // reportGone handles each schedule that was active at the last tick and no longer is. Call it before keepLastGood replaces the
 // copy of the site's previous files, which sendWithPreviousSite needs.
@@ -45,7 +44,7 @@ func (s *Scheduler) retireSchedule(ctx context.Context, name string, memory sche
 
 	var err error
 	if successor, renamed := s.successorOf(memory); renamed {
-		// No run of the successor was due before it was enabled. That time is set back a little, to include a run of this minute.
+		// Due times before memory.Enabled do not count as missed. With firstLookBack, a run that is due this minute still counts.
 		memory.Enabled = s.controller.Now().Add(-firstLookBack).UTC()
 		err = s.controller.SaveScheduleMemory(s.siteRequest, successor.Name, memory)
 	} else {

@@ -120,8 +120,8 @@ func (w *worker) reportRunOfRemoved(ctx context.Context, name string, claim sche
 	return err
 }
 
-// collectMessages moves the board's messages to this machine's local outbox. Hosts without a cluster need that: once their last
-// schedule is removed, outbox.Flush, which sends the waiting messages, no longer reads their board.
+// collectMessages moves the board's unsent messages to this machine's outbox. It is for the board of the hosts outside any
+// cluster: outbox.Flush, which sends the messages, stops reading that board once its last schedule is removed.
 func (w *worker) collectMessages(ctx context.Context) error {
 	var items []outbox.Item
 	err := w.board.Update(ctx, func(b *schedule.Board, _ time.Time) error {

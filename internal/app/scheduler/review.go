@@ -25,7 +25,7 @@ import (
 const (
 	// reviewPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
 	reviewPrefix = "review@"
-	// reviewEvery is just under an hour, because loadOrCreateCursor takes a time further in the future for a wrong clock.
+	// reviewEvery must be under an hour, because loadOrCreateCursor resets a cursor whose NotBefore is an hour or more ahead.
 	reviewEvery = 59 * time.Minute
 	// outageGrace lets a single node reboot before a failed review is reported.
 	outageGrace = 15 * time.Minute

@@ -22,7 +22,7 @@ func (w *worker) recordOutcome(ctx context.Context, claim schedule.Claim, outcom
 	outcome.Reason = w.controller.Secrets.Redact(outcome.Reason)
 	err := w.writeOutcomeToBoard(ctx, claim, outcome, notifyEvent)
 	if w.skippedByWave != nil && w.skippedByWave.heldDuringSoakWait {
-		w.outbox.Flush(ctx) // This may be a manual command, in a site that has no timer to send the message later.
+		w.outbox.Flush(ctx) // Send recordWaveSkip's message now: after a manual command, there may be no timer to send it.
 	}
 	return err
 }

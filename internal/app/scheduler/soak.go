@@ -70,8 +70,8 @@ func (w *worker) closeSoak(ctx context.Context, r schedule.Rollout) error {
 		return w.soakStore().Update(ctx, (*soak.Record).ForgetIncidents)
 	}
 	unaccepted := soak.Unaccepted(w.incidentsSinceUpgrade(ctx, m, record, readWrite), w.policy(w.sch.Cluster))
-	// The argument true also stores incidents that may be temporary, such as a silent guest agent. Normally each check detects those
-	// again, but the next baseline will include them, so that they no longer count as incidents.
+	// With true, Remember also stores incidents that may be temporary, such as a silent guest agent. Later checks could not
+	// detect them again, because a fault that is already in the new baseline is not an incident.
 	return w.soakStore().Update(ctx, func(stored *soak.Record) { stored.Remember(unaccepted, true) })
 }
 

@@ -23,8 +23,8 @@ import (
 // Suppose that the cluster "test" was upgraded, and "prod" is next. Then w is the worker of test, soaking is what the monitor
 // has read from test, and waiting is a worker for prod.
 
-// updateSoakAlert notifies the first fault of a soak, and the first permanent fault. A crash loop thus sends one
-// message.
+// updateSoakAlert notifies the first fault of a soak. If that fault may be temporary, it also notifies the first permanent
+// one, such as a crash. A guest that keeps crashing thus causes only one message.
 func (w *worker) updateSoakAlert(ctx context.Context, soaking schedule.Member, state *soakMonitorState) {
 	alerted := state.AlertID != ""
 	becamePermanent := hasPermanentFault(soaking) && !state.AlertIsPermanent
@@ -46,8 +46,8 @@ func (w *worker) sendSoakAlert(ctx context.Context, soaking schedule.Member, sta
 	}
 	hold.Blocker = w.sch
 	hold.Blocked = waiting.sch
-	// updateAndNotify also checks whether the waiting schedule has stalled, that is, whether too many runs in a row have not
-	// succeeded. With waves, that check learns of the hold from skippedByWave.
+	// updateAndNotify, below, also counts the waiting schedule's unsuccessful runs. Its classifySkip needs skippedByWave to
+	// decide whether a run that the waves have skipped counts.
 	if waiting.sch.Wave != nil {
 		waiting.skippedByWave = &waveSkip{Admission: schedule.Admission{Hold: hold}, rollout: schedule.Rollout{soaking}}
 	}

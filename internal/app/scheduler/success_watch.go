@@ -120,7 +120,7 @@ func (w *worker) reportOverrun(e *schedule.Entry, overdue, now time.Time, post p
 	if w.sch.Blocked(e, overdue) != "" { // A pause or blackout would have prevented the later run anyway.
 		return
 	}
-	if w.sch.Wave != nil && !pastDeadline { // A wave has many start times for one upgrade, which is already running.
+	if w.sch.Wave != nil && !pastDeadline { // In a wave, the later due time is only another chance to start the same upgrade.
 		return
 	}
 	w.reportDelayedRun(running, overdue, now, post)
