@@ -88,7 +88,7 @@ func (a attributes) isNull(name string) bool {
 	return given && a.eval(attr.Expr).IsNull()
 }
 
-// checkAcceptedGuest warns if a problem name has "101" instead of "vm101" or "ct101", and so matches no problem.
+// checkAcceptedGuest warns of a name such as "locked:101". Its form is "locked:GUEST", where GUEST must be "vm101" or "ct101".
 func (l *loader) checkAcceptedGuest(name string, at hcl.Range) {
 	parts := strings.Split(name, ":")
 	for _, form := range checks.EntryFor(name).Forms {

@@ -22,7 +22,7 @@ import (
 // cause, and an override, which accepts the risk. Both are text. permit.FixOf and permit.OverrideOf say where the module has
 // put settings in that text.
 
-// rewriteFix is used only for built-in tasks, so it does not need the parsing that fixSettings does for third-party modules.
+// rewriteFix translates the fix in the refusal of a built-in task.
 func (a advice) rewriteFix(r *module.Refusal) string {
 	return a.translate(r.Fix, permit.FixOf(r).Settings())
 }

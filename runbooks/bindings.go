@@ -144,8 +144,8 @@ func (l *loader) checkResultsOf(b *binding, sc scope, at hcl.Range) diag.List {
 		if use.env != b.env {
 			continue // The result is passed in as an argument, which was checked in the calling runbook.
 		}
-		// Check the reference as if it were written here. Despite its name, `later` is true for every task of the runbook,
-		// so it excludes only unknown names, which checkTaskNames reports.
+		// Check the reference as if it were written here. sc.tasks.later reports whether the runbook has the task at all.
+		// If it does not, checkTaskNames reports the error.
 		diags := l.checkTask(*use.reference, sc)
 		if existsButUnavailable := diags != nil && sc.tasks.later(use.name); existsButUnavailable {
 			return diag.Error(diags[0].Summary, fmt.Sprintf("%s depends on %s (%s). %s",

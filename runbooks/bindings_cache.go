@@ -11,11 +11,11 @@ import (
 )
 
 // A binding is a local value or a runbook argument that is evaluated only when another expression, the consumer, uses it.
-// This file computes a binding's value. How long the value is cached depends on what the binding reads:
+// This file computes a binding's value, and caches it in one of three ways:
 //
-//	dir  = "/srv/${self.name}"    1. neither facts nor results: for the whole run, in binding.cache
-//	out  = task.a.stdout          2. an alias of a result: not at all, because the value depends on the consumer
-//	text = upper(task.a.stdout)   3. facts or results: only while one consumer is evaluated, in the map `evaluated`
+//	dir  = "/srv/${self.name}"    1. Uses no facts or results: cached for the whole run, in binding.cache
+//	out  = task.a.stdout          2. Is an alias of a result: never cached, because it varies by consumer (see throughAlias)
+//	text = upper(task.a.stdout)   3. Uses facts or results: cached while one consumer is evaluated, in the map `evaluated`
 
 // value returns the binding's value. consumerUsage says where the consumer is, and how it reads the results of tasks.
 func (b *binding) value(current engine.Scope, consumerUsage resultUsage, evaluated map[*binding]bindingResult) bindingResult {

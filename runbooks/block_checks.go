@@ -47,7 +47,7 @@ func (bu *builder) checkSections(b *hcl.Block, pos position, body, rescue, alway
 }
 
 func (bu *builder) hasRollingOrBuiltIn(steps []engine.Step) bool {
-	// Both fields hold the path of the enclosing built-in runbook, or "". They differ if the steps call such a runbook.
+	// Procedure is the path of the built-in runbook around a task, or "". bu.procedure is that path for the block itself.
 	fromCalledBuiltIn := func(t *engine.Task) bool { return t.Procedure != bu.procedure }
 	return len(engine.RollingBlocks(steps)) > 0 || slices.ContainsFunc(tasksIn(steps...), fromCalledBuiltIn)
 }

@@ -25,7 +25,7 @@ func (bu *builder) limitOwnHosts(callee *builder, calleeBody *hcl.BodyContent, t
 	calleeHosts := callee.knownHosts()
 	callee.callerHosts = bu.hostsOfCallAt(pos)
 
-	// Earlier releases ran the callee on all of the caller's hosts, so report those that it omits: once, even with for_each.
+	// Warn if the callee omits some of the caller's hosts. With for_each, one task makes several calls, but gets one warning.
 	shared := callee.withinCaller(calleeHosts)
 	bothKnown := calleeHosts != nil && callee.callerHosts != nil
 	dropsHosts := bothKnown && len(shared) != len(callee.callerHosts)

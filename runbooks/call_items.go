@@ -37,7 +37,7 @@ func (bu *builder) buildRunbookCalls(called, call *hcl.Block, pos position) (ste
 		}
 		loop = bu.loopOverResults(body, pos)
 	}
-	// max_items is always accepted: with for_each = arg.NAME, only some callers may pass task results.
+	// Only a loop over results uses max_items. Other loops ignore it, because for_each = arg.NAME may or may not hold results.
 	if !isArgument("max_items") {
 		delete(body.Attributes, "max_items")
 	}
@@ -87,8 +87,8 @@ func (bu *builder) buildCallPerItem(c repeatedCall, pos position) (steps []engin
 
 // buildItemCall returns the steps for one item, and the description of their result.
 //
-// With the first kind of for_each, the parameter `each` is the value of the HCL variable of that name. With the other two kinds,
-// the value is looked up later, and the steps get a condition that skips them if the host lacks the key or the slot is empty.
+// If the items are known now, each is the value of the HCL variable `each`. If they depend on the host or on results, that
+// value is looked up later, and the steps get a condition that skips them where there is no such item.
 func (bu *builder) buildItemCall(c repeatedCall, key string, each cty.Value, pos position) ([]engine.Step, *taskShape) {
 	supplyEach, itemPos := bindEach(each), pos
 	if c.byHost != nil {

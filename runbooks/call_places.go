@@ -26,7 +26,7 @@ import (
 // messages that describes such a call. It also serves as a flag: "" means that there is no such call.
 type enclosingCalls struct {
 	rollingSentence, parallelSentence, loopSentence string
-	// numberedLoop says that the names of the tasks contain an item's position, which may differ between runs.
+	// numberedLoop says that a loop names its calls NAME[0], NAME[1] and so on. An item's number may differ between runs.
 	numberedLoop bool
 }
 
@@ -62,7 +62,7 @@ func (bu *builder) checkBuiltInCall(called, call *hcl.Block, pos position) diag.
 	if where == "" || !bu.l.isBuiltIn(called.DefRange.Filename) {
 		return nil
 	}
-	acts := func(task *hcl.Block) bool { // anything but a check may change the cluster, including a further call (nil)
+	acts := func(task *hcl.Block) bool { // m is nil if the task calls another runbook, which may change the cluster too
 		m, _ := bu.resolve(task)
 		return m == nil || m.Spec().Purpose != module.Check
 	}

@@ -118,13 +118,13 @@ func (bu *builder) reportUnknownAppliedRunbook(task applyRunbookTask) {
 	bu.l.report(diag.Error(diag.Unknown("runbook"), detail, task.attributes["name"].Expr.Range()))
 }
 
-// isFinalRunbookName reports whether a run would use this name, so that a missing runbook is an error. While a runbook is
-// only being validated, its arguments are unknown: `name = arg.runbook` then gives "", which is no mistake.
+// isFinalRunbookName reports whether name, the value of the task's name attribute, can be checked yet. While a runbook is
+// only being validated, its arguments are unknown, so `name = arg.runbook` gives "" without being wrong.
 func (bu *builder) isFinalRunbookName(name string) bool {
 	if bu.env.base.Variables["arg"].IsWhollyKnown() {
 		return true
 	}
-	// An argument that depends on the host or on a result is unknown even in a real call, and is evaluated later.
+	// Late arguments (late_arguments.go) are unknown even in a real call. A name that is known without them can be checked.
 	hasLateArguments := len(bu.env.bindings["arg"]) > 0
 	return hasLateArguments && name != ""
 }

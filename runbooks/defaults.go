@@ -30,7 +30,7 @@ func (l *loader) evaluateDefaults(blocks *named) siteDefaults {
 	for _, name := range blocks.order {
 		b, _ := blocks.get(name)
 		_, isDeclared := l.decls.runbooks.get(name)
-		fromLibrary := slices.Contains(l.libraries.runbooks, name) // neither the site's own nor built in, so it gets the error below
+		fromLibrary := slices.Contains(l.libraries.runbooks, name) // such a runbook is refused below, because it is not built in
 		if isDeclared && !fromLibrary {
 			detail := fmt.Sprintf("The site declares its own runbook %q, so this block has no effect. Set \"default\" in that runbook's argument blocks.", name)
 			l.report(diag.Warning("Defaults without effect", detail, b.LabelRanges[0]))

@@ -19,8 +19,8 @@ type blockExpander struct {
 	evaluate       evaluation
 	dynamics       map[*hclsyntax.Block]*dynamicBlock // nil for an invalid block
 	generatedCount int
-	// elements describes the for_each element of each generated block, for errors. unknown marks the block types whose
-	// blocks are not all known yet. Both are keyed by the path in the decoded value.
+	// Both maps are keyed by a path in the task's arguments. elements maps a generated block, such as disk[0], to a description
+	// of its for_each element, for errors. unknown marks a block type, such as disk, whose blocks are not all known yet.
 	elements map[string]string
 	unknown  map[string]bool
 }

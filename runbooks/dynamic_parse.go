@@ -54,7 +54,7 @@ func (a *arguments) unknownGeneratedType(b *hclsyntax.Block) *hcl.Diagnostic {
 	if len(b.Body.Blocks) > 0 {
 		plain.Body = b.Body.Blocks[0].Body // content { … }, whose arguments get suggestions too
 	}
-	// placeOf finds the names that are valid at a diagnostic's position, and unknown writes the error for the block there.
+	// explainer has the names that are valid at the label. Its method unknown writes the error for an unknown block.
 	atLabel := &hcl.Diagnostic{Subject: &b.LabelRanges[0]}
 	explainer := a.placeOf(atLabel)
 	explainer.body = &hclsyntax.Body{Blocks: hclsyntax.Blocks{plain}}

@@ -21,8 +21,8 @@ import (
 // So an iterator such as `each` counts as the references in its for_each. An expression then tests conf if it refers to
 // conf's result anywhere, and reads `changed` from any value.
 
-// statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. The main attribute
-// comes first: it alone also counts as a string, as in lookup(task.conf, "changed").
+// statusAttributes lists the attributes of task.NAME that reveal one outcome: a change or a failure. The first name in the
+// list is also recognized in quotes, as in lookup(task.conf, "changed").
 type statusAttributes []string
 
 var (

@@ -61,8 +61,8 @@ func (l *loader) checkPlainGroup(g *groupDecl) {
 	}
 }
 
-// guestIDs evaluates the attribute `guests`. No group has been evaluated before, so an evaluated group shows that the
-// attribute depends on it, which is an error.
+// guestIDs evaluates the attribute `guests`, which must not depend on a group. The loader evaluates values on first use, and
+// lists them in l.evaluation.done. Nothing else has used a group yet, so a group in that list reveals such a dependency.
 func (l *loader) guestIDs(attr *hcl.Attribute) map[string]cty.Value {
 	v, at := l.eval(attr.Expr, scope{constant: true}), attr.Expr.Range()
 	for r := range l.evaluation.done {

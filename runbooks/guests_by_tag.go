@@ -20,8 +20,8 @@ import (
 // guestTagForm matches the tags that Proxmox VE accepts.
 var guestTagForm = lazy.Compile(`^\w[\w+.-]*$`)
 
-// tagIn returns the tag if the attribute `guests` selects by tag. tag("web") evaluates to { tag = "web" }, which looks
-// like a map of names to IDs. So a value that is a valid ID counts as a tag only if expr is a call of tag().
+// tagIn returns the tag if the attribute `guests` selects by tag. tag("web") evaluates to { tag = "web" }. But { tag = "101" }
+// could also declare guest 101 under the name "tag", so that value counts as a tag only if expr is a call of tag().
 func tagIn(guests map[string]cty.Value, expr hcl.Expression) (tag string, found bool) {
 	v, found := guests["tag"]
 	if !found || len(guests) > 1 || v.IsNull() || v.Type() != cty.String {

@@ -86,8 +86,8 @@ func (p bodyPlace) blockContentHint(at hcl.Range) string {
 	if i < 0 {
 		return ""
 	}
-	// Use the vocabulary of pxrun's block of this name, or else of the block that the name translates to. Without either, the
-	// arguments belong in the enclosing body.
+	// inside translates the argument names of pxrun's block with the same name or meaning. If pxrun has no such block, the
+	// arguments are translated with p.words, as if they were written outside the block.
 	inside := p.words.Block(body.Blocks[i].Type)
 	if m, _ := p.words.Meaning(body.Blocks[i].Type); inside == nil {
 		inside = m.Inside

@@ -95,9 +95,9 @@ func (l *loader) unreadSecretsByRunbook() map[string][]string {
 	return unread
 }
 
-// hasSecretsFor reports whether a site has the secrets for a load with the options o. A site that was first loaded for the
-// runbook "backup" has read only that runbook's secrets, and may lack those of "upgrade". It may lack only the secrets that
-// its first load has tried to read in vain, because a new load would not get them either.
+// hasSecretsFor reports whether the site has the secrets for a load with the options o. A site that was first loaded for the
+// runbook "backup" may lack the secrets of "upgrade". s.base.opts are the options of that first load. If both loads miss
+// the same secrets, reading those has already failed, and a new load would not help.
 func (s *sharedSite) hasSecretsFor(o Options) bool {
 	return slices.Equal(s.missingSecrets(o), s.missingSecrets(s.base.opts))
 }

@@ -55,7 +55,7 @@ func (bu *builder) clustersPassedToCallee(callee *builder, pos position, calleeN
 		clusters = slices.DeleteFunc(clusters, func(c string) bool { return runCluster == nil || c != runCluster.name })
 	}
 
-	// The run's cluster also overrides the callee's `cluster`, and supplies the hosts of a caller that names none.
+	// Add the run's cluster if it replaces the cluster that the callee names, or if its nodes are the caller's default hosts.
 	callerNamesNoHosts := bu.hosts == nil
 	if runCluster != nil && (calleeNamesCluster || callerNamesNoHosts) {
 		clusters = append(clusters, runCluster.name)

@@ -11,11 +11,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// Many modules name their object after the task: `task "vm" "db"` creates the VM "db". If the task "shop" calls the
-// runbook with that task, the VM is named "shop.db", so that two calls do not collide. Users may not expect that, so
-// this file warns about it.
+// Many modules name their object after the task: `task "vm" "db"` creates the VM "db". If that task is in a runbook which
+// a task named "shop" calls, the VM is named "shop.db", so that two calls do not collide. This file warns of that prefix.
 
-// namedBy are the arguments whose default is the task's name, for the modules that have no key in their pve tags.
+// namedBy maps a module to the argument that defaults to the task's name, where nameArgument cannot tell from struct tags.
 var namedBy = map[string]string{
 	"vm": "name", "container": "name", "ha_group": "name", "ha_rule": "name", "ceph_pool": "name", "ceph_fs": "name",
 	"storage": "id", "local_disk": "pool", "acme": "account",

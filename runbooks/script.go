@@ -103,7 +103,7 @@ func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 		l.report(diag.Error("Which cluster?",
 			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))
 	}
-	// The gates' scripts are inputs of the runbook's plans. Building the gates reads them, and the tasks are not needed.
+	// Build the gates and discard them. That reads their scripts, which must be recorded as inputs of the runbook's plans.
 	const noTaskPath = ""
 	bu.gateTasks(noTaskPath)
 	l.report(calls.Check(file.uses, bu.namesForRunbook(s)))

@@ -17,9 +17,9 @@ import (
 //
 // The task's arguments need not be valid while the condition is false. So if the loader finds invalid arguments:
 //
-//  1. If the task will be skipped, it checks again with unknown values, which pass every check. Only wrong names of
-//     attributes, blocks and references remain.
-//  2. If a host's facts will decide that, it checks again without the host.
+//  1. If the task will be skipped, the loader checks again with all values unknown. That finds only wrong names of
+//     attributes, blocks and references.
+//  2. If the condition needs a host's facts, the loader reports only the errors that do not depend on the host.
 //  3. Otherwise the errors stand.
 //
 // The loader validates in a scope whose Host or Item may be nil, which stands for all hosts or all items.

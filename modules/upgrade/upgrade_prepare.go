@@ -21,8 +21,8 @@ import (
 // minorUpgrade.Pin stores them in the run's saved settings; they have nothing to do with apt's pins. A host can also be limited
 // to the versions that were tested on a staging cluster, which is upgraded first.
 //
-// In these functions, s is the state of the host's packages: s.Terms has those two limits, s.Upgrade is apt's simulation of the
-// upgrade, and s.Objections lists reasons not to upgrade, such as a full disk. heading is the title of any refusal.
+// Below, s is the state of the host's packages. s.Terms says whether the versions are pinned or tested, s.Upgrade is apt's
+// simulation, and s.Objections lists reasons not to upgrade, such as a full disk. heading is the title of any refusal.
 
 // prepare downloads the host's planned package versions, and checks the gates right before the upgrade.
 func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading string, s packages.State) (packages.State, error) {
@@ -49,8 +49,8 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 	return s, a.checkClusterGates(ctx, t, heading, s)
 }
 
-// downloadPackages fetches the host's planned package versions. It first refreshes old package lists, unless this
-// run has already pinned the versions, in which case s.ListAge is zero.
+// downloadPackages fetches the host's planned package versions. It first refreshes apt's package lists if they are too old.
+// Once the run has pinned the versions, s.ListAge is set to zero, so the lists are not refreshed again.
 func (a upgradeArgs) downloadPackages(ctx context.Context, t module.Target, host string, s packages.State) (packages.State, error) {
 	heading := "upgrade " + host
 	objections := func(s packages.State) packages.Objections { return s.Objections(a.limits()) }
