@@ -155,11 +155,13 @@ func plainValue(v lua.Value) (lua.Value, error) {
 
 // rename gives tasks another beginning of their paths.
 func rename(steps []engine.Step, from, to string) {
+	renamed := func(path string) string { return to + strings.TrimPrefix(path, from) }
 	for _, step := range steps {
 		switch step := step.(type) {
 		case *engine.Task:
-			step.Path = to + strings.TrimPrefix(step.Path, from)
-			step.Follows = lists.Map(step.Follows, func(path string) string { return to + strings.TrimPrefix(path, from) })
+			step.Path = renamed(step.Path)
+			step.Follows = lists.Map(step.Follows, renamed)
+			step.Handles = lists.Map(step.Handles, renamed)
 		case *engine.Parallel:
 			rename(step.Steps, from, to)
 		case *engine.Rolling:
