@@ -12,14 +12,14 @@ import (
 )
 
 const doubtQuestion = `
-  c  continue with the new values, except as noted: the work in doubt stays finished
+  c  continue with the new values: the work in doubt stays finished (exceptions are noted above)
   s  start over with the new values: that work and the later work on its host run again
   q  quit without a change
 `
 
 // ChooseOnDoubt has no default choice, so a "y" that was meant for the plan decides nothing.
 func (p prompter) ChooseOnDoubt(ctx context.Context, doubts []resume.Item) (resume.Choice, error) {
-	introduction := p.resumeText(doubts, p.ErrTerminal) + doubtQuestion
+	introduction := p.resumeText(doubts, p.ErrTerminal) + resume.Advice(doubts) + doubtQuestion
 	for {
 		answer, err := p.ask(ctx, introduction+p.question("Continue or start over?")+" [c/s/Q]")
 		if err != nil && !errors.Is(err, io.EOF) {

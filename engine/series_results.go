@@ -30,23 +30,36 @@ type callReview struct {
 // ReviewCall returns a resume's decisions and questions about the earlier results of steps that a script is going to retry.
 // It changes nothing.
 func (s *Series) ReviewCall(ctx context.Context, steps []Step) []resume.Item {
-	return s.reviewCall(ctx, steps).items
+	review := s.reviewCall(ctx, steps)
+	if review.unansweredDoubt() == nil {
+		return review.items
+	}
+	return append(review.items, s.doubtsAboutRepeats(ctx, steps, review)...)
 }
 
-func (s *Series) reviewCall(ctx context.Context, steps []Step) (review callReview) {
+// readRetriedCall returns a new book for the steps, or nil if no earlier process has attempted their call.
+func (s *Series) readRetriedCall(ctx context.Context, steps []Step) *book {
 	scriptCall := replay.CallOf(ctx)
-	if s.e.cfg.Past == nil || !scriptCall.MayBeRetried() {
-		return review
+	if s.e.cfg.Past == nil || (!scriptCall.MayBeRetried() && len(scriptCall.EarlierStems()) == 0) {
+		return nil
 	}
 	rb := s.rb
 	rb.Steps = steps
 	b, problems := s.e.readBook(&rb)
 	if problems.HasErrors() {
-		return review // Do reports them.
+		return nil // Do reports them.
 	}
 	b.scripted = true
 	b.scriptCall = scriptCall
 	b.past = nil
+	return b
+}
+
+func (s *Series) reviewCall(ctx context.Context, steps []Step) (review callReview) {
+	b := s.readRetriedCall(ctx, steps)
+	if b == nil {
+		return review
+	}
 	needed := s.e.neededResults(b)
 	if len(needed) == 0 {
 		return review
@@ -64,7 +77,7 @@ func (s *Series) reviewCall(ctx context.Context, steps []Step) (review callRevie
 			}
 		}
 	}
-	if s.e.cfg.OnDoubt == resume.ChoiceContinue {
+	if s.e.cfg.OnDoubt == resume.ChoiceContinue || review.unansweredDoubt() != nil { // A question shows what continue would do.
 		review.kept = needed
 	}
 	return review
@@ -98,7 +111,8 @@ func (b *book) mayRenewResult(n *node, first firstResult, hp HostPlan) bool {
 	restoresDeclaredState := len(hp.Changes) > 0 && !hp.footprint.IsCommand &&
 		!slices.ContainsFunc(hp.Changes, func(c module.Change) bool { return c.Imperative })
 	selectsWork := func(user *node) bool { return user.task.Condition != "" || user.task.Items != nil }
-	variesHarmlessly := hp.footprint.Volatile && !slices.ContainsFunc(b.usersOf(n), selectsWork)
+	// Any other command may report a state that the run has changed, even if the user has not declared it read_only.
+	variesHarmlessly := (hp.footprint.Volatile || hp.footprint.VolatileOutput) && !slices.ContainsFunc(b.usersOf(n), selectsWork)
 	present, known := hp.presentResult()
 	isSame := known && b.resultDigest(n, present) == first.Digest
 	return staysSkipped || restoresDeclaredState || variesHarmlessly || isSame

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -17,8 +18,8 @@ type resultSource struct{ path, host string }
 func (e *Engine) neededResults(b *book) (needed []resultSource) {
 	for _, n := range lists.Filter(b.nodes, b.suppliesResult) {
 		for _, paths := range e.loadTaskPaths(b) {
-			for _, host := range hostsOfStep(e.cfg.Past.Progress, paths[n.task.Declared]) {
-				source := progress.Key{Step: paths[n.task.Declared], Host: host}
+			for _, source := range workOf(e.cfg.Past.Progress, paths.candidatesFor(n.task.Declared, b.taskPaths())) {
+				host := source.Host
 				if n.includes(host) && isStillNeeded(e.cfg.Past.Progress, source, b.workUsing(n, host, paths)) {
 					needed = lists.AppendNew(needed, resultSource{n.task.Path, n.hostKey(host)})
 				}
@@ -28,14 +29,29 @@ func (e *Engine) neededResults(b *book) (needed []resultSource) {
 	return needed
 }
 
-func hostsOfStep(entries []progress.Entry, step string) (hosts []string) {
-	for _, entry := range entries {
-		if entry.Step == step {
-			hosts = lists.AppendNew(hosts, entry.Host)
+// candidatesFor returns the path that a task had in the attempt p. A task that p lacks may have been renamed, so each task that
+// is no longer present is a candidate.
+func (p taskPaths) candidatesFor(declared string, present taskPaths) (steps []string) {
+	if step, found := p[declared]; found {
+		return []string{step}
+	}
+	for old, step := range p {
+		if present[old] == "" {
+			steps = append(steps, step)
 		}
 	}
-	slices.Sort(hosts)
-	return hosts
+	return steps
+}
+
+// workOf lists the journal's keys for the given steps, sorted by host.
+func workOf(entries []progress.Entry, steps []string) (work []progress.Key) {
+	for _, entry := range entries {
+		if slices.Contains(steps, entry.Step) {
+			work = lists.AppendNew(work, progress.Key{Step: entry.Step, Host: entry.Host})
+		}
+	}
+	slices.SortStableFunc(work, func(a, b progress.Key) int { return cmp.Compare(a.Host, b.Host) })
+	return work
 }
 
 // workUsing lists the work that must finish before the result of task n on a host is no longer needed.

@@ -2,11 +2,12 @@ package engine
 
 import (
 	"encoding/json"
-	"regexp"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
@@ -105,36 +106,36 @@ func (e *Engine) saveTaskPaths(b *book) {
 // loadTaskPaths returns the paths of the call's earlier attempts. Without a record, it returns those that they may have had.
 func (e *Engine) loadTaskPaths(b *book) (attempts []taskPaths) {
 	e.loadCallRecord(b, &attempts, "paths")
-	switch {
-	case len(attempts) > 0 || e.cfg.Past == nil || !b.scriptCall.MayBeRetried():
+	if len(attempts) > 0 || e.cfg.Past == nil {
 		return attempts
-	case b.scriptCall.IsRetried(): // An older release or another controller has made the call.
-		return b.taskPaths().withAnyNumber(e.cfg.Past.Progress)
 	}
-	return []taskPaths{b.taskPaths()} // The call's arguments were edited.
+	for _, stem := range b.scriptCall.EarlierStems() { // The call was moved, or made by an older release or another controller.
+		attempts = append(attempts, pathsInJournal(e.cfg.Past.Progress, stem)...)
+	}
+	if len(attempts) == 0 && b.scriptCall.MayBeRetried() { // The call's arguments were edited.
+		return []taskPaths{b.taskPaths()}
+	}
+	return attempts
 }
 
-var callNumber = regexp.MustCompile(`-\d+/`)
+var callNumber = lazy.Compile(`(-\d+)+/`)
 
-// withAnyNumber returns the paths of each call of the same runbook in the journal.
-func (p taskPaths) withAnyNumber(entries []progress.Entry) (calls []taskPaths) {
-	declaredByStem := map[string]string{}
-	for declared, path := range p {
-		declaredByStem[callNumber.ReplaceAllString(path, "/")] = declared
-	}
+// pathsInJournal returns the paths of each call with the given stem, such as "job/backup", whatever number the call had.
+func pathsInJournal(entries []progress.Entry, stem string) (calls []taskPaths) {
+	wanted := callNumber.ReplaceAllString(stem+"/", "/")
 	byPrefix := map[string]taskPaths{}
 	for _, entry := range entries {
-		declared, found := declaredByStem[callNumber.ReplaceAllString(entry.Step, "/")]
-		if !found {
+		parts := strings.SplitN(entry.Step, "/", strings.Count(wanted, "/")+1)
+		withinRunbook := parts[len(parts)-1]
+		prefix := strings.TrimSuffix(entry.Step, withinRunbook)
+		if callNumber.ReplaceAllString(prefix, "/") != wanted {
 			continue
 		}
-		_, withinRunbook, _ := strings.Cut(declared, "/")
-		prefix := strings.TrimSuffix(entry.Step, withinRunbook)
 		if byPrefix[prefix] == nil {
 			byPrefix[prefix] = taskPaths{}
 			calls = append(calls, byPrefix[prefix])
 		}
-		byPrefix[prefix][declared] = entry.Step
+		byPrefix[prefix][path.Base(stem)+"/"+withinRunbook] = entry.Step
 	}
 	return calls
 }

@@ -56,5 +56,20 @@ func TestStoredFirstResult(t *testing.T) {
 func TestACallWithoutStoredPathsMayHaveHadAnyNumber(t *testing.T) {
 	entries := []progress.Entry{{Step: "job/backup/was"}, {Step: "job/other/was"}, {Step: "job/backup-3/was"}}
 	want := []taskPaths{{"backup/was": "job/backup/was"}, {"backup/was": "job/backup-3/was"}}
-	assert.Equal(t, want, taskPaths{"backup/was": "job/backup-2/was"}.withAnyNumber(entries))
+	assert.Equal(t, want, pathsInJournal(entries, "job/backup"))
+}
+
+func TestARenamedTaskMayBeAnyTaskThatIsGone(t *testing.T) {
+	old := taskPaths{"b/was": "job/b/was", "b/stop": "job/b/stop"}
+	present := taskPaths{"b/before": "job/b/before", "b/stop": "job/b/stop"}
+	assert.Equal(t, []string{"job/b/was"}, old.candidatesFor("b/before", present))
+	assert.Equal(t, []string{"job/b/stop"}, old.candidatesFor("b/stop", present))
+}
+
+func TestADifferentResultNeedsAQuestion(t *testing.T) {
+	n := &node{task: &Task{OutputsUnused: true}}
+	b := &book{nodes: []*node{n}}
+	failsNow := HostPlan{Error: "exit 3"}
+	assert.False(t, b.mayRenewResult(n, firstResult{Digest: "passed"}, failsNow))
+	assert.True(t, b.mayRenewResult(n, firstResult{Digest: "failed"}, failsNow))
 }

@@ -78,7 +78,9 @@ func (a commandArgs) Footprint() traits.Footprint {
 	if a.ReadOnly {
 		return traits.Footprint{Reads: traits.Anything, Volatile: a.isVolatile()}
 	}
-	return a.guards.footprint(a.ChangedWhen)
+	f := a.guards.footprint(a.ChangedWhen)
+	f.VolatileOutput = a.isVolatile()
+	return f
 }
 
 func (a commandArgs) isVolatile() bool {

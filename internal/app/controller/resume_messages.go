@@ -34,10 +34,10 @@ func (s *session) refuseDoubts(id string, typed Request, cause error) error {
 	if typed.AcceptChanges {
 		flags += " --accept-changes"
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n"+
-		"To leave that work finished, and use the new values except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
+	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n%[4]s"+
+		"To leave that work finished and use the new values, except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
 		"To repeat that work and the later work on its host with the new values: pxrun resume %[2]s --on-doubt=start-over%[3]s",
-		cause, id, flags))
+		cause, id, flags, resume.Advice(DoubtsOf(cause))))
 }
 
 // showResume reports the decisions of a resume where no plan shows them.

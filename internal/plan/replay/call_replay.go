@@ -3,6 +3,7 @@ package replay
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 )
 
@@ -159,6 +160,29 @@ func (c *Call) MayBeRetried() bool {
 		}
 	}
 	return false
+}
+
+// EarlierStems returns the task paths, without numbers, under which earlier processes may have attempted this call. c may be nil.
+// A call that was moved to another step looks new. After a dry run, it therefore gets the stems of the unfinished calls of the
+// same runbook or module that the script no longer makes.
+func (c *Call) EarlierStems() (stems []string) {
+	if c.IsRetried() {
+		return c.tasks
+	}
+	if c == nil || c.inDryRun == nil || c.IsRecorded() {
+		return nil
+	}
+	c.scope.mu.Lock()
+	defer c.scope.mu.Unlock()
+	sameName := func(a, b string) bool { return path.Base(a) == path.Base(b) }
+	for _, old := range c.scope.past.calls {
+		wasMoved := !slices.Equal(old.Tasks, c.tasks) && slices.EqualFunc(old.Tasks, c.tasks, sameName)
+		if wasMoved && !old.isFinished() && !c.scope.dryRun.reaches(old) {
+			stems = append(stems, old.Tasks...)
+		}
+	}
+	slices.Sort(stems)
+	return stems
 }
 
 // StorageKey returns a key for the named record of this call. The key is the same in every process of the run.

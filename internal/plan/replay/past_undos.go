@@ -1,10 +1,10 @@
 package replay
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -126,7 +126,7 @@ func (p *past) callOfTask(registeredAt int) (begunAt int, found bool) {
 }
 
 // afterStem matches what may follow a stem: a number, and the path of a task within a called runbook.
-var afterStem = regexp.MustCompile(`^(-\d+)?(/|$)`)
+var afterStem = lazy.Compile(`^(-\d+)?(/|$)`)
 
 func hasStem(taskPath, stem string) bool {
 	rest, found := strings.CutPrefix(taskPath, stem)
