@@ -12,8 +12,8 @@ import (
 )
 
 const doubtQuestion = `
-  c  continue with the new values: the work in doubt stays finished (exceptions are noted above)
-  s  start over with the new values: that work and the later work on its host run again
+  c  continue: the work in doubt stays finished (exceptions are noted above)
+  s  start over: that work and the later work on its host run again
   q  quit without a change
 `
 

@@ -55,7 +55,7 @@ type execArgs struct {
 }
 
 func (a execArgs) Footprint() traits.Footprint {
-	f := traits.Footprint{Writes: traits.Anything, IsCommand: true}
+	f := traits.Footprint{Writes: traits.Anything, IsCommand: true, GuardShowsResult: a.Unless != ""}
 	if a.Unless != "" {
 		f.Reads = traits.Anything
 	}

@@ -58,6 +58,9 @@ func (w *pastWork) startingOverIncludes(c progress.Choice, n *node, host string)
 	if first == n { // A choice about one for_each item does not repeat the other items.
 		return n.task.Items == nil
 	}
+	if c.Reason == resume.RetryMayRevert && w.startsOverByItem(first, n, host) {
+		return false
+	}
 	return first.index < n.index
 }
 

@@ -20,6 +20,8 @@ type resumption struct {
 	decision resume.Decision
 	// refusal, if set, is why this process cannot resume the run at all.
 	refusal error
+	// retriedTask names the failed task whose retry may revert the call, for the question to the user.
+	retriedTask string
 
 	// These fields keep work from running again.
 

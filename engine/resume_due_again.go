@@ -10,7 +10,7 @@ import (
 
 // makesDueAgain reports whether a new change on the host requires the finished task n (the restart) to run again. The parameter
 // changed is the task that makes the change (the config file). A change normally reaches all later tasks, which means that it
-// makes them due again. The four numbered kinds of change reach fewer tasks.
+// makes them due again. The five numbered kinds of change reach fewer tasks.
 func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	if changed.index >= n.index || !changed.affectsLaterTasks() || runInParallel(b.rb.Steps, changed.task, n.task) {
 		return false
@@ -30,11 +30,15 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	//   - A read now gives another answer, and the user has chosen to continue. The change is from a command that uses the answer.
 	// The change reaches only the tasks that write the same file or use its result. In the first case, using the result is not
 	// enough if n has already written a file (keepsFileDespiteRetry).
-	if b.past.inLateRetry[changed.task.Path] || b.past.actsOnNewAnswer(changed, host) {
+	if b.past.changesLate(changed, host) || b.past.actsOnNewAnswer(changed, host) {
 		usesIt := b.refersToResult(n, changed) && !b.past.keepsFileDespiteRetry(changed, n, host)
 		return usesIt || b.past.writeSameFile(changed, n, host)
 	}
-	// 4. A change that expires unless it is renewed, such as a silence of monitoring alerts, may be repeated at any time. It
+	// 4. The user starts over for one item of a loop. That does not reach the other items.
+	if b.past.startsOverByItem(changed, n, host) {
+		return false
+	}
+	// 5. A change that expires unless it is renewed, such as a silence of monitoring alerts, may be repeated at any time. It
 	// reaches no task.
 	return !b.past.Renewed[changed.task.Path]
 }

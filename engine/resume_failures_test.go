@@ -148,7 +148,7 @@ func TestARetryAsksAboutTheCommandThatFollowedItsFailure(t *testing.T) {
 	} {
 		for starts, choose := range map[string]func(*engine.Config){"abbc": startingOver, "abc": continuing} {
 			s := failedSite(t, tasks)
-			assert.Equal(t, []string{"start b changes_after_failure"}, s.start().decisions(resume.Ask), tasks)
+			assert.Equal(t, []string{"start b retry_may_revert"}, s.start().decisions(resume.Ask), tasks)
 			require.NoError(t, s.start(choose).run(), tasks)
 			assert.Equal(t, starts, s.writers("start"), tasks)
 		}
@@ -157,7 +157,7 @@ func TestARetryAsksAboutTheCommandThatFollowedItsFailure(t *testing.T) {
 
 func TestARetryAsksAboutAStartThatHadNothingToDo(t *testing.T) {
 	s := failedSite(t, failingStop+`task "exec" "start" {{ key = "up"; unless = "up" }}; task "exec" "log" {{ key = "log" }}`, "abc up=1")
-	assert.Contains(t, s.start().decisions(resume.Ask), "start b changes_after_failure")
+	assert.Contains(t, s.start().decisions(resume.Ask), "start b retry_may_revert")
 }
 
 func TestARetryThatFailsAgainRemembersOnlyTheChoiceToContinue(t *testing.T) {

@@ -91,6 +91,7 @@ func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChang
 	}
 	r := w.resumeFromRecord(pc, facts.History, decision, fresh)
 	r.decision = cmp.Or(r.decision, decision) // The table's decision is the default.
+	r.retriedTask = facts.retriedTask
 	return r
 }
 

@@ -23,6 +23,8 @@ type callFacts struct {
 	// labels has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
 	// choice is stored with the label, and the question is not asked again while the label stays the same.
 	labels map[resume.Reason]string
+	// retriedTask names the failed task behind RetryMayRevert.
+	retriedTask string
 }
 
 // collectFacts collects the facts about a call. fresh has the tasks that make changes in this process.

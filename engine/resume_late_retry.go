@@ -53,6 +53,37 @@ func (w *pastWork) sharesFileWithLateRetry(n *node) bool {
 	return false
 }
 
+// changesLate reports whether a change of task n on a host is due to a late retry, rather than to an edit. If the user corrects
+// A, it also runs again where it had succeeded. That is an ordinary edit, so all later changes on those hosts follow.
+func (w *pastWork) changesLate(n *node, host string) bool {
+	if !w.inLateRetry[n.task.Path] {
+		return false
+	}
+	if !w.runbookEdited {
+		return true
+	}
+	isEditedWork := func(pc pastCall) bool {
+		return (pc.recorded.IsDone() || pc.hasMadeChange()) && w.compareArguments(pc) == identity.Different
+	}
+	return w.lateRetryReaches(n, host) && !slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), isEditedWork)
+}
+
+// lateRetryReaches narrows belongsToLateRetry to one host.
+func (w *pastWork) lateRetryReaches(n *node, host string) bool {
+	_, recorded := w.hostAndProgressOf(n, host)
+	if recorded.Ending == progress.Failed || (w.failedHosts[host] && n.writesFiles()) {
+		return true
+	}
+	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
+		return w.inLateRetry[r.Path] && (w.failedHosts[host] || n.seesOtherHostsOf(w.book.byPath(r.Path), host))
+	})
+}
+
+// seesOtherHostsOf reports whether task n, on the given host, gets the result that the task source had on other hosts.
+func (n *node) seesOtherHostsOf(source *node, host string) bool {
+	return n.once() || source.once() || !source.includes(host)
+}
+
 // keepsFileDespiteRetry reports whether task n (B) has written a file, and the task earlier (A) is part of a late retry.
 // w is nil in a new run.
 func (w *pastWork) keepsFileDespiteRetry(earlier, n *node, host string) bool {

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -14,44 +13,78 @@ import (
 // only the stop would leave the guest stopped. But "grow disk 1" and "grow disk 2" leave the same journal, and the second must
 // not run twice. So the resume asks the user about the finished task, here called the start (ADR 149).
 
-// addLateRetryDoubt adds to facts whether the retry of an earlier task on the same host may revert the start.
+// addLateRetryDoubt adds to facts whether the retry of an earlier task may revert the start.
 func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall) {
 	n := start.node
-	if !w.failedHosts[start.host] || !w.mayAsk(n) || w.usesResultOfLateRetry(n) { // A task that builds on a retry follows that retry.
+	if len(w.failedHosts) == 0 || !w.mayAsk(n) || w.usesResultOfLateRetry(n) { // A task that builds on a retry follows that retry.
 		return
 	}
-	mayRevert := func(earlier *node) bool { return w.retryMayRevert(earlier, start) }
-	if !slices.ContainsFunc(w.book.nodes[:n.index], mayRevert) || !w.isActionThatStaysFinished(start) {
+	index := slices.IndexFunc(w.book.nodes[:n.index], func(earlier *node) bool { return w.retryMayRevert(earlier, start) })
+	if index < 0 || !w.isActionThatStaysFinished(start) {
 		return
 	}
-	label := strconv.Itoa(w.StopsBefore(start.recorded.LastChange)) // The choice to continue holds until the start runs again.
-	facts.ChangesAfterFailure = true
-	facts.labels[resume.ChangesAfterFailure] = cmp.Or(facts.labels[resume.ChangesAfterFailure], label)
+	facts.RetryMayRevert = true
+	facts.retriedTask = w.book.nodes[index].task.Name
+	// The choice to continue holds until the start runs again.
+	facts.labels[resume.RetryMayRevert] = strconv.Itoa(w.StopsBefore(start.recorded.LastChange))
 }
 
-// retryMayRevert reports whether a keep_going task is retried, and may then act on the start's host. The task may also act
+// retryMayRevert reports whether a keep_going task is retried, and may then act where the start has. The task may also act
 // through a task that was skipped because of its failure.
 func (w *pastWork) retryMayRevert(failed *node, start pastCall) bool {
-	host := start.host
-	hasFailed := w.progressOf(failed, host).Ending == progress.Failed
-	if !hasFailed || !failed.keepsGoing() || !failed.isUserTask() || w.keepsOldFailure(failed, host) {
+	if !failed.keepsGoing() || !failed.isUserTask() {
 		return false
 	}
-	actsLate := func(n *node) bool {
-		precedes := n.index < start.node.index && !runInParallel(w.book.rb.Steps, n.task, start.node.task)
-		isOutstanding := n.includes(host) && w.progressOf(n, host).Ending != progress.Completed
-		return precedes && isOutstanding && slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), pastCall.mayChangeMoreThanFiles)
+	for _, failedHost := range w.recordedHosts[failed.task.Path] {
+		isRetried := w.progressOf(failed, failedHost).Ending == progress.Failed && !w.keepsOldFailure(failed, failedHost)
+		if !isRetried {
+			continue
+		}
+		if w.actsLate(failed, failedHost, start) && !w.retrySparesItem(failed, failedHost, start) {
+			return true
+		}
+		for _, user := range w.book.usersOf(failed) {
+			for _, host := range w.book.hosts {
+				if (host == failedHost || user.seesOtherHostsOf(failed, host)) && w.actsLate(user, host, start) {
+					return true
+				}
+			}
+		}
 	}
-	return actsLate(failed) || slices.ContainsFunc(w.book.usersOf(failed), actsLate)
+	return false
+}
+
+// actsLate reports whether task n has outstanding work for a host that should have come before the start.
+func (w *pastWork) actsLate(n *node, host string, start pastCall) bool {
+	if !start.sharesTargetWith(n, host) || areInDifferentItemCalls(n, start.node) {
+		return false
+	}
+	precedes := n.index < start.node.index && !runInParallel(w.book.rb.Steps, n.task, start.node.task)
+	isOutstanding := n.includes(host) && w.progressOf(n, host).Ending != progress.Completed
+	return precedes && isOutstanding && slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), pastCall.mayChangeMoreThanFiles)
+}
+
+// sharesTargetWith reports whether the call is for the given host, or runs on the machine on which task n acts for that host.
+// But if both tasks are delegated to one machine for many guests, the call for one guest does not concern the others.
+func (pc pastCall) sharesTargetWith(n *node, host string) bool {
+	if host == pc.host {
+		return true
+	}
+	machine := n.machineOf(host)
+	if machine != pc.node.machineOf(pc.host) {
+		return false
+	}
+	hostHasOwnCall := !pc.node.once() && pc.node.includes(host) && pc.node.machineOf(host) == machine
+	return !hostHasOwnCall
 }
 
 // isActionThatStaysFinished reports whether the resume would skip a call whatever the state of its host. A call that is planned
-// again, as most service tasks are, restores its state after the retry without a question.
+// again, such as a service task or a final command with `unless`, restores its state after the retry without a question.
 func (w *pastWork) isActionThatStaysFinished(pc pastCall) bool {
 	if !pc.mayChangeMoreThanFiles() {
 		return false
 	}
-	if pc.node.isImperative(pc.call.args) && pc.hasMadeChange() {
+	if pc.node.isImperative(pc.call.args) && pc.hasMadeChange() && !pc.footprint().GuardShowsResult {
 		return true
 	}
 	return pc.recorded.Ending == progress.Completed && w.findSupersession(pc).supersedes

@@ -35,7 +35,7 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 		return
 	}
 	item := resume.Item{
-		Decision: decision, Work: n.task.Name, Host: hp.Host,
+		Decision: decision, Work: n.task.Name, Host: hp.Host, Retried: r.retriedTask,
 		// A question about a changed value shows both values, and says which of them the run would continue with.
 		Old: r.oldValue, New: r.newValue, KeepsOld: r.keepsOld, OldLost: r.oldLost,
 	}

@@ -211,7 +211,7 @@ func TestACommandWithAFailedCheckIsRetriedAfterARestoredFile(t *testing.T) {
 }
 
 func TestACommandThatThePlanSkipsIsNotRepeated(t *testing.T) {
-	for first, reason := range map[string]string{``: "finished", failingStop: "changes_after_failure"} {
+	for first, reason := range map[string]string{``: "finished", failingStop: "retry_may_revert"} {
 		for _, guard := range []string{``, `; unless = "disk"`, `; when = task.tool.changed`} {
 			s := failedSite(t, first+`
 				task "install" "tool" {{ value = "1" }}

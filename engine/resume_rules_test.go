@@ -299,7 +299,7 @@ func TestCommandsAroundAFailureThatKeepsGoing(t *testing.T) {
 	s := failedSite(t, `task "exec" "stop" {{ key = "stop" }}
 		task "exec" "work" {{ key = "work"; on_failure = "keep_going" }}
 		task "exec" "start" {{ key = "start" }}`)
-	assert.Equal(t, []string{"stop b changes_after_failure", "start b changes_after_failure"}, s.start().decisions(resume.Ask))
+	assert.Equal(t, []string{"stop b changes_after_failure", "start b retry_may_revert"}, s.start().decisions(resume.Ask))
 	require.NoError(t, s.start(startingOver).run())
 	assert.Equal(t, []string{"abbc", "abbc"}, []string{s.writers("stop"), s.writers("start")})
 }

@@ -95,7 +95,7 @@ func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint(a.C
 
 // footprint is that of a command with these guards. Without any, it runs whatever the state is.
 func (g guards) footprint(changedWhen *traits.Condition) traits.Footprint {
-	f := traits.Footprint{Writes: traits.Anything, IsCommand: true, ChangedWhen: changedWhen}
+	f := traits.Footprint{Writes: traits.Anything, IsCommand: true, GuardShowsResult: g.proving(), ChangedWhen: changedWhen}
 	for _, pattern := range []string{g.Creates, g.Removes} {
 		if pattern != "" {
 			f.Reads = traits.System

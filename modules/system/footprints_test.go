@@ -112,3 +112,10 @@ func TestADeclarationOverridesTheDefaultOfVolatile(t *testing.T) {
 	assert.True(t, footprintOf(t, [2]string{"command", "read_only = true\nvolatile = true\nrun = \"stamp.sh\""}).Volatile)
 	assert.False(t, footprintOf(t, [2]string{"command", "read_only = true\nvolatile = false\nrun = \"date\""}).Volatile)
 }
+
+func TestOnlyIfDoesNotShowTheResultOfACommand(t *testing.T) {
+	for guard, shows := range map[string]bool{"creates": true, "unless": true, "only_if": false} {
+		args := "run = \"true\"\n" + guard + ` = "/bin/true"`
+		require.Equal(t, shows, footprintOf(t, [2]string{"command", args}).GuardShowsResult, guard)
+	}
+}

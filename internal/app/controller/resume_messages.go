@@ -35,8 +35,8 @@ func (s *session) refuseDoubts(id string, typed Request, cause error) error {
 		flags += " --accept-changes"
 	}
 	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n%[4]s"+
-		"To leave that work finished and use the new values, except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
-		"To repeat that work and the later work on its host with the new values: pxrun resume %[2]s --on-doubt=start-over%[3]s",
+		"To leave that work finished, except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
+		"To repeat that work and the later work on its host: pxrun resume %[2]s --on-doubt=start-over%[3]s",
 		cause, id, flags, resume.Advice(DoubtsOf(cause))))
 }
 
@@ -52,6 +52,7 @@ func (s *session) showResume(items []resume.Item) error {
 func (s *session) maskItems(items []resume.Item) []resume.Item {
 	return lists.Map(items, func(item resume.Item) resume.Item {
 		item.Work = s.c.Secrets.Redact(item.Work)
+		item.Retried = s.c.Secrets.Redact(item.Retried)
 		item.Old = s.maskAnswer(item.Old)
 		item.New = s.maskAnswer(item.New)
 		return item

@@ -30,6 +30,9 @@ func ResumeRows(items []resume.Item) []ResumeRow {
 	for _, item := range items {
 		host := item.Host
 		item.Host = ""
+		if item.Retried != "" {
+			item.Work += " (ran after " + item.Retried + " failed)"
+		}
 		if item.KeepsOld {
 			item.Work += " (continue keeps the old value)"
 		}
@@ -74,6 +77,9 @@ func (l Look) Resume(items []resume.Item, runbook string) string {
 	for _, decision := range decisions {
 		alike := lists.Filter(rows, func(row ResumeRow) bool { return row.Decision == decision })
 		_ = writeLines(&text, l.decisionLines(alike)) // a builder does not fail
+	}
+	if slices.ContainsFunc(items, func(item resume.Item) bool { return item.Action == resume.Ask && item.Old+item.New != "" }) {
+		text.WriteString("Both choices use the new values, except as noted.\n")
 	}
 	return text.String()
 }

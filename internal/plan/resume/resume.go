@@ -34,6 +34,7 @@ const (
 	AnswerChanged       Reason = "answer_changed"         // It has read a value from a host, and that value is different now.
 	WorkReverted        Reason = "work_reverted"          // Somebody else has changed what it had done.
 	ChangesAfterFailure Reason = "changes_after_failure"  // The run continued after a failure, and may have reverted it.
+	RetryMayRevert      Reason = "retry_may_revert"       // It ran after a failed task, whose retry may revert it.
 	MayHavePrepared     Reason = "may_have_prepared"      // Later work runs again and may need it, as a copy needs a mount.
 	EditOfFinishedHost  Reason = "edit_of_finished_host"  // It was edited after its rolling block had finished the host.
 	EditOfFinishedBlock Reason = "edit_of_finished_block" // It was edited, and stands between finished commands of its block.
@@ -64,6 +65,8 @@ type Item struct {
 	// Work names the task, or describes the call of a script.
 	Work string `json:"work"`
 	Host string `json:"host,omitempty"`
+	// Retried names an earlier failed task whose retry may revert the work.
+	Retried string `json:"retried,omitempty"`
 	// Old and New are the values that differ, if any, with secrets masked.
 	Old string `json:"old,omitempty"`
 	New string `json:"new,omitempty"`

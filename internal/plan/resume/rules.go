@@ -19,7 +19,8 @@ type History struct {
 	MayFollow           bool // earlier work on its host is new or restores a state, and may or may not need it again
 	AnswerChanged       bool // it is a read, and its new result alters the remaining work
 	WorkReverted        bool // somebody else has changed what it had done
-	ChangesAfterFailure bool // the run went on after a failure, and a cleanup or the retry may revert it
+	ChangesAfterFailure bool // the run went on after a failure, and may have cleaned it up
+	RetryMayRevert      bool // it ran after a failed task that is now retried, like a start after a failed stop
 	MayHavePrepared     bool // work that runs again may need it, as a copy needs a mount
 
 	// These two facts turn an edit into a question.
@@ -59,6 +60,10 @@ var Rules = []Rule{
 	{
 		Decision{Ask, ChangesAfterFailure}, "changes followed the failure, and no step or block says what belongs together",
 		func(h History) bool { return h.ChangesAfterFailure },
+	},
+	{
+		Decision{Ask, RetryMayRevert}, "the resume retries a failed task, which may revert this later work unless it runs again",
+		func(h History) bool { return h.RetryMayRevert },
 	},
 	{Decision{Ask, MayHavePrepared}, "it may have prepared work that runs again", func(h History) bool { return h.MayHavePrepared }},
 	{Decision{Skip, Finished}, "it is finished", func(History) bool { return true }},

@@ -50,6 +50,8 @@ type Footprint struct {
 	Deletion string
 	// IsCommand says that the task's change is a command or script of the user. The task has outputs only if that has run.
 	IsCommand bool
+	// GuardShowsResult says that a guard shows whether the command's work is in effect. `unless` does, but `only_if` does not.
+	GuardShowsResult bool
 	// ChangedWhen, if set, decides whether the task's command counts as a change.
 	ChangedWhen *Condition
 }
