@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -186,78 +185,4 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 		s.cause = cause
 	}
 	return failed
-}
-
-// beginWait gives the function that ends a wait whose time is over. If the same wait has timed out before a resume, and
-// the script has acted on that, it times out at once.
-func (s *session) beginWait(l *lua.LState, timeout time.Duration) (timeOut func()) {
-	raise := func() {
-		s.explained = true
-		l.RaiseError("wait: timed out after %s", timeout)
-	}
-	if s.root == nil {
-		return raise
-	}
-	call := s.scopeOf(l).NewCall([]string{"wait", s.currentLineKey(l)})
-	if s.root.IsDryRun() && call.IsRecorded() {
-		call.Visit(func() replay.Description { return replay.Description{Label: "wait"} })
-	}
-	if stored, _ := call.Replay(func() string { return "wait" }); stored != "" { // the journal has it, so it cannot be lost
-		raise()
-	}
-	return func() {
-		_ = call.End(s.meter.ctx, replay.Outcome{Value: replay.TimedOut, Harmless: true}) // a read is only noted, which cannot fail
-		raise()
-	}
-}
-
-// poll asks the condition of a wait once. If it holds, its value stays on the stack.
-func (s *session) poll(l *lua.LState, f *lua.LFunction) (holds bool) {
-	s.waits[l]++
-	defer func() { s.waits[l]-- }()
-	discard := func() {}
-	if s.root != nil {
-		discard = s.scopeOf(l).BeginPoll().Discard
-	}
-	l.Push(f)
-	l.Call(0, 1)
-	if lua.LVIsFalse(l.Get(-1)) {
-		l.Pop(1)
-		discard()
-		return false
-	}
-	return true
-}
-
-// waiting makes wait, which sleeps on the caller's clock.
-func waiting(env Environment) builtin {
-	return func(s *session, l *lua.LState, args []Value) int {
-		f, options := args[0].(*Function).f, args[1].(map[string]Value)
-		timeout, every := options["timeout"].(time.Duration), max(options["every"].(time.Duration), 10*time.Millisecond)
-		timeOut := s.beginWait(l, timeout)
-		end := env.Now().Add(timeout)
-		pause := min(every, 100*time.Millisecond)
-		for {
-			if s.poll(l, f) {
-				return 1
-			}
-			if s.inCompletedStep(l) {
-				s.scopeOf(l).Diverge(replay.Lost) // only its last attempt is recorded
-				s.raiseDiverged(l)
-			}
-			if s.preview != nil && !s.preview.Waits() {
-				s.noteGap(l, "waits for a condition that is not met yet")
-				l.Push(lua.LTrue)
-				return 1
-			}
-			left := end.Sub(env.Now())
-			if left <= 0 {
-				timeOut()
-			}
-			if err := s.sleep(env, min(pause, left)); err != nil {
-				s.raise(l, "wait", err)
-			}
-			pause = min(pause*2, every)
-		}
-	}
 }

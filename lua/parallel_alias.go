@@ -7,7 +7,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A resume replays only the last attempt of a wait(), and not in step with the other items of parallel(). So if the function of
+// A resume replays the attempts of a wait(), but not in step with the other items of parallel(). So if the function of
 // a wait sets a shared variable, another item may find a different table there than in the first run:
 //
 //	wait(function() current = stopped ... current = nil ... end) -- one item

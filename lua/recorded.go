@@ -34,6 +34,10 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	// The threads of parallel() must continue in their recorded order, so the call returns only when it is this thread's turn.
 	awaitTurn := s.keepOrder(l, call.Digest)
 	defer awaitTurn()
+	if stored := call.ReplayFailedAttempt(); stored != "" { // of wait(); such a result is not expected to be still true
+		s.checkStoredGuests(l, stored, nil) // They must be the same guests, but need not match the filter any more.
+		return s.replayResults(l, name, stored)
+	}
 	if scope.IsDryRun() {
 		s.visitCall(l, f, name, args, call) // a dry run lists every call, whichever path it takes
 	}
@@ -93,7 +97,7 @@ var errDiverged = errors.New("the step made different calls when it was complete
 // raiseDiverged aborts the replay of a completed step whose calls differ from the record. pcall cannot catch the error.
 func (s *session) raiseDiverged(l *lua.LState) {
 	why := replay.OtherCalls
-	// Only the last attempt of wait() is recorded, so a missing call there counts as a lost result.
+	// The record may lack attempts of wait(), so a missing call there counts as a lost result.
 	if isInsideWait := s.waits[l] > 0; isInsideWait {
 		why = replay.Lost
 	}

@@ -42,10 +42,13 @@ func (s *Scope) identifyReading(placeID string) (key string, index int) {
 
 // findEarlierReading returns the time that an earlier pass has read, or "". It tries these sources in order:
 //
-//  1. The journal, by key. The reading needs no recording.
+//  1. The history of a wait, or the journal, by key. The reading needs no recording.
 //  2. The journal, by index. The reading needs recording under its new key, unless its step is already completed.
 //  3. The approved plan. The journal lacks the reading, so it needs recording. In a completed step, ReadClock fails instead.
 func (s *Scope) findEarlierReading(key string, index int) (seconds string, needsRecording bool) {
+	if inWait := s.resultInFailedAttempt(key); inWait != "" {
+		return inWait, false
+	}
 	at := address{s.name, key}
 	if recorded := s.past.calls[at]; recorded != nil {
 		return recorded.Value, false

@@ -22,6 +22,8 @@ type Scope struct {
 
 	pending     []pendingEntry
 	pendingSize int // of the values in pending
+	// waits are the calls of wait() whose function is running, the innermost last.
+	waits []*Wait
 	// clockLag is the number of seconds by which the script's clock is behind the real time. If a resume at 12:00 replays a
 	// recorded 10:00, the clock continues from 10:00, so that the pause does not use up a timeout. BeginStep resets the lag.
 	clockLag float64

@@ -38,36 +38,22 @@ func (s *Scope) movePendingToOuter() {
 	s.pending = nil
 }
 
-// Poll is one attempt of the Lua function wait(), which repeats its reads until a condition holds.
-type Poll struct {
-	scope         *Scope
-	pendingBefore int
-}
-
-// BeginPoll marks the place to which Discard returns.
-func (s *Scope) BeginPoll() Poll {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return Poll{s, len(s.pending)}
-}
-
-// Discard forgets the reads of an attempt that has failed, so that a resume replays only the last attempt.
-//
-// The journal identifies a call by its digest and a number, which callCounts provides by counting equal calls. Discard also
-// subtracts the reads from those counts, so that the reads of the next attempt get the same numbers.
-func (p Poll) Discard() {
-	s := p.scope
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p.pendingBefore >= len(s.pending) {
-		return
+// discardPending removes and returns the entries from an index on. They belong to a failed attempt of wait().
+func (s *Scope) discardPending(from int) (discarded []pendingEntry) {
+	if from >= len(s.pending) {
+		return nil
 	}
-	for _, e := range s.pending[p.pendingBefore:] {
+	for _, e := range s.pending[from:] {
 		if e.Kind == FileKept {
 			continue // not a read, but a write that was skipped to keep the user's file; it stays counted
 		}
-		s.callCounts[address{e.Scope, e.address().digest()}]--
+		s.uncount(e.Entry)
 		s.pendingSize -= len(e.Value)
+		discarded = append(discarded, e)
 	}
-	s.pending = s.pending[:p.pendingBefore]
+	s.pending = s.pending[:from]
+	return discarded
 }
+
+// uncount gives the key of a discarded entry to the next equal call, so that keys do not depend on the number of attempts.
+func (s *Scope) uncount(e Entry) { s.callCounts[address{e.Scope, e.address().digest()}]-- }

@@ -1,0 +1,187 @@
+package replay
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+)
+
+// Lua's wait() calls a function until a condition holds. Only the reads of the last attempt are recorded as calls, so a review
+// never sees the earlier ones. But the function may also set variables, for example to count three good checks in a row.
+//
+// Such a wait therefore records one more value when it ends: the history of its failed attempts. A resume gives the function those
+// results again before the last attempt. The history is stored like a read, so it is dropped when the work around it starts over.
+
+// maxHistorySize limits the history of one wait, in bytes. Beyond it, the oldest attempts are dropped.
+const maxHistorySize = 4 << 20
+
+// waitHistory is the stored form of a wait's failed attempts.
+type waitHistory struct {
+	Attempts   []failedAttempt `json:"attempts,omitempty"`
+	TimedOut   bool            `json:"timed_out,omitempty"`
+	Incomplete bool            `json:"incomplete,omitempty"`
+	Private    bool            `json:"private,omitempty"`
+}
+
+// failedAttempt stands for Count consecutive attempts with the same results.
+type failedAttempt struct {
+	Results []Entry `json:"results,omitempty"`
+	Count   int     `json:"count"`
+	size    int
+}
+
+// Wait is one call of wait(). The methods of a nil *Wait record and replay nothing.
+type Wait struct {
+	// KeepsHistory says that the failed attempts must be recorded.
+	KeepsHistory bool
+
+	call        *Call           // under which the history is recorded
+	stored      string          // the history that an earlier process has recorded
+	toReplay    []failedAttempt // what is left of that history
+	history     waitHistory     // of this pass
+	historySize int
+	replayed    []Entry // the results that the current attempt has taken from toReplay
+}
+
+// BeginWait loads the history of the wait that id identifies. place is its FILE:LINE. timedOut says that its timeout is replayed.
+func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
+	w := &Wait{call: s.NewCall([]string{"wait history", id})}
+	w.stored = w.call.ReplayWait(place + ": wait")
+	var past waitHistory
+	// A timeout that is retried gets a fresh start.
+	if json.Unmarshal([]byte(w.stored), &past) != nil || past.TimedOut != timedOut {
+		return w
+	}
+	if past.Incomplete {
+		s.Warn(place + ": the first attempts of this wait are not replayed, because their results were secret or too large. " +
+			"Variables that those attempts have set may now have other values")
+	}
+	w.toReplay = past.Attempts
+	w.history = waitHistory{Incomplete: past.Incomplete, Private: past.Private}
+	return w
+}
+
+// ReplayWait is Replay for the calls under which a wait records its timeout and its history.
+func (c *Call) ReplayWait(place string) string {
+	if stored := c.ReplayFailedAttempt(); stored != "" { // of an enclosing wait
+		return stored
+	}
+	if c.scope.IsDryRun() && c.IsRecorded() {
+		c.Visit(func() Description { return Description{Label: "wait"} })
+	}
+	stored, _ := c.Replay(func() string { return place }) // a read without a subject is never refused
+	return stored
+}
+
+// IsReplaying reports whether the next attempt is one that has failed in an earlier process.
+func (w *Wait) IsReplaying() bool { return w != nil && len(w.toReplay) > 0 }
+
+// Attempt calls condition once. If it does not hold, its reads move from the scope's pending entries to the history.
+func (w *Wait) Attempt(condition func() bool) bool {
+	if w == nil {
+		return condition()
+	}
+	s := w.call.scope
+	s.mu.Lock()
+	pendingBefore := len(s.pending)
+	w.replayed = nil
+	s.waits = append(s.waits, w)
+	s.mu.Unlock()
+	defer func() { // a Lua error is a panic
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.waits = s.waits[:len(s.waits)-1]
+	}()
+	if condition() {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w.advanceReplay()
+	discarded := s.discardPending(pendingBefore)
+	if w.KeepsHistory {
+		w.addToHistory(discarded)
+	}
+	return false
+}
+
+// advanceReplay ends a replayed attempt. Call it with mu held.
+func (w *Wait) advanceReplay() {
+	if !w.IsReplaying() {
+		return
+	}
+	for _, e := range w.replayed {
+		w.call.scope.uncount(e)
+	}
+	attempt := &w.toReplay[0]
+	attempt.Count--
+	if madeOtherCalls := len(w.replayed) != len(attempt.Results); madeOtherCalls {
+		w.toReplay = nil
+	} else if attempt.Count <= 0 {
+		w.toReplay = w.toReplay[1:]
+	}
+}
+
+func (w *Wait) addToHistory(discarded []pendingEntry) {
+	h := &w.history
+	results := w.replayed
+	for _, e := range discarded {
+		if e.Kind == Read || e.Kind == Clock || e.Kind == TaskFailed {
+			results = append(results, e.Entry)
+			h.Private = h.Private || e.private
+		}
+	}
+	if last := len(h.Attempts) - 1; last >= 0 && reflect.DeepEqual(h.Attempts[last].Results, results) {
+		h.Attempts[last].Count++
+		return
+	}
+	encoded, _ := json.Marshal(results) //nolint:errchkjson // plain data
+	h.Attempts = append(h.Attempts, failedAttempt{Results: results, Count: 1, size: len(encoded)})
+	w.historySize += len(encoded)
+	hasSecret := slices.ContainsFunc(results, func(e Entry) bool { return e.Value == "" })
+	for len(h.Attempts) > 0 && (hasSecret || w.historySize > maxHistorySize) {
+		w.historySize -= h.Attempts[0].size
+		h.Attempts = h.Attempts[1:]
+		h.Incomplete = true
+	}
+}
+
+// End records the history of a wait whose condition holds, or whose time is over.
+func (w *Wait) End(timedOut bool) {
+	if w == nil || !w.call.scope.IsRecording() || w.call.scope.InCompletedStep() {
+		return
+	}
+	s := w.call.scope
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// Even an empty history must replace an older one. And an enclosing wait uncounts only the calls that have an entry.
+	needsEntry := len(w.history.Attempts) > 0 || w.history.Incomplete || w.call.IsRecorded() || len(s.waits) > 0
+	w.history.TimedOut = timedOut
+	encoded, _ := json.Marshal(w.history) //nolint:errchkjson // plain data
+	if needsEntry && string(encoded) != w.stored {
+		s.addPending(pendingEntry{Entry: w.call.entry(Read, string(encoded)), private: w.history.Private})
+	}
+}
+
+// ReplayFailedAttempt returns the call's results if it belongs to a failed attempt that a wait is replaying, or else "".
+func (c *Call) ReplayFailedAttempt() string { return c.scope.resultInFailedAttempt(c.key) }
+
+func (s *Scope) resultInFailedAttempt(key string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isCall := func(e Entry) bool { return e.address() == address{s.name, key} }
+	for scope := s; scope != nil; scope = scope.outer {
+		for _, w := range slices.Backward(scope.waits) {
+			if !w.IsReplaying() {
+				continue
+			}
+			results := w.toReplay[0].Results
+			if i := slices.IndexFunc(results, isCall); i >= 0 {
+				w.replayed = append(w.replayed, results[i])
+				s.skipTasks(&pastCall{Entry: results[i]})
+				return results[i].Value
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,117 @@
+package lua
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	lua "github.com/yuin/gopher-lua"
+)
+
+// runningWait is one call of wait(). A resume first replays its failed attempts without pauses: see replay.Wait.
+type runningWait struct {
+	*session
+	thread    *lua.LState
+	condition *lua.LFunction
+	timeout   time.Duration
+
+	// These fields are set only in a script that is recorded.
+	record         *replay.Wait
+	timeoutCall    *replay.Call
+	timedOutBefore bool // before a resume, and the script has acted on that
+}
+
+// waiting makes wait, which sleeps on the caller's clock.
+func waiting(env Environment) builtin {
+	return func(s *session, l *lua.LState, args []Value) int {
+		options := args[1].(map[string]Value)
+		w := &runningWait{session: s, thread: l, condition: args[0].(*Function).f, timeout: options["timeout"].(time.Duration)}
+		w.loadRecord()
+		holds := false
+		for !holds && w.record.IsReplaying() {
+			holds = w.poll()
+		}
+		if w.timedOutBefore {
+			w.raiseTimeout()
+		}
+		deadline := env.Now().Add(w.timeout)
+		if !holds && !w.poll() {
+			w.keepPolling(env, deadline, max(options["every"].(time.Duration), 10*time.Millisecond))
+		}
+		w.record.End(false)
+		return 1
+	}
+}
+
+func (w *runningWait) loadRecord() {
+	if w.root == nil {
+		return
+	}
+	scope := w.scopeOf(w.thread)
+	source := w.currentLineKey(w.thread)
+	w.timeoutCall = scope.NewCall([]string{"wait", source})
+	w.timedOutBefore = w.timeoutCall.ReplayWait("wait") != ""
+	// The options follow the function's "end". A user may raise the timeout before a resume, which must not lose the history.
+	if end := strings.LastIndex(source, "end"); end >= 0 {
+		source = source[:end]
+	}
+	file, line := w.currentLine(w.thread)
+	w.record = scope.BeginWait(source, fmt.Sprintf("%s:%d", file, line), w.timedOutBefore)
+	if scope.IsRecording() {
+		search := w.newChangeSearch(w.condition)
+		search.findOuterChange()
+		w.record.KeepsHistory = search.found.line != 0 || search.found.unloadedLine != 0
+	}
+}
+
+// poll calls the condition once. If it holds, its value stays on the stack.
+func (w *runningWait) poll() (holds bool) {
+	l := w.thread
+	w.waits[l]++
+	defer func() { w.waits[l]-- }()
+	return w.record.Attempt(func() bool {
+		l.Push(w.condition)
+		l.Call(0, 1)
+		if lua.LVIsFalse(l.Get(-1)) {
+			l.Pop(1)
+			return false
+		}
+		return true
+	})
+}
+
+// keepPolling continues after a failed attempt. It leaves the result of the wait on the stack, or raises an error.
+func (w *runningWait) keepPolling(env Environment, deadline time.Time, every time.Duration) {
+	l := w.thread
+	for pause := min(every, 100*time.Millisecond); ; pause = min(pause*2, every) {
+		if w.inCompletedStep(l) {
+			w.scopeOf(l).Diverge(replay.Lost) // the record has no further attempt
+			w.raiseDiverged(l)
+		}
+		if w.preview != nil && !w.preview.Waits() {
+			w.noteGap(l, "waits for a condition that is not met yet")
+			l.Push(lua.LTrue)
+			return
+		}
+		left := deadline.Sub(env.Now())
+		if left <= 0 {
+			w.raiseTimeout()
+		}
+		if err := w.sleep(env, min(pause, left)); err != nil {
+			w.raise(l, "wait", err)
+		}
+		if w.poll() {
+			return
+		}
+	}
+}
+
+func (w *runningWait) raiseTimeout() {
+	if w.root != nil && !w.timedOutBefore {
+		w.record.End(true)
+		_ = w.timeoutCall.End(w.meter.ctx, replay.Outcome{Value: replay.TimedOut, Harmless: true}) // a read is only noted, which cannot fail
+	}
+	w.explained = true
+	w.thread.RaiseError("wait: timed out after %s", w.timeout)
+}
