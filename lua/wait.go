@@ -2,7 +2,7 @@ package lua
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -44,6 +44,10 @@ func waiting(env Environment) builtin {
 	}
 }
 
+// conditionText finds the part of a line that identifies a wait's history. It leaves out the options, because a user may raise the
+// timeout before a resume. Waits with the same text, or without a match, are identified by their order.
+var conditionText = regexp.MustCompile(`\bwait\b.*?\bend\b`)
+
 func (w *runningWait) loadRecord() {
 	if w.root == nil {
 		return
@@ -52,12 +56,8 @@ func (w *runningWait) loadRecord() {
 	source := w.currentLineKey(w.thread)
 	w.timeoutCall = scope.NewCall([]string{"wait", source})
 	w.timedOutBefore = w.timeoutCall.ReplayWait("wait") != ""
-	// The options follow the function's "end". A user may raise the timeout before a resume, which must not lose the history.
-	if end := strings.LastIndex(source, "end"); end >= 0 {
-		source = source[:end]
-	}
 	file, line := w.currentLine(w.thread)
-	w.record = scope.BeginWait(source, fmt.Sprintf("%s:%d", file, line), w.timedOutBefore)
+	w.record = scope.BeginWait(conditionText.FindString(source), fmt.Sprintf("%s:%d", file, line), w.timedOutBefore)
 	if scope.IsRecording() {
 		search := w.newChangeSearch(w.condition)
 		search.findOuterChange()

@@ -53,6 +53,33 @@ func TestAWaitThatIsRetriedStartsAfresh(t *testing.T) {
 	require.Equal(t, []lua.Value{1.0}, values)
 }
 
+func TestAWaitIsRetriedIfTheScriptHasRejectedItsVariables(t *testing.T) {
+	const src = `local seen = "" wait(function() seen = seen .. h:query("get x") return #seen > 5 end)
+		h:run("clean up") assert(not seen:find("no")) return seen`
+	r := newRecordedRun(t)
+	_, err := r.process(src)
+	require.Error(t, err)
+	r.flags["x"] = true
+	r.choice = resume.ChoiceContinue
+	values, err := r.process(src)
+	require.NoError(t, err)
+	require.Equal(t, []lua.Value{"yesyes"}, values)
+}
+
+func TestAWaitAfterRepeatedWorkMakesAllItsChecksAgain(t *testing.T) {
+	const rest = ` local dates = {} wait(function() table.insert(dates, h:query("date")) return #dates == 3 end)
+		h:run("note") h:run("need x") return dates[3] - dates[1] < 60`
+	r := newRecordedRun(t)
+	_, err := r.process(`h:run("set a")` + rest)
+	require.Error(t, err)
+	r.flags["x"] = true
+	r.edited = true
+	r.choice = resume.ChoiceStartOver
+	values, err := r.process(`h:run("set b")` + rest)
+	require.NoError(t, err)
+	require.Equal(t, []lua.Value{true}, values)
+}
+
 func TestALongWaitWithEqualResultsHasASmallRecord(t *testing.T) {
 	r := newRecordedRun(t)
 	values := r.resumed(`local n = 0 wait(function() n = n + 1 return h:query("get x") == "no" and n == 600 end, {timeout = "1h"})

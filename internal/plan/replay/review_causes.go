@@ -33,7 +33,7 @@ func (r *reviewer) findCorrectedResults() (needed []Entry) {
 }
 
 // candidateSubstitutes returns a substitute for each result that may have caused the error: a success for a bad exit status or
-// an expired wait, and the present answer for a read whose answer has changed.
+// an expired wait, a fresh start for a wait's history, and the present answer for a read whose answer has changed.
 func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
 	for _, c := range r.recordedCalls {
 		withStatusZero := r.describe(c).ResultIfSuccess
@@ -44,7 +44,7 @@ func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
 			continue // the resume does not use this recorded result
 		case hadBadStatus:
 			substitute = c.withAnswer(withStatusZero)
-		case c.Value == TimedOut:
+		case c.Value == TimedOut || r.describe(c).Label == waitLabel:
 			substitute = c.amendment(Retry, "") // discards the result
 		case c.Kind == Read && r.hasNewAnswer(c):
 			substitute = c.withAnswer(r.presentAnswer(c).Value)

@@ -15,6 +15,9 @@ import (
 // maxHistorySize limits the history of one wait, in bytes. Beyond it, the oldest attempts are dropped.
 const maxHistorySize = 4 << 20
 
+// waitLabel describes the timeout and the history of a wait.
+const waitLabel = "wait"
+
 // waitHistory is the stored form of a wait's failed attempts.
 type waitHistory struct {
 	Attempts   []failedAttempt `json:"attempts,omitempty"`
@@ -48,8 +51,8 @@ func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
 	w := &Wait{call: s.NewCall([]string{"wait history", id})}
 	w.stored = w.call.ReplayWait(place + ": wait")
 	var past waitHistory
-	// A timeout that is retried gets a fresh start.
-	if json.Unmarshal([]byte(w.stored), &past) != nil || past.TimedOut != timedOut {
+	// A wait starts afresh if its timeout or one of its last reads is retried.
+	if json.Unmarshal([]byte(w.stored), &past) != nil || past.TimedOut != timedOut || s.repeatsReadOf(past) {
 		return w
 	}
 	if past.Incomplete {
@@ -61,13 +64,28 @@ func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
 	return w
 }
 
+// repeatsReadOf reports whether the resume repeats a read of the wait's last attempt. All attempts use the same addresses.
+func (s *Scope) repeatsReadOf(history waitHistory) bool {
+	if s.IsDryRun() && s.dryRun.replaysAll {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isRepeated := func(e Entry) bool {
+		last := s.past.calls[e.address()]
+		isReadInWait := last != nil && last.Kind == Read && last.On == ""
+		return isReadInWait && s.isInWorkThatStartsOver(last)
+	}
+	return slices.ContainsFunc(history.Attempts, func(a failedAttempt) bool { return slices.ContainsFunc(a.Results, isRepeated) })
+}
+
 // ReplayWait is Replay for the calls under which a wait records its timeout and its history.
 func (c *Call) ReplayWait(place string) string {
 	if stored := c.ReplayFailedAttempt(); stored != "" { // of an enclosing wait
 		return stored
 	}
 	if c.scope.IsDryRun() && c.IsRecorded() {
-		c.Visit(func() Description { return Description{Label: "wait"} })
+		c.Visit(func() Description { return Description{Label: waitLabel} })
 	}
 	stored, _ := c.Replay(func() string { return place }) // a read without a subject is never refused
 	return stored
