@@ -34,10 +34,10 @@ LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
 export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
-# The demo and the checks share one compilation without inlining, which saves a quarter of the time. Most of the standard library
-# keeps it, because tests spend their time there. `make build`, packages and releases are fully optimised.
-# Avoid patterns of import paths: the go command compiles each one again for every dependency of every test.
-NO_INLINING := '-gcflags=all=-l -dwarf=false' -gcflags=std=-dwarf=false '-gcflags=net/...=-l -dwarf=false'
+# The demo and the checks share one compilation without inlining, which saves a quarter of the time. Go's runtime and its
+# internal packages keep it, because tests spend their time there. `make build`, packages and releases are fully optimised.
+# Keep the patterns few: the go command compiles each one again for every dependency of every test.
+NO_INLINING := '-gcflags=all=-l -dwarf=false' -gcflags=runtime=-dwarf=false -gcflags=internal/...=-dwarf=false
 demo demo-night quick test stories simulations e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
 # The race detector needs its own compilation, and makes each call costly. There, the libraries and the lab keep their inlining.
 race: GOFLAGS += '-gcflags=work=-l -dwarf=false' -gcflags=./lab/...=-dwarf=false
