@@ -81,8 +81,8 @@ func (n *node) mustFinishBlockAfter(failed *node) bool {
 	if blockHandlesFailure := failed.handlingBlocks.Outermost() == block; blockHandlesFailure {
 		return true
 	}
-	// In "block { rolling { failed } }", the block encloses the task, but the rolling block handles the failure. A built-in
-	// runbook does the same. The host then stays only for the block's cleanup.
+	// The block encloses the failed task, but a rolling block or built-in runbook in between handles the failure, as in
+	// "block { rolling { failed } }". The host then stays only for the block's cleanup.
 	return n.cleansUpAfter(failed)
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Two claims conflict if they require different values for one field of an object. This file tells mistakes from deliberate
-// sequences, such as "stop the service, run a command, start the service", and words the advice for a mistake. was is the
-// earlier claim and now the later one. A claim's owner is the task (node) and host that made it.
+// A claim is the value that a task requires for a field of an object, and its owner is that task (node) and host. If an earlier
+// claim (was) and a later one (now) conflict, this file tells a mistake from a deliberate sequence, such as "stop the service,
+// run a command, start the service", and words the advice for a mistake.
 //
 // A module may attach two texts to a claim. Fix makes every conflict a mistake. Advice only replaces the general wording.
 

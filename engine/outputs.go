@@ -47,7 +47,7 @@ func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 		if hasJustRun := t.output != nil && t.output.value != nil; hasJustRun {
 			return t.n.encode(t.output.value), nil
 		}
-		if !t.b.scripted || t.resumed.hasActed() { // A Lua script gets zero values from the module instead, and can test "changed".
+		if !t.b.scripted || t.resumed.hasActed() { // In Lua, a command that never ran gets zero values from the read below.
 			return beforeResume, nil
 		}
 	}

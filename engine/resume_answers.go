@@ -65,7 +65,7 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, origina
 	return changedDuringRun && w.haveSameEffect(ctx, pc, atStop, present)
 }
 
-// judgeRevertedAnswer handles case 2. Without an answer from the stop, nothing shows that the answer was ever different.
+// judgeRevertedAnswer handles case 2. If the stop recorded no answer, it may never have been "v2", so nothing counts as reverted.
 func (w *pastWork) judgeRevertedAnswer(pc pastCall, atStop, present cty.Value, isKnownAtStop bool) (found externalChange) {
 	found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
 	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, atStop), w.showAnswer(pc, present))
@@ -107,7 +107,7 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 	return w.possibleChanges.Affecting(whatItReads, isLaterOnMachine) != nil
 }
 
-// answerFailsAssertion reports whether an assertion that uses the read fails with the answers that rememberAnswer has stored.
+// answerFailsAssertion reports whether an assertion that uses the read fails with the changed answers found so far.
 func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall) bool {
 	results := w.resultsWithAnswers(pc.host, w.rememberedAnswers())
 	for _, dependent := range w.book.usersOf(pc.node) {

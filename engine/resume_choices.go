@@ -23,8 +23,8 @@ import (
 //  2. Config.OnDoubt has a choice. That choice is applied and recorded.
 //  3. The decision is resume.Ask, so that the controller asks the user.
 //
-// label distinguishes two doubts with the same call and reason. If a task was edited, for example, label is the digest of its
-// new arguments, so that a second edit raises the question again.
+// label, stored as Choice.Occasion, distinguishes two doubts with the same call and reason. If a task was edited, for example,
+// label is the digest of its new arguments, so that a second edit raises the question again.
 func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label string) resume.Decision {
 	byFacts := decisionWithoutChoice(facts)
 	if byFacts.Action != resume.Ask {

@@ -12,8 +12,8 @@ import (
 // The undo of a hook or script is resolved (dropped, run or kept) when the work around it ends. This file has one function for
 // each kind of work: a task, a rolling block's work on a host, a runbook, and a Lua runbook.
 //
-// Each passes a function to resolveUndos, which calls it for every pending undo with the undo's origin o and its task from
-// (nil if this runbook has no such task). It returns how the work has ended, or notEnded if the undo belongs to other work.
+// Each passes resolveUndos a callback, which gets a pending undo's origin (o) and task (from; nil if this runbook has no such
+// task). The callback returns how the work has ended, or notEnded if the undo belongs to other work.
 
 // resolveTaskUndos resolves the undos of a task's before and after hooks, for one host (subject) and item.
 func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, item *Item, end workEnding) {

@@ -27,7 +27,7 @@ type outerChange struct {
 	line int
 	// unloadedLine is a line that requires a file which is not loaded yet, or 0. That file has not been searched.
 	unloadedLine int
-	// waitAliasLine is a line that may modify or call a setByWait value, or 0.
+	// waitAliasLine is a line that may modify or call a value which was assigned to shared state inside wait(), or 0.
 	waitAliasLine int
 	// guests has the guests whose methods the step may call, with the line of a call. A method updates the fields of its guest.
 	guests map[*lua.LTable]int
@@ -68,7 +68,7 @@ func (c *changeSearch) findOuterChange() {
 type changeSearch struct {
 	session    *session
 	function   *lua.LFunction // the step's function
-	callOfStep ast.Expr       // as if the source called that function
+	callOfStep ast.Expr       // a made-up call of that function, at which the search starts
 	arguments  referentList   // of that call
 	exhaustive bool           // the search continues after the first modification
 

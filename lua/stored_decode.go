@@ -18,8 +18,8 @@ import (
 // other values are tagged, as in {"host": "pve1"}. The JSON may come from a run record on a node, so it is not trusted.
 //
 // The parameter old matters only for an undo. An undo first runs the top of its script, and then overwrites the
-// script's variables with the recorded ones. old is the value that is overwritten. The decoder only passes it to its
-// two hooks, which keep functions and secrets from it, and trust a recorded string that equals it.
+// script's variables with the recorded ones. old is the value that is overwritten. decodeHook takes functions and secrets,
+// which are never stored, from old. stringHook notes the strings that differ from old, since a node may have forged them.
 
 var errDamaged = errors.New("the record is damaged")
 

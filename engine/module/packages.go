@@ -36,8 +36,8 @@ func (TestedPackages) Kind() string { return "tested_packages" }
 
 // PackageKeeper is an optional interface of a Target. It pins the package versions of a run, also across a resume.
 //
-// One task may pin versions for another: a download passes "upgrade" as installer, and its versions then bind the next task on
-// that host whose module is "upgrade". That may also be the calling task itself.
+// installer is the name of a module. The versions bind the host's first task with that module, starting at the calling task.
+// For example, a download task passes "upgrade" to pin the versions that the later upgrade task installs.
 type PackageKeeper interface {
 	// PinnedPackages returns the set of a host, and whether it has one.
 	PinnedPackages(installer, host string) ([]Version, bool)

@@ -5,9 +5,9 @@ import "strconv"
 // A Lua script may put the time into the name of a snapshot. Its plan, its run and any resume must then see the same time,
 // or they would mean different snapshots. So each reading of the clock is recorded, and later passes reuse it.
 //
-// A reused reading sets the script's clock back until a step begins or ends, so that timeouts keep their length. If 10:00
+// After a reused reading, the script's clock continues from that time, so that the pause does not use up a timeout. If 10:00
 // is reused at 10:30, the clock lags by 30 minutes, and a new reading at 10:31 returns 10:01. Each Scope, such as a step
-// or a parallel item, has its own lag.
+// or a parallel item, has its own lag. The clock returns to the real time when a step begins or ends.
 
 // ReadClock returns the time in seconds for a place in the script. actual is the real time. incompletePlan means that this
 // pass is a plan that has used a value that it cannot know.
@@ -42,7 +42,7 @@ func (s *Scope) identifyReading(placeID string) (key string, index int) {
 
 // findEarlierReading returns the time that an earlier pass has read, or "". It tries these sources in order:
 //
-//  1. The history of a wait, or the journal, by key. The reading needs no recording.
+//  1. The failed attempt that Lua's wait() is replaying, or the journal, by key. The reading needs no recording.
 //  2. The journal, by index. The reading needs recording under its new key, unless its step is already completed.
 //  3. The approved plan. The journal lacks the reading, so it needs recording. In a completed step, ReadClock fails instead.
 func (s *Scope) findEarlierReading(key string, index int) (seconds string, needsRecording bool) {

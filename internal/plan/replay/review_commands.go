@@ -37,7 +37,7 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 				r.addDecisions(c.dropped())
 			} else if isAbandoned && item.Action == resume.Skip {
 				item.Decision = resume.Decision{Action: resume.StartOver, Reason: resume.Edited}
-				item.Work += " (only if the command itself has changed)" // The record stays, so the run still skips an equal command.
+				item.Work += " (only if the command itself has changed)" // This only informs the user: the record is not dropped.
 			}
 			call.commandItems = append(call.commandItems, item)
 		}

@@ -45,7 +45,7 @@ func (s *Scope) discardPending(from int) (discarded []pendingEntry) {
 	}
 	for _, e := range s.pending[from:] {
 		if e.Kind == FileKept {
-			continue // not a read, but a write that was skipped to keep the user's file; it stays counted
+			continue // not a read, but a write that was skipped to keep the user's file; its key is not reused
 		}
 		s.uncount(e.Entry)
 		s.pendingSize -= len(e.Value)
@@ -55,5 +55,5 @@ func (s *Scope) discardPending(from int) (discarded []pendingEntry) {
 	return discarded
 }
 
-// uncount gives the key of a discarded entry to the next equal call, so that keys do not depend on the number of attempts.
+// uncount frees a discarded entry's key ("DIGEST#N" for the Nth equal call), so that keys do not depend on the number of attempts.
 func (s *Scope) uncount(e Entry) { s.callCounts[address{e.Scope, e.address().digest()}]-- }
