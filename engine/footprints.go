@@ -7,9 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// A footprint says how much of a host a task (node) reads and writes, from a few listed paths up to anything. Plans and
-// resumes use footprints to find out whether one task may affect another. This file gets the footprint of a task, and
-// converts it to the types that package certainty compares.
+// A footprint says how much of a host a task (node) reads and writes, from a few listed paths up to anything. This file converts
+// footprints to the types with which package certainty finds out whether one task may affect another.
 
 // usesGeneralModule reports whether the task uses a general-purpose module, such as those for commands and files, rather than
 // a module for Proxmox VE objects. The arguments of such a module declare its footprint.

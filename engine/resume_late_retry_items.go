@@ -8,13 +8,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Suppose that "stop", "snapshot" and "start" each loop over the same guests, and that the stop of one guest fails with
-// keep_going. Its retry does not concern the other guests. So the resume neither asks about their work, nor repeats it if the
-// user starts over. The same holds if the three tasks are in a runbook that is called for each guest.
+// Suppose that the tasks "stop", "snapshot" and "start" each loop over the guests 101 and 104, and that "stop" fails for 101 with
+// keep_going. Retrying it would revert the finished "start" of 101, so the resume asks whether to start over (RetryMayRevert).
+// This file keeps guest 104 out of both the question and the repeated work.
 
-// retrySparesItem reports whether the failed task has succeeded for the start's item, and its retry leaves that item alone.
+// retrySparesItem reports whether retrying the task failed ("stop") skips the item of a later call, start ("start" for 104).
 func (w *pastWork) retrySparesItem(failed *node, host string, start pastCall) bool {
-	// A task that uses the result runs again with all its items. So does the failed task, after a failed assertion on its result.
+	// Two things repeat all items: a task in between that uses the result of "stop", and a failed assertion on that result.
 	isUsedBeforeStart := slices.ContainsFunc(w.book.usersOf(failed), func(user *node) bool { return user.index < start.node.index })
 	if host != start.host || isUsedBeforeStart || w.hasFailedAssertionOn(failed, host) {
 		return false
@@ -22,11 +22,11 @@ func (w *pastWork) retrySparesItem(failed *node, host string, start pastCall) bo
 	return w.progressOf(failed, host).HasMade(start.call.item) && w.actOnSameItems(failed, start.node, host)
 }
 
-// startsOverByItem reports whether the task earlier runs again only for items whose retry the user was asked about, so that task n
-// need not follow as a whole. If n has such an item, that item has a choice of its own.
+// startsOverByItem reports whether the user has chosen to start over for single items, such as 101. Repeating an earlier task
+// then does not repeat all items of the later task n: each affected item of n has its own recorded choice.
 func (w *pastWork) startsOverByItem(earlier, n *node, host string) bool {
 	wasChosen := slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		// The task earlier is either repeated by the choice, or is the retried task.
+		// The choice is about the earlier task ("snapshot"), or it is about n, and the earlier task is the retried one ("stop").
 		concernsTasks := c.Step == earlier.task.Path || (c.Step == n.task.Path && earlier.keepsGoing())
 		return concernsTasks && c.Host == host && c.Reason == resume.RetryMayRevert && c.Action == resume.StartOver
 	})
@@ -36,8 +36,8 @@ func (w *pastWork) startsOverByItem(earlier, n *node, host string) bool {
 	return areInDifferentItemCalls(earlier, n) || w.actOnSameItems(earlier, n, host)
 }
 
-// actOnSameItems reports whether a command and a later action have the same for_each. Equal keys are not enough, because the
-// keys of a list are only positions.
+// actOnSameItems reports whether a command has the same for_each as a later task that may change more than files. It compares
+// the values too, because the keys of a list are only positions.
 func (w *pastWork) actOnSameItems(command, later *node, host string) bool {
 	if command.task.Items == nil || !command.usesGeneralModule() || !command.hasImperativeModule() || !later.usesGeneralModule() {
 		return false

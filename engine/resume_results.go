@@ -91,8 +91,8 @@ func (w *pastWork) hostAndProgressOf(n *node, host string) (ranOn string, record
 	return ranOn, recorded
 }
 
-// hasRepairedFailure reports whether a task that has a repair task (n.repaired) has failed on a host. The repair need not have run.
-// The resume does not count such a host as finished, even if the rolling block has reached its end there.
+// hasRepairedFailure reports whether a host has a failure that a later task of the rolling block is declared to handle (n.repaired),
+// whether or not that task has run. The resume does not count such a host as finished.
 func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
 	return w != nil && w.failedHosts[host] && slices.ContainsFunc(w.book.nodes, func(n *node) bool {
 		return n.block == block && n.repaired && w.progressOf(n, host).Ending == progress.Failed

@@ -14,8 +14,9 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
-// This file stores what series_results.go needs to know about an HCL runbook that a Lua script has called. The records stay on
-// the controller. Errors in saving them are ignored, because a resume asks the user if a record is missing.
+// A Lua script may call an HCL runbook (b.scriptCall). A resume retries that call from its first task (node), and compares the
+// new results with the first ones (series_results.go). This file stores the first results and the tasks' paths on the controller.
+// Errors in saving them are ignored, because a resume asks the user if a record is missing.
 
 // firstResult is the result that a task had for one host and item before the resume. It is the zero value if there is no record.
 type firstResult struct {
@@ -84,8 +85,8 @@ func (e *Engine) loadFirstResult(b *book, n *node, hostKey, item string) (first 
 	return first
 }
 
-// taskPaths maps each Task.Declared to its Task.Path, under which the journal has the task's progress. The path has a number,
-// as in "backup-2/stop", which can differ between the attempts of a call if the script was edited or makes parallel calls.
+// taskPaths maps a task's path in its runbook ("backup/stop") to its path in the journal ("job/backup-2/stop"). The 2 numbers
+// the script's call, and can differ between attempts if the script was edited or makes parallel calls.
 type taskPaths map[string]string
 
 func (b *book) taskPaths() taskPaths {
@@ -103,7 +104,7 @@ func (e *Engine) saveTaskPaths(b *book) {
 	}
 }
 
-// loadTaskPaths returns the paths of the call's earlier attempts. Without a record, it returns those that they may have had.
+// loadTaskPaths returns the paths of the earlier attempts of the script's call. Without a record, it infers them from the journal.
 func (e *Engine) loadTaskPaths(b *book) (attempts []taskPaths) {
 	e.loadCallRecord(b, &attempts, "paths")
 	if len(attempts) > 0 || e.cfg.Past == nil {
@@ -120,7 +121,7 @@ func (e *Engine) loadTaskPaths(b *book) (attempts []taskPaths) {
 
 var callNumber = lazy.Compile(`(-\d+)+/`)
 
-// pathsInJournal returns the paths of each call with the given stem, such as "job/backup", whatever number the call had.
+// pathsInJournal returns the paths of each script call with this stem, a path without numbers: "job/backup" for "job/backup-2".
 func pathsInJournal(entries []progress.Entry, stem string) (calls []taskPaths) {
 	wanted := callNumber.ReplaceAllString(stem+"/", "/")
 	byPrefix := map[string]taskPaths{}

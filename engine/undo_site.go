@@ -24,7 +24,7 @@ type siteUndo struct{ r *run }
 // nodes, which can be forged or outdated, so its task and host are first checked against the site.
 func (e *Engine) runSiteUndo(ctx context.Context, during *run, p event.Pending) error {
 	o := *p.Undo.Origin
-	if o.Host != p.Undo.Host { // only p.Undo.Host was checked against the source of the record
+	if o.Host != p.Undo.Host { // Package records checks only p.Undo.Host when it reads a journal from the nodes.
 		return fmt.Errorf("the undo's record refers to both %s and %s", p.Undo.Host, o.Host)
 	}
 	// A journal that only this machine has written cannot have been forged by a node.

@@ -124,7 +124,7 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 	case run.State == journal.Running, rolledBack(run), run.OldLab: // OldLab: its simulated cluster no longer exists
 		return false
 	case run.Ended == nil: // its process was killed
-		return hasPlan || !run.BeganHere() // nodes have only approved runs
+		return hasPlan || !run.BeganHere() // a run from elsewhere was fetched from the nodes, which store only approved runs
 	}
 	approved := run.Ended.Began || run.Waited // it began its tasks, or waited for its window or the lease
 	return approved && !isSuccess(run.Ended.Status)

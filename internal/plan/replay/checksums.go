@@ -20,7 +20,7 @@ import (
 
 // entryAtStop builds the record of the answer that a call gave when the run stopped.
 func (r *reviewer) entryAtStop(c *pastCall, answer Answer) pendingEntry {
-	// Only a verdict, which is merely "in effect" or "not in effect", may enter the journal.
+	// The fixed answers InEffect and NotInEffect contain no data from a host, so only they may enter the journal.
 	belongsInPrivateFile := !isStateVerdict(answer.Value)
 	e := pendingEntry{Entry: c.amendment(AnswerAtStop, answer.Value), private: belongsInPrivateFile}
 	if answer.Secret {
