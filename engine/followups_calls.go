@@ -14,8 +14,8 @@ import (
 // notes with those paths on the hosts, to keep follow-up tasks (handlers) pending. If the user edits the list [a, b] to [b],
 // a note about site/app[1]/conf must now apply to site/app[0]/conf.
 //
-// The note of a change therefore has a digest of its task's arguments. This file finds the task with that digest, and corrects
-// the index in all notes about the change, which share a token. "Call" here means the call of a runbook.
+// The note of a change therefore has a digest of its task's arguments. This file finds the task that has this digest now, and
+// corrects the index in that note and in its follow-ups' notes, which have the same Token. A "call" is the call of a runbook.
 
 // callIndex matches the index in the path of a runbook that is called for each item of a list, as in site/app[1]/conf.
 var callIndex = lazy.Compile(`\[\d+\]/`)
@@ -68,7 +68,7 @@ func (b *book) digestOfIndexedTask(n *node, change followup.Note) string {
 		return ""
 	}
 	s := Scope{Host: b.host(change.Host)}
-	// A task with a for_each of its own is represented by its first item, unless it loops over results (ItemsOf).
+	// If the task has its own for_each, use the first item, unless the items come from another task's results (ItemsOf).
 	if items, _ := b.declaredItems(n, change.Host); len(items) > 0 && t.ItemsOf == "" {
 		s.Item = items[0]
 	}

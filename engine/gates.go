@@ -8,7 +8,7 @@ import (
 )
 
 // A gate is a safety check of the site that must pass before a task continues, for example before a node is drained. Each
-// gate is itself a task, which is only planned: it passes if its plan has no error.
+// gate is itself a task (type node), which is only planned: it passes if its plan has no error. t.n is the task of a target t.
 
 // Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
 // item. A gate whose on_failure is Continue only warns. One with invalid hosts or items always fails.
@@ -41,7 +41,7 @@ func (t *target) Gates() (all []module.Gate) {
 
 func (n *node) needsGateCheck() bool { return n.drains() && len(n.task.Gates) > 0 }
 
-// drains recognizes a drain task by its module: a Roller orders the hosts of a rolling block and takes them out of service.
+// drains reports whether the task takes the hosts of a rolling block out of service. Its module is then a module.Roller.
 func (n *node) drains() bool {
 	_, rolls := n.task.Module.(module.Roller)
 	return rolls
@@ -63,7 +63,7 @@ func (t *target) checkGates(ctx context.Context) error {
 	return nil
 }
 
-// runCheckBlocks returns an error unless the task's own check blocks allow its changes.
+// runCheckBlocks fails unless the `check` blocks written inside the task allow its changes. It does not ask the site's gates.
 func (n *node) runCheckBlocks(ctx context.Context, t *target, c *call, changes []module.Change) error {
 	return n.pass(ctx, t, c, changes)
 }

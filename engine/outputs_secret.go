@@ -8,8 +8,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A task's outputs, such as a command's stdout, are stored for a resume and shown in its questions, unless they may be secret.
-// They may be secret if:
+// A task's outputs, such as its stdout, are stored for a resume and shown in its questions, unless they may be secret because:
 //
 //  1. the task is declared sensitive;
 //  2. a value is marked as secret, contains a known secret or looks like one; or
@@ -37,9 +36,10 @@ func (e *Engine) looksSecret(text string) bool {
 	return secret.InText(text) || (known != nil && known.Redact(text) != text)
 }
 
-// takesSecrets reports whether a task may use another task's result as a secret.
+// takesSecrets reports whether task n may use another task's result as a secret. In a runbook that a Lua script calls (scripted),
+// a use only in n's condition does not count: the result must be stored, so that a retry can evaluate the same condition.
 func (b *book) takesSecrets(n *node) bool {
-	if b.scripted && !n.task.Sensitive && !b.argumentsUseResults(n) { // The retry of a called runbook needs the result for a condition.
+	if b.scripted && !n.task.Sensitive && !b.argumentsUseResults(n) {
 		return false
 	}
 	if n.task.Sensitive || !n.usesGeneralModule() { // Many modules for Proxmox objects take a password or key.

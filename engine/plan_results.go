@@ -132,7 +132,7 @@ func (n *node) joinPredictions(plans []HostPlan) (known, likely HostResult) {
 	}
 	known = joinResults(items, knownByItem)
 	likely = joinResults(items, likelyByItem)
-	// An item has failed before a resume, or is sure to fail in the run.
+	// The whole result is a failure if one item keeps its failure from before a resume, or is sure to fail in the run.
 	if i := slices.IndexFunc(plans, func(h HostPlan) bool { return h.replaysFailure || h.failsForCertain() }); i >= 0 {
 		return withFailure(known, knownByItem[i]), withFailure(likely, knownByItem[i])
 	}
@@ -151,7 +151,7 @@ func (h HostPlan) likelyResult(known HostResult) HostResult {
 	switch {
 	case !known.Forecast || h.isDeferred() || h.hasError():
 		return known
-	case len(withoutQuestions(h.Changes)) > 0:
+	case len(withoutQuestions(h.Changes)) > 0: // A question is a change that only checks something.
 		return HostResult{Status: event.Changed, Changed: true, Outputs: known.Outputs}
 	case h.isSkipped():
 		return HostResult{Status: event.Skipped}

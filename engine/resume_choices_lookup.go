@@ -58,6 +58,7 @@ func (w *pastWork) startingOverIncludes(c progress.Choice, n *node, host string)
 	if first == n { // A choice about one for_each item does not repeat the other items.
 		return n.task.Items == nil
 	}
+	// The choice is about the retry of one item. If n has the same item, that item has its own choice.
 	if c.Reason == resume.RetryMayRevert && w.startsOverByItem(first, n, host) {
 		return false
 	}
@@ -78,11 +79,9 @@ func (w *pastWork) choiceAboutUsedRead(n *node, host string, sincePosition int) 
 	return progress.Choice{}, false
 }
 
-// actsOnNewAnswer reports whether task n is a command, like the download, that uses a read whose output has changed, and the
-// user has chosen to continue.
-//
-// A change normally makes the finished tasks after it run again. For such a command, the caller limits that to the tasks that
-// use its result or write the same file. The limit still applies after the command has run, so a used-up choice counts too.
+// actsOnNewAnswer reports whether task n is a command that uses a read's new output, with which the user has chosen to continue.
+// Such a command, like the download, makes later tasks run again only if they use its result or write the same file.
+// That limit still applies after the command has run, so a used-up choice counts too.
 func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
 	const startOfRun = 0
 	choice, found := w.choiceAboutUsedRead(n, host, startOfRun)

@@ -13,7 +13,7 @@ import (
 //	traits.System    the host's files, units, packages and accounts
 //	traits.Anything  whatever the user's own command or script may touch
 //
-// The first four functions depend on a task's arguments. For example, they decide whether a command is read-only.
+// A footprint f depends on the task's arguments, which may, for example, declare a command read-only.
 
 // isRead reports whether a footprint belongs to a read-only command.
 func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }

@@ -13,7 +13,7 @@ import (
 // default.
 const shutdownGrace = time.Minute
 
-// ErrHandedOver is why things stop when the controller shuts down: see Config.Shutdown. It is an ErrInterrupted.
+// ErrHandedOver stops a run when the controller shuts down (Config.Shutdown is closed). Another process can resume the run.
 var ErrHandedOver = fmt.Errorf("%w: the controller is shutting down", ErrInterrupted)
 
 // isHandingOver reports whether this process is shutting down and leaves the run to another process. It is false if

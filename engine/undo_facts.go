@@ -15,8 +15,8 @@ import (
 //
 // If the before hook fails, the undo can run at once. If the main work fails, the undo must wait, or a half-upgraded host would
 // get traffic. So undo_rules.go, which decides, needs two facts: whether the main work has left changes in place
-// (hasLaterChanges), and whether an after hook has yet to run (afterHookPending). The second only requires that such a hook
-// exists, because the undo would be gone if the hook had run.
+// (hasLaterChanges), and whether an after hook has yet to run (afterHookPending). If an after hook exists, it has yet to run,
+// because step 3 would have discarded the undo.
 
 // factsOf collects the facts about the undo p. n is the task that registered p, or nil for a Lua runbook's own script.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {

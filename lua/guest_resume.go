@@ -34,7 +34,7 @@ type guestChecks struct {
 	unverified []replayedGuest // replayed, but not yet compared with the cluster
 	// now and atFailure are loaded once, so that the changes of this process do not count as differences.
 	now, atFailure        guestsByID
-	unchangedSinceFailure bool
+	unchangedSinceFailure bool // the run has begun no change and run no undo since atFailure was saved
 }
 
 // recordGuestsAtFailure saves the state of the guests that a failed script has used. A refused resume saves nothing,
@@ -51,7 +51,7 @@ func (s *session) recordGuestsAtFailure() {
 	}
 	all, err := s.readGuests()
 	if err != nil {
-		return // the resume then decides as it does after a kill
+		return // a resume also works without the saved state, which a killed run lacks too
 	}
 	used := guestsByID{}
 	for _, g := range s.guests {

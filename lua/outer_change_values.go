@@ -28,7 +28,7 @@ import (
 //	sourceFunction   a function whose source is known
 //	goResult         the result of a call of one of pxrun's functions, including the tables nested in it
 //	pairsIterator    the function that pairs or ipairs returns
-//	setByWait        see parallel_alias.go
+//	setByWait        a value that the function passed to wait() has assigned to shared state (see parallel_alias.go)
 type referents map[any]bool
 
 type (

@@ -14,10 +14,10 @@ import (
 // encodes that result as JSON, in a replay.Outcome. Package replay stores it either in the journal, which is copied to the
 // nodes, or in a private file on the controller. The result's content decides which fields of the Outcome get the JSON:
 //
-//   - Normally Value, which is stored, and ChecksumText. Its checksum in the journal lets another controller recognise the
-//     result without the private file.
-//   - For text that looks like a secret, only Value, because a checksum in the journal could be used to test guesses.
-//   - For a known secret of the run, only SecretText. Nothing but its checksum is stored, in the private file.
+//   - An ordinary result goes in Value, which is stored, and in ChecksumText, whose checksum goes to the journal. With that
+//     checksum, another controller can recognise the result without the private file.
+//   - A result that looks secret goes only in Value, because a checksum in the journal could be used to test guesses.
+//   - A result with a known secret goes only in SecretText. Nothing but its checksum is stored, in the private file.
 
 // outcomeOf encodes the results or the error of a call of the named Lua function.
 func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, results []lua.LValue, failure error) replay.Outcome {
@@ -49,7 +49,7 @@ func (s *session) outcomeOf(scope *replay.Scope, name string, args []Value, resu
 	return outcome
 }
 
-// harmlessCalls return nothing confidential, so the journal may have their results although they changed nothing.
+// harmlessCalls return nothing confidential. Their results go to the journal even when a call changes nothing, and so is a read.
 var harmlessCalls = []string{
 	"cluster:guests", "cluster:guest", "cluster:votes", "cluster:ceph", "cluster:ha", "time.sleep", "host:write",
 	"guest:start", "guest:shutdown", "guest:set", "guest:snapshot", "guest:delete_snapshot", "guest:migrate",

@@ -12,9 +12,8 @@ import (
 //
 // A poll is the exception. A script that reads, sleeps and reads again waits for a new value, and has none to preserve.
 //
-// The type past holds the journal entries of the run's earlier processes, and a pastCall is the call at one position
-// among them. An entry's subject (On) is what it reads or changes, and its Scope is the part of the script that made
-// the call.
+// The type past holds the journal entries of the run's earlier processes, and a pastCall is the call at one position among them.
+// An entry's subject (On) is what it reads or changes, and its Scope is the part of the script that made the call.
 
 // runMayHaveOverwritten reports whether the run has begun a change, after a read, that may alter its answer.
 func (p *past) runMayHaveOverwritten(read *pastCall) bool {
@@ -26,7 +25,7 @@ func (p *past) runMayHaveOverwritten(read *pastCall) bool {
 	return false
 }
 
-// mustPreserveAnswer reports whether a read returns its recorded result even though the code around it starts over.
+// mustPreserveAnswer reports whether a read must return its recorded result, even if the resume repeats the calls around it.
 func (p *past) mustPreserveAnswer(read *pastCall) bool {
 	if read.Kind != Read || read.mustReadAgain {
 		return false

@@ -8,8 +8,8 @@ import (
 )
 
 // One call of task() can run many commands: on several hosts, or in an HCL runbook. If it fails on the third host, a resume
-// retries the call, but must not repeat the command on the first two. So each successful command gets a CommandDone entry,
-// which counts until its call has finished. The entry's Key is that of the call, a space, and a random text.
+// retries the call, but must not repeat the command on the first two. So each successful command gets a CommandDone entry in the
+// journal, with the Key "CALLKEY RANDOM". Once the whole call has finished, these entries are ignored.
 
 // Command describes a command that has succeeded within a call.
 type Command struct {
@@ -40,6 +40,7 @@ type pastCommand struct {
 // dropped returns the entry that cancels the record of the command.
 func (c *pastCommand) dropped() Entry { return Entry{Kind: CommandDropped, Scope: c.Scope, Key: c.Key} }
 
+// trackCommand applies a CommandDone or CommandDropped entry to p.commands, the successful commands of each unfinished call.
 func (p *past) trackCommand(position int, e Entry) {
 	key, _, _ := strings.Cut(e.Key, " ")
 	call := address{e.Scope, key}
@@ -84,9 +85,8 @@ func (c *Call) commandEntry(command Command, outputs string) pendingEntry {
 // ClaimCommand returns a recorded command that matches, with its outputs, or nil. It reserves the record for claimant, a task
 // and item within the call, so that one record cannot make a resume skip two equal commands.
 //
-// An edit of the script, such as the removal of the failed host, makes a call look new. So the search also covers the recorded
-// calls that the script no longer makes, and moves a matching record from there to c. The argument own tells matches whether
-// the record already belongs to c.
+// The search covers the records of c (own is true), and those of calls that the script no longer makes, because an edit such as
+// the removal of the failed host makes a call look new. A record that is found in such a call is moved to c.
 func (c *Call) ClaimCommand(ctx context.Context, claimant string, matches func(old Command, own bool) bool) (_ *Command, outputs string) {
 	s := c.scope
 	s.mu.Lock()

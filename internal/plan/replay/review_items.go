@@ -13,7 +13,8 @@ import (
 // This file builds the list. The review has already collected facts about each call, from which resume.Decide derives an
 // action and a reason. It has also made r.predictedResume, an execution of the resumed script that changes nothing.
 
-// items returns the list, in the order of the calls.
+// items returns the list, in the order of the calls. It also has items for parts of a call: the successful commands of an
+// unfinished call (commandItems) and, at the end, the tasks within a call (reviewTasks).
 func (r *reviewer) items() (items []resume.Item) {
 	for _, c := range r.recordedCalls {
 		items = append(items, c.commandItems...)
