@@ -68,8 +68,7 @@ func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 		if w == nil {
 			continue
 		}
-		// With true, hold waits for a lease that is about to expire.
-		release, err := r.hold(ctx, work, true) // The check writes its record, so it needs the lease.
+		release, err := r.hold(ctx, work, true) // The check writes, so take the lease. true: wait if another lease is about to expire.
 		if err != nil {
 			return err
 		}

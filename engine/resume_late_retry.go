@@ -20,7 +20,7 @@ import (
 // arguments does B run again (lateRetryAltersArguments), and then C does too (writeSameFile).
 
 // belongsToLateRetry reports whether task n is retried late (A), uses a result of a late retry (B), or shares a file with
-// one (C). w.inLateRetry must have the answers for the tasks before n.
+// one (C). w.inLateRetry caches this by task path, and must be filled in for the tasks before n.
 func (w *pastWork) belongsToLateRetry(n *node) bool {
 	return w.isRetriedLate(n) || w.usesResultOfLateRetry(n) || w.sharesFileWithLateRetry(n)
 }
@@ -53,8 +53,8 @@ func (w *pastWork) sharesFileWithLateRetry(n *node) bool {
 	return false
 }
 
-// changesLate reports whether a change of task n on a host is due to a late retry, rather than to an edit. If the user corrects
-// A, it also runs again where it had succeeded. That is an ordinary edit, so all later changes on those hosts follow.
+// changesLate reports whether a change of task n on a host is due to a late retry, and so affects only tasks like B and C.
+// It is false where n had already done work and the user has since changed its arguments: that counts as an ordinary edit.
 func (w *pastWork) changesLate(n *node, host string) bool {
 	if !w.inLateRetry[n.task.Path] {
 		return false

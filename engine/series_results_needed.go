@@ -8,9 +8,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/progress"
 )
 
-// This file selects the results that series_results.go compares. A result is still needed if a change has followed it, and a task
-// that uses it has not finished. "Read whether a disk exists, and create it if not" therefore causes no question once the disk
-// has been created. The journal alone decides this, so it also works for a run of an older release or of another controller.
+// A resume retries a script's failed call of an HCL runbook from its first task, and asks the user if a task's result is now
+// different (series_results.go). This file uses the journal to limit that to results that are still needed: a change has followed
+// the result, and a task that uses it has not finished. "The disk is missing" is not needed once the disk has been created.
 
 // resultSource names a task by its path, and a host by its node.hostKey.
 type resultSource struct{ path, host string }
@@ -29,8 +29,8 @@ func (e *Engine) neededResults(b *book) (needed []resultSource) {
 	return needed
 }
 
-// candidatesFor returns the path that a task had in the attempt p. A task that p lacks may have been renamed, so each task that
-// is no longer present is a candidate.
+// candidatesFor returns the journal paths that a task may have had. p maps declared names to paths for an earlier attempt of the
+// call, and present for this attempt. A task that p lacks may have been renamed, so each task that only p has is a candidate.
 func (p taskPaths) candidatesFor(declared string, present taskPaths) (steps []string) {
 	if step, found := p[declared]; found {
 		return []string{step}
@@ -61,7 +61,7 @@ func (b *book) workUsing(n *node, host string, paths taskPaths) (work []progress
 		switch {
 		case user.isAssertion() && !b.suppliesResult(user): // An assertion is meant to check the present state.
 		case b.suppliesResult(user) || b.argumentsUseResults(user):
-			// The retry would pass the new value on, for example into a file. No entry has this key, so the need never ends.
+			// The retry would pass the new value on, for example into a file. The empty key never finishes, so the result stays needed.
 			return []progress.Key{{}}
 		case user.includes(host) && !n.hasOneResultForAllHosts():
 			work = append(work, progress.Key{Step: step, Host: host})
@@ -74,7 +74,7 @@ func (b *book) workUsing(n *node, host string, paths taskPaths) (work []progress
 	return work
 }
 
-// isStillNeeded reports whether a change has followed the result of source, while some of its users have yet to finish.
+// isStillNeeded reports whether a change has followed the result of source, and a task that uses it (one of users) is unfinished.
 func isStillNeeded(entries []progress.Entry, source progress.Key, users []progress.Key) bool {
 	var unfinished []progress.Key
 	needed := false

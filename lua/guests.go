@@ -17,7 +17,7 @@ import (
 type Guest interface {
 	// Fields returns the fields listed in guestFields, as the latest method call read them.
 	Fields() map[string]Value
-	// Host is the node of Fields; nil if the script does not have that host.
+	// Host returns the node that Fields names, or nil if that node is not among the script's hosts.
 	Host() Host
 	Run(ctx context.Context, c Command) (Output, error)
 	Config(ctx context.Context, current bool) (map[string]string, error)
@@ -32,8 +32,8 @@ type Guest interface {
 
 const typeGuest = "guest"
 
-// guestObject is a guest in a script. Unlike other objects it is a plain table of its fields, so that pairs, json.encode and fields of
-// the script's own work. Its metatable adds host and the methods.
+// guestObject is a guest in a script. Unlike other objects it is a plain table, so a script can add fields to it, and pass it to
+// pairs or json.encode. Its metatable adds the field host and the methods.
 type guestObject struct{ Guest }
 
 // visibleFields omits the UUID or MAC addresses, which only serve to recognize the guest in a resume.

@@ -22,8 +22,8 @@ type closureExpr struct {
 	expr    ast.Expr
 }
 
-// evaluate searches the calls in an expression, and returns what the expression may refer to. That includes its referents in
-// earlier searches, because the step may still hold a value that another item of parallel() has since removed from a variable.
+// evaluate searches the calls in an expression, and returns its referents. Inside parallel(), a step is searched again whenever
+// it continues. Earlier referents are kept, because the step may still hold a value that another item has removed from a variable.
 func (c *changeSearch) evaluate(visible visibleNames, expr ast.Expr) referents {
 	key := closureExpr{visible.function.closure, expr}
 	values := unionOf(c.evaluateNow(visible, expr), c.evaluated[key])

@@ -12,10 +12,10 @@ import (
 // from the journal without waiting, and must build the same list. So the order in which the threads continued is
 // recorded, and this file enforces it.
 
-// itemOrder makes the threads of Lua's parallel(), one per item, continue in the recorded order when a run is resumed.
-// Only one thread runs Lua code at a time, under the lock session.turn, which also guards this struct.
+// itemOrder tracks which thread continues next. It is guarded by session.turn, the lock that a thread holds to run Lua code.
 type itemOrder struct {
-	// positions has, for each thread, the position of its current or next operation in the recorded order.
+	// positions has, for each thread, the position of its current or next operation in the recorded order. That is -1 until the
+	// thread has an item, and replay.Unordered (last) for an operation that was not recorded.
 	positions map[*lua.LState]int
 	moved     *sync.Cond
 }

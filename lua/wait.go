@@ -9,20 +9,21 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// runningWait is one call of wait(). A resume first replays its failed attempts without pauses: see replay.Wait.
+// runningWait is one call of Lua's wait(), which polls a condition function until it returns a true value. If the function may set
+// outer variables, its failed attempts are recorded as the wait's history. A resume first replays those, without pauses.
 type runningWait struct {
 	*session
 	thread    *lua.LState
 	condition *lua.LFunction
 	timeout   time.Duration
 
-	// These fields are set only in a script that is recorded.
+	// In a recorded script, record holds the history, and timeoutCall records a timeout. Otherwise both are nil.
 	record         *replay.Wait
 	timeoutCall    *replay.Call
-	timedOutBefore bool // before a resume, and the script has acted on that
+	timedOutBefore bool // the wait timed out in an earlier process, and the resume raises that error again
 }
 
-// waiting makes wait, which sleeps on the caller's clock.
+// waiting returns the implementation of Lua's wait(), which uses the clock of env.
 func waiting(env Environment) builtin {
 	return func(s *session, l *lua.LState, args []Value) int {
 		options := args[1].(map[string]Value)
@@ -44,8 +45,8 @@ func waiting(env Environment) builtin {
 	}
 }
 
-// conditionText finds the part of a line that identifies a wait's history. It leaves out the options, because a user may raise the
-// timeout before a resume. Waits with the same text, or without a match, are identified by their order.
+// conditionText matches "wait(function() ... end" in a source line. A resume finds the wait's history by that text, so the user
+// may edit the timeout after it. Waits with the same text, or without a match, are identified by their order.
 var conditionText = regexp.MustCompile(`\bwait\b.*?\bend\b`)
 
 func (w *runningWait) loadRecord() {
@@ -110,7 +111,7 @@ func (w *runningWait) keepPolling(env Environment, deadline time.Time, every tim
 func (w *runningWait) raiseTimeout() {
 	if w.root != nil && !w.timedOutBefore {
 		w.record.End(true)
-		_ = w.timeoutCall.End(w.meter.ctx, replay.Outcome{Value: replay.TimedOut, Harmless: true}) // a read is only noted, which cannot fail
+		_ = w.timeoutCall.End(w.meter.ctx, replay.Outcome{Value: replay.TimedOut, Harmless: true}) // End only buffers this, so it cannot fail
 	}
 	w.explained = true
 	w.thread.RaiseError("wait: timed out after %s", w.timeout)

@@ -96,7 +96,7 @@ func tasksOfRun(run *journal.Record) (tasks []string) {
 	return tasks
 }
 
-// inputsOfRun are the variables and arguments of the command line. A script's unnamed argument is its own name.
+// inputsOfRun returns the variables and arguments of the command line, by name. An argument without "=" is both key and value.
 func inputsOfRun(m journal.Meta) map[string]string {
 	inputs := map[string]string{}
 	for name, value := range m.Vars {

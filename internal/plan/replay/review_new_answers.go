@@ -20,8 +20,7 @@ func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
 		return
 	}
 	harmless, doubts := r.classifyNewAnswers(changed)
-	// Mark the doubts, about which the user is asked later. The user's choice decides whether such a read runs again, so clear
-	// the flag which says that the review has already arranged that.
+	// The user is asked about the doubts later. That choice decides whether such a read starts over, so reset startOverArranged.
 	for _, c := range doubts {
 		c.askAboutNewAnswer()
 		c.startOverArranged = false
