@@ -61,7 +61,7 @@ func (p *planner) refuseOffline(o offlineNode) {
 	task.Continue = false
 	hp := HostPlan{Host: o.name}
 	setFailure(&hp, p.b.byPath(task.Step).rewriteAdvice(module.Refusals{o.refusal()}))
-	// A runbook without a drain has no gate that refuses, and exits as for any unreachable host.
+	// The status is "refused" if the runbook drains nodes, and otherwise "unreachable".
 	hp.Unreachable = !slices.ContainsFunc(p.b.nodes, (*node).drains)
 	task.Hosts = append(task.Hosts, hp)
 }

@@ -16,7 +16,7 @@ import (
 // addLateRetryDoubt adds to facts whether the retry of an earlier task may revert the start.
 func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall) {
 	n := start.node
-	if len(w.failedHosts) == 0 || !w.mayAsk(n) || w.usesResultOfLateRetry(n) { // A task that builds on a retry follows that retry.
+	if len(w.failedHosts) == 0 || !w.mayAsk(n) || w.usesResultOfLateRetry(n) { // The retry's result decides about its users.
 		return
 	}
 	index := slices.IndexFunc(w.book.nodes[:n.index], func(earlier *node) bool { return w.retryMayRevert(earlier, start) })
@@ -29,8 +29,7 @@ func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall) {
 	facts.labels[resume.RetryMayRevert] = strconv.Itoa(w.StopsBefore(start.recorded.LastChange))
 }
 
-// retryMayRevert reports whether a keep_going task is retried, and may then act where the start has. The task may also act
-// through a task that was skipped because of its failure.
+// retryMayRevert reports whether the failed task is retried, and it or a task that uses its result may then revert the start.
 func (w *pastWork) retryMayRevert(failed *node, start pastCall) bool {
 	if !failed.keepsGoing() || !failed.isUserTask() {
 		return false
@@ -78,8 +77,8 @@ func (pc pastCall) sharesTargetWith(n *node, host string) bool {
 	return !hostHasOwnCall
 }
 
-// isActionThatStaysFinished reports whether the resume would skip a call whatever the state of its host. A call that is planned
-// again, such as a service task or a final command with `unless`, restores its state after the retry without a question.
+// isActionThatStaysFinished reports whether the resume would skip a call without checking its host. A service task or a command
+// with `unless` normally checks the host and restores its state, but is skipped too if later work has superseded it.
 func (w *pastWork) isActionThatStaysFinished(pc pastCall) bool {
 	if !pc.mayChangeMoreThanFiles() {
 		return false

@@ -10,10 +10,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// The choice continue normally leaves finished work alone. But a runbook that a script calls is retried from its first task, so
-// "upgrade if the version is old" runs again if continue keeps the old version. This file adds such commands to the question.
+// A resume retries a runbook that a script has called from its first task. If a read in it now has another result, the user must
+// choose: "continue" keeps the old result, and "start-over" takes the new one. Either may repeat a finished command. For example,
+// "upgrade if the version is old" runs again with the old result. This file lists such commands for the prompt.
 
-// doubtsAboutRepeats lists the finished commands that either choice repeats. ifContinued has the results that continue keeps.
+// doubtsAboutRepeats says which choice repeats which command. ifContinued has the old results; an empty review keeps none.
 func (s *Series) doubtsAboutRepeats(ctx context.Context, steps []Step, ifContinued callReview) []resume.Item {
 	byContinue := s.repeatedCommands(ctx, steps, ifContinued)
 	byStartOver := s.repeatedCommands(ctx, steps, callReview{})
@@ -31,7 +32,8 @@ func (s *Series) doubtsAboutRepeats(ctx context.Context, steps []Step, ifContinu
 	})
 }
 
-// repeatedCommands plans a retried call, and lists the commands in that plan that have already succeeded.
+// repeatedCommands plans the steps with the results in review, and lists the planned commands that have already succeeded.
+// A task may have had another path in each earlier attempt, so the journal is searched for each of those paths.
 func (s *Series) repeatedCommands(ctx context.Context, steps []Step, review callReview) (items []resume.Item) {
 	b := s.readRetriedCall(ctx, steps)
 	b.review = review

@@ -24,7 +24,8 @@ import (
 //	keysSlot        the keys of t
 //	metatableSlot   the metatable of t
 
-// setField notes the assignment table[name] = value, and reports it if the table may be from outside.
+// setField notes the assignment table[name] = value, and reports it if the table may be from outside. A resume cannot replay a
+// write to a table that wait() has shared between parallel items, so such tables are marked as setByWait and reported separately.
 func (c *changeSearch) setField(tables referents, name string, values referents) {
 	if countOuterTables(tables) > 0 && isSharedField(tables, name, values) {
 		values = c.markIfInWait(values)
@@ -103,7 +104,7 @@ func (c *changeSearch) initialField(table any, name string) referents {
 		}
 	case *lua.LUserData, unknownOuter:
 		return referents{unknownOuter{}: true}
-	case goResult, setByWait: // these also stand for the tables nested in them
+	case goResult, setByWait: // A result of a Go function, or a value from wait(), also stands for the tables inside it.
 		return referents{t: true}
 	}
 	return nil

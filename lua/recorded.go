@@ -34,8 +34,8 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	// The threads of parallel() must continue in their recorded order, so the call returns only when it is this thread's turn.
 	awaitTurn := s.keepOrder(l, call.Digest)
 	defer awaitTurn()
-	if stored := call.ReplayFailedAttempt(); stored != "" { // of wait(); such a result is not expected to be still true
-		s.checkStoredGuests(l, stored, nil) // They must be the same guests, but need not match the filter any more.
+	if stored := call.ReplayFailedAttempt(); stored != "" { // The call is in a failed attempt that wait() is replaying.
+		s.checkStoredGuests(l, stored, nil) // Check that the guests in the result are the same guests, whatever their state now.
 		return s.replayResults(l, name, stored)
 	}
 	if scope.IsDryRun() {
@@ -57,8 +57,7 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 	}
 	if scope.InCompletedStep() {
 		if call.IsRecorded() {
-			// The step did make this call, but this controller lacks its result. A scope keeps only the first reason for its
-			// divergence, so raiseDiverged does not replace this one.
+			// The call is recorded, but its result is lost. This reason takes precedence over that of raiseDiverged.
 			scope.Diverge(replay.Lost)
 		}
 		s.raiseDiverged(l)

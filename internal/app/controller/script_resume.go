@@ -82,7 +82,7 @@ func (s *scriptRun) dryRunSteps(ctx context.Context, steps []engine.Step) (resul
 	} else {
 		result.Changed = true
 		preview.Skip(ctx, preview.Effect{}) // Note that the call was not executed.
-		// The review runs after the script has ended, and so cannot use ctx.
+		// ReviewCall checks the results of earlier attempts at these steps. It runs after the script has ended, so it cannot use ctx.
 		call.SetTaskReview(func() []resume.Item { return s.series.ReviewCall(call.In(s.series.Context()), steps) })
 	}
 	if result.Changed {

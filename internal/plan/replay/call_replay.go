@@ -162,9 +162,9 @@ func (c *Call) MayBeRetried() bool {
 	return false
 }
 
-// EarlierStems returns the task paths, without numbers, under which earlier processes may have attempted this call. c may be nil.
-// A call that was moved to another step looks new. After a dry run, it therefore gets the stems of the unfinished calls of the
-// same runbook or module that the script no longer makes.
+// EarlierStems returns the stems of the call's unfinished attempts. The stem of the task job/backup-2 is job/backup. c may be nil.
+// If the user has moved the call to another step, it has no record. Its attempts are then the calls with the same task name
+// ("backup") that the dry run no longer reaches.
 func (c *Call) EarlierStems() (stems []string) {
 	if c.IsRetried() {
 		return c.tasks

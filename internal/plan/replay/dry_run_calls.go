@@ -126,8 +126,8 @@ func (c *Call) NoteOutputUsed() {
 	c.scope.dryRun.outputUsed[c.inDryRun.address] = true
 }
 
-// SetTaskReview sets the function that decides about earlier work within the call. That function reads from the hosts, so the
-// review calls it only for the dry run that predicts the resume. c may be nil.
+// SetTaskReview sets the function that reviews the finished tasks inside a retried call, such as a called runbook. It reads from
+// the hosts, so it is called only for the dry run that predicts the resume. c may be nil.
 func (c *Call) SetTaskReview(review func() []resume.Item) {
 	if c != nil && c.inDryRun != nil {
 		c.inDryRun.reviewTasks = review

@@ -32,8 +32,8 @@ func (r *reviewer) findCorrectedResults() (needed []Entry) {
 	return needed
 }
 
-// candidateSubstitutes returns a substitute for each result that may have caused the error: a success for a bad exit status or
-// an expired wait, a fresh start for a wait's history, and the present answer for a read whose answer has changed.
+// candidateSubstitutes returns a substitute for each result that may have caused the error. A bad exit status becomes 0, and a
+// read gets its present answer. The recorded timeout and failed attempts of a wait() are discarded, so that it starts again.
 func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
 	for _, c := range r.recordedCalls {
 		withStatusZero := r.describe(c).ResultIfSuccess

@@ -12,10 +12,9 @@ import (
 // That is not always safe. Suppose that the script has read a password, set a temporary one, and then failed. With the
 // present answer, the resumed script would "restore" the temporary password.
 
-// reviewLostAnswer decides about the read c, before the script is resumed. A refusal or a question is only noted here, and
-// reaches the user when all calls have been reviewed.
-//
-// r.untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts or the script since.
+// reviewLostAnswer decides about the read c, before the script is resumed. A refusal or a question reaches the user only when all
+// calls have been reviewed. r.untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts
+// or the script since.
 func (r *reviewer) reviewLostAnswer(c *pastCall) {
 	if !r.needsOriginalData(c) {
 		return
