@@ -89,7 +89,7 @@ func (p *planner) planEachItem(ctx context.Context, n *node, s *subject, items [
 		}
 		p.adjustPlanForBlock(n, &hp) // An ignored or rescued error must not block the plan.
 		p.recordPossibleChanges(n, s, &hp, item)
-		p.markUnreviewed(n, &hp) // If the plan is approved in advance, the run may use newer results of earlier tasks.
+		p.markUnreviewed(n, &hp) // Nobody reads a plan that is approved in advance, so values from earlier tasks may differ in the run.
 		plans = append(plans, hp)
 		if item != nil && !hp.guessed {
 			s.earlierChanges = p.appendItemChanges(s.earlierChanges, n, hp)

@@ -15,7 +15,7 @@ import (
 //
 // Every wait goes through run.attend, which admits one question at a time, and gives up at an interrupt or after answerDays days.
 
-// Approve asks a question that the runbook has worded, as in a pause task. It returns nil for a yes.
+// Approve asks a runbook's question, as in a pause task, and returns nil for a yes. Config.Approve, if set, answers in place of Consent.
 func (t *target) Approve(ctx context.Context, question string) error {
 	cfg := t.e.cfg
 	if answersWithoutPause := cfg.Approve != nil; t.mayWrite() && answersWithoutPause {
@@ -27,7 +27,7 @@ func (t *target) Approve(ctx context.Context, question string) error {
 	return t.run.askConfirmation(ctx, PausePoint{Host: t.Host().Name, Question: question, Prompt: true})
 }
 
-// Confirm asks a module's own safety question, as in the example. It returns nil for a yes.
+// Confirm asks a module's own safety question, such as whether a host key is right. It returns nil for a yes.
 func (t *target) Confirm(ctx context.Context, host, question string) error {
 	if !t.mayWrite() {
 		return module.ErrUnattended

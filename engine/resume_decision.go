@@ -86,7 +86,7 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}
-	r, isHandled := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // Unless it is handled, r lets the call be planned.
+	r, isHandled := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // If isHandled is false, r does not skip the call.
 	if isHandled || !pc.node.usesSiteModule() {
 		return r
 	}

@@ -27,8 +27,8 @@ type callReview struct {
 	renewed []taskHostItem
 }
 
-// ReviewCall returns a resume's decisions and questions about the earlier results of steps that a script is going to retry.
-// It changes nothing.
+// ReviewCall returns a resume's decisions and questions about the first results of steps that a script is going to retry.
+// If there is a question, it also lists the finished commands that each choice would repeat. It changes nothing.
 func (s *Series) ReviewCall(ctx context.Context, steps []Step) []resume.Item {
 	review := s.reviewCall(ctx, steps)
 	if review.unansweredDoubt() == nil {
@@ -37,7 +37,7 @@ func (s *Series) ReviewCall(ctx context.Context, steps []Step) []resume.Item {
 	return append(review.items, s.doubtsAboutRepeats(ctx, steps, review)...)
 }
 
-// readRetriedCall returns a new book for the steps, or nil if no earlier process has attempted their call.
+// readRetriedCall returns a new book for the steps, or nil if no earlier process has attempted their call, even in another Lua step.
 func (s *Series) readRetriedCall(ctx context.Context, steps []Step) *book {
 	scriptCall := replay.CallOf(ctx)
 	if s.e.cfg.Past == nil || (!scriptCall.MayBeRetried() && len(scriptCall.EarlierStems()) == 0) {
@@ -47,7 +47,7 @@ func (s *Series) readRetriedCall(ctx context.Context, steps []Step) *book {
 	rb.Steps = steps
 	b, problems := s.e.readBook(&rb)
 	if problems.HasErrors() {
-		return nil // Do reports them.
+		return nil // Series.Do reports the problems when it runs the steps.
 	}
 	b.scripted = true
 	b.scriptCall = scriptCall
@@ -111,7 +111,7 @@ func (b *book) mayRenewResult(n *node, first firstResult, hp HostPlan) bool {
 	restoresDeclaredState := len(hp.Changes) > 0 && !hp.footprint.IsCommand &&
 		!slices.ContainsFunc(hp.Changes, func(c module.Change) bool { return c.Imperative })
 	selectsWork := func(user *node) bool { return user.task.Condition != "" || user.task.Items != nil }
-	// Any other command may report a state that the run has changed, even if the user has not declared it read_only.
+	// An output that differs every time, like that of date or mktemp, matters only to a task with a condition or a for_each.
 	variesHarmlessly := (hp.footprint.Volatile || hp.footprint.VolatileOutput) && !slices.ContainsFunc(b.usersOf(n), selectsWork)
 	present, known := hp.presentResult()
 	isSame := known && b.resultDigest(n, present) == first.Digest
@@ -154,7 +154,7 @@ func (e *Engine) doubtAboutResult(b *book, n *node, first firstResult, hp HostPl
 	return item
 }
 
-// unansweredDoubt stops a call with a doubt that the resume could not foresee, because it arises from the script's earlier work.
+// unansweredDoubt returns an error for the first open question, or nil. The error stops a call whose doubt arises only during the run.
 func (r callReview) unansweredDoubt() error {
 	for _, item := range r.items {
 		if item.Action != resume.Ask {

@@ -36,7 +36,7 @@ func (c *changeSearch) callOne(site ast.Expr, callee any, args referentList) ref
 			return c.callBuiltin(site, c.session.builtinNames[f], args)
 		}
 		return c.searchClosure(f, args)
-	case setByWait: // A method is harmless by itself, as in output:find("ok"). The script's own methods get the value as self.
+	case setByWait: // See parallel_alias.go. Calling such a value is reported, but a method call such as value:find("ok") is not.
 		if call, isCall := site.(*ast.FuncCallExpr); !isCall || call.Receiver == nil {
 			c.reportWaitAlias()
 		}

@@ -7,19 +7,19 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A resume replays the attempts of a wait(), but not in step with the other items of parallel(). So if the function of
-// a wait sets a shared variable, another item may find a different table there than in the first run:
+// The items of parallel() run concurrently. A resume replays the attempts of a wait() without their original timing. So if the
+// wait's function sets a shared variable, another item may find a different value there than in the first run:
 //
-//	wait(function() current = stopped ... current = nil ... end) -- one item
-//	if current then table.insert(current, guest) end             -- another item, whose write a resume would lose
+//	wait(function() alias = list ... alias = nil ... end) -- one item
+//	if alias then table.insert(alias, guest) end          -- another item; a resume could lose this write to list
 //
-// This file finds such writes with findOuterChange, so that the resume can refuse. Everything that a wait assigns to shared
-// state gets the additional referent setByWait. The search then looks for a modification or a call of that referent.
+// This file finds such writes in the source, so that the resume can refuse. A changeSearch tracks the values that each expression
+// may have (its referents). What a wait assigns to shared state gets the marker setByWait. Modifying or calling that is reported.
 
 // setByWait is a value that a wait has assigned to shared state, or a value inside it.
 type setByWait struct{}
 
-// searchedFunction marks a function in changeSearch.searchedFunctions. A function is searched both inside and outside a wait.
+// searchedFunction is a key of changeSearch.searchedFunctions. A function is searched separately inside and outside a wait.
 type searchedFunction struct {
 	function sourceFunction
 	inWait   bool
@@ -44,7 +44,7 @@ func (c *changeSearch) reportWaitAlias() {
 	c.found.waitAliasLine = cmp.Or(c.found.waitAliasLine, c.line)
 }
 
-// markIfInWait must be called with the values that are assigned to shared state.
+// markIfInWait takes values that are assigned to shared state, and adds setByWait if the assignment is inside a wait.
 func (c *changeSearch) markIfInWait(values referents) referents {
 	if c.waitDepth == 0 {
 		return values
@@ -52,8 +52,8 @@ func (c *changeSearch) markIfInWait(values referents) referents {
 	return unionOf(values, referents{setByWait{}: true})
 }
 
-// isSharedField reports whether other items may depend on the assignment table[name] = value. A field that can differ for each
-// item, such as results[i] or item.result, counts only if it becomes an alias of an existing table.
+// isSharedField reports whether other items may depend on the assignment table[name] = value. A field that can differ for each item,
+// such as item.result or results[i] (unknownKeySlot), counts only if value may be an outer table: one that existed before parallel().
 func isSharedField(tables referents, name string, values referents) bool {
 	sameForAllItems := countOuterTables(tables) == 1 && name != unknownKeySlot && name != keysSlot
 	return sameForAllItems || countOuterTables(values) > 0

@@ -34,7 +34,7 @@ func (c *Controller) fetchAndChooseRun(ctx context.Context, store *journal.Store
 			c.expectKeyLogins(store, likely.ID)
 		}
 	}
-	// Without files, FetchRuns asks no node. A person may be outside any site, but a timer without -i is in the site's folder.
+	// FetchRuns needs the site's files to reach the nodes. A timer without --inventory runs in the site's folder; a person may not.
 	if len(fetch.Files) == 0 && r.Schedule != "" {
 		fetch.Files = r.Paths()
 	}

@@ -14,16 +14,16 @@ import (
 // of these calls needs the first answer.
 //
 // Two dry runs, which execute the script without making changes, are compared: r.predictedResume has the first answer, and
-// dry has the present one. The first row that applies decides:
+// dry has the present one. The first rule that applies decides:
 //
-//  1. Only dry gets past the check that blocks the resume, for example after a repair. The read is harmless, which means
-//     that it gets the present answer.
+//  1. With the first answer, the script fails before it makes any change, but dry gets further, for example after a repair.
+//     The read is harmless, which means that it gets the present answer.
 //  2. The dry runs differ in their unfinished work. Or the script may have changed the value, and dry fails halfway, so
 //     it cannot show whether a later call restores the value. The read is a doubt, and the user must choose.
 //  3. Both plan identical changes, and the script cannot have changed the value. The read is harmless.
 //  4. Otherwise the read keeps its first answer, for example if only a finished "install 1.0" would differ.
 
-// classifyNewAnswers applies the rows above to the reads whose answers have changed.
+// classifyNewAnswers applies the rules above to the reads whose answers have changed.
 func (r *reviewer) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*pastCall) {
 	for _, c := range changed {
 		dry := r.dryRunWithPresentAnswers(c)
@@ -31,15 +31,15 @@ func (r *reviewer) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*
 		failsHalfway := dry.failed() && len(dry.plannedChanges()) > 0
 		errorMayHideRestore := mayBeOwnChange && failsHalfway
 		switch {
-		case r.unblocksResume(dry): // row 1
+		case r.unblocksResume(dry): // rule 1
 			harmless = append(harmless, c)
-		case r.altersUnfinishedWork(dry) || errorMayHideRestore: // row 2
+		case r.altersUnfinishedWork(dry) || errorMayHideRestore: // rule 2
 			doubts = append(doubts, c)
 			c.omissionNote = r.describeOmitted(dry)
 			c.keepsFirstAnswer = r.mayNeedFirstAnswer(c, dry)
-		case !mayBeOwnChange && r.plansIdenticalChanges(dry): // row 3
+		case !mayBeOwnChange && r.plansIdenticalChanges(dry): // rule 3
 			harmless = append(harmless, c)
-		default: // row 4
+		default: // rule 4
 		}
 	}
 	if len(doubts) == 0 && r.altersUnfinishedWork(r.dryRunWithPresentAnswers(changed...)) {

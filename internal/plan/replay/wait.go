@@ -6,24 +6,24 @@ import (
 	"slices"
 )
 
-// Lua's wait() calls a function until a condition holds. Only the reads of the last attempt are recorded as calls, so a review
-// never sees the earlier ones. But the function may also set variables, for example to count three good checks in a row.
+// Lua's wait() calls a function until a condition holds. Only the last attempt's reads are recorded as calls. But the function may
+// also set variables, for example to count three good checks in a row. Such a wait also records its history: the results of its
+// failed attempts, which a resume replays first. The history is stored like one read, so it is dropped if the work starts over.
 //
-// Such a wait therefore records one more value when it ends: the history of its failed attempts. A resume gives the function those
-// results again before the last attempt. The history is stored like a read, so it is dropped when the work around it starts over.
+// A call's address includes how many equal calls came before it. Failed attempts are "uncounted", so all attempts share addresses.
 
 // maxHistorySize limits the history of one wait, in bytes. Beyond it, the oldest attempts are dropped.
 const maxHistorySize = 4 << 20
 
-// waitLabel describes the timeout and the history of a wait.
+// waitLabel is the Description.Label of the calls that record a wait's timeout and history.
 const waitLabel = "wait"
 
 // waitHistory is the stored form of a wait's failed attempts.
 type waitHistory struct {
 	Attempts   []failedAttempt `json:"attempts,omitempty"`
 	TimedOut   bool            `json:"timed_out,omitempty"`
-	Incomplete bool            `json:"incomplete,omitempty"`
-	Private    bool            `json:"private,omitempty"`
+	Incomplete bool            `json:"incomplete,omitempty"` // the oldest attempts were dropped
+	Private    bool            `json:"private,omitempty"`    // a result may be confidential, so the history stays on the controller
 }
 
 // failedAttempt stands for Count consecutive attempts with the same results.
@@ -35,7 +35,7 @@ type failedAttempt struct {
 
 // Wait is one call of wait(). The methods of a nil *Wait record and replay nothing.
 type Wait struct {
-	// KeepsHistory says that the failed attempts must be recorded.
+	// KeepsHistory says that the wait's function may set outer variables, so the failed attempts must be recorded.
 	KeepsHistory bool
 
 	call        *Call           // under which the history is recorded
@@ -64,7 +64,7 @@ func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
 	return w
 }
 
-// repeatsReadOf reports whether the resume repeats a read of the wait's last attempt. All attempts use the same addresses.
+// repeatsReadOf reports whether the resume repeats a read of the wait's last attempt. history only supplies the addresses.
 func (s *Scope) repeatsReadOf(history waitHistory) bool {
 	if s.IsDryRun() && s.dryRun.replaysAll {
 		return false
@@ -79,15 +79,15 @@ func (s *Scope) repeatsReadOf(history waitHistory) bool {
 	return slices.ContainsFunc(history.Attempts, func(a failedAttempt) bool { return slices.ContainsFunc(a.Results, isRepeated) })
 }
 
-// ReplayWait is Replay for the calls under which a wait records its timeout and its history.
+// ReplayWait returns the timeout or the history that a wait has recorded under this call, or "".
 func (c *Call) ReplayWait(place string) string {
-	if stored := c.ReplayFailedAttempt(); stored != "" { // of an enclosing wait
+	if stored := c.ReplayFailedAttempt(); stored != "" { // this wait is inside a failed attempt of another wait
 		return stored
 	}
 	if c.scope.IsDryRun() && c.IsRecorded() {
 		c.Visit(func() Description { return Description{Label: waitLabel} })
 	}
-	stored, _ := c.Replay(func() string { return place }) // a read without a subject is never refused
+	stored, _ := c.Replay(func() string { return place }) // Replay cannot fail for a read whose Entry.On is empty
 	return stored
 }
 
@@ -172,7 +172,7 @@ func (w *Wait) End(timedOut bool) {
 	s := w.call.scope
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Even an empty history must replace an older one. And an enclosing wait uncounts only the calls that have an entry.
+	// An empty history needs an entry only to replace an older one, or so that an enclosing wait can uncount w.call.
 	needsEntry := len(w.history.Attempts) > 0 || w.history.Incomplete || w.call.IsRecorded() || len(s.waits) > 0
 	w.history.TimedOut = timedOut
 	encoded, _ := json.Marshal(w.history) //nolint:errchkjson // plain data
