@@ -46,13 +46,16 @@ TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
 # Simulated time has its own limits, so the time-out is wide enough for a busy machine.
 PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
-MANY  := -short -p $$(($(PROCESSORS) + 2)) -parallel 8 -timeout 1h
+WAITING := 2
+# `make test` mostly compiles, and compilers that share a processor need more time.
+test: WAITING := 1
+MANY   = -short -p $$(($(PROCESSORS) + $(WAITING))) -parallel 8 -timeout 1h
 # Packages run side by side, on one thread each: a second one costs a lab much processor time.
 # End-to-end tests and the soak use all processors.
 THREADS ?= $(if $(PACKAGES),$(PROCESSORS),1)
 # With few processors, whole packages keep them busy, and more threads for each compiler only add overhead.
 COMPILER_THREADS := $(shell echo $$((($(PROCESSORS) + 1) / 2)))
-CHECK := $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
+CHECK = $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
