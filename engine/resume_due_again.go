@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // Tasks build on the tasks before them. So if a resume changes a host again, the finished tasks after that change are due
@@ -30,7 +31,7 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	//   - A read now gives another answer, and the user has chosen to continue. The change is from a command that uses the answer.
 	// The change reaches only the tasks that write the same file or use its result. In the first case, using the result is not
 	// enough if n has already written a file (keepsFileDespiteRetry).
-	if b.past.changesLate(changed, host) || b.past.actsOnNewAnswer(changed, host) {
+	if b.past.inLateRetry[changed.task.Path] || b.past.actsOnNewAnswer(changed, host) {
 		usesIt := b.refersToResult(n, changed) && !b.past.keepsFileDespiteRetry(changed, n, host)
 		return usesIt || b.past.writeSameFile(changed, n, host)
 	}
@@ -57,7 +58,8 @@ func (w *pastWork) isStillValid(n *node, host string, doneAt int) bool {
 	}
 	for _, earlier := range w.book.nodes[:n.index] {
 		changedAt := w.progressOf(earlier, host).LastChange
-		if changedAt > doneAt && w.book.makesDueAgain(earlier, n, host) && !w.userDeclinedRepeat(n, host, changedAt) {
+		isDue := changedAt > doneAt && w.book.makesDueAgain(earlier, n, host)
+		if isDue && !w.userDeclinedRepeat(n, host, resume.MayFollow, changedAt) && !w.userContinuedAfterRetry(earlier, n, host) {
 			return false
 		}
 	}

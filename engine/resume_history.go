@@ -44,7 +44,7 @@ func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 		facts.CleanedUp = true
 	}
 	w.addPreparation(&facts, pc)
-	w.addLateRetryDoubt(&facts, pc)
+	w.addLateRetryDoubt(&facts, pc, fresh)
 	return facts
 }
 

@@ -53,32 +53,6 @@ func (w *pastWork) sharesFileWithLateRetry(n *node) bool {
 	return false
 }
 
-// changesLate reports whether a change of task n on a host is due to a late retry, and so affects only tasks like B and C.
-// It is false where n had already done work and the user has since changed its arguments: that counts as an ordinary edit.
-func (w *pastWork) changesLate(n *node, host string) bool {
-	if !w.inLateRetry[n.task.Path] {
-		return false
-	}
-	if !w.runbookEdited {
-		return true
-	}
-	isEditedWork := func(pc pastCall) bool {
-		return (pc.recorded.IsDone() || pc.hasMadeChange()) && w.compareArguments(pc) == identity.Different
-	}
-	return w.lateRetryReaches(n, host) && !slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), isEditedWork)
-}
-
-// lateRetryReaches narrows belongsToLateRetry to one host.
-func (w *pastWork) lateRetryReaches(n *node, host string) bool {
-	_, recorded := w.hostAndProgressOf(n, host)
-	if recorded.Ending == progress.Failed || (w.failedHosts[host] && n.writesFiles()) {
-		return true
-	}
-	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
-		return w.inLateRetry[r.Path] && (w.failedHosts[host] || n.seesOtherHostsOf(w.book.byPath(r.Path), host))
-	})
-}
-
 // seesOtherHostsOf reports whether task n, on the given host, gets the result that the task source had on other hosts.
 func (n *node) seesOtherHostsOf(source *node, host string) bool {
 	return n.once() || source.once() || !source.includes(host)

@@ -14,12 +14,14 @@ import (
 // not run twice. So the resume asks the user about the finished task, here called the start (ADR 149).
 
 // addLateRetryDoubt adds to facts whether the retry of an earlier task may revert the start.
-func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall) {
+func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall, fresh *freshChanges) {
 	n := start.node
 	if len(w.failedHosts) == 0 || !w.mayAsk(n) || w.usesResultOfLateRetry(n) { // The retry's result decides about its users.
 		return
 	}
-	index := slices.IndexFunc(w.book.nodes[:n.index], func(earlier *node) bool { return w.retryMayRevert(earlier, start) })
+	index := slices.IndexFunc(w.book.nodes[:n.index], func(earlier *node) bool {
+		return w.retryMayRevert(earlier, start) || w.editMayRevert(earlier, start, fresh)
+	})
 	if index < 0 || !w.isActionThatStaysFinished(start) {
 		return
 	}
@@ -53,14 +55,46 @@ func (w *pastWork) retryMayRevert(failed *node, start pastCall) bool {
 	return false
 }
 
+// editMayRevert covers the hosts and items on which the failed task had succeeded. After an edit, that task or one that uses its
+// result may run again there too.
+func (w *pastWork) editMayRevert(failed *node, start pastCall, fresh *freshChanges) bool {
+	if !w.runbookEdited || !failed.keepsGoing() || !failed.isUserTask() || !w.isRetriedLate(failed) {
+		return false
+	}
+	for _, n := range append([]*node{failed}, w.book.usersOf(failed)...) {
+		for _, host := range w.book.hosts {
+			if fresh.has(n, host) && w.actsBefore(n, host, start) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// userContinuedAfterRetry reports whether the last change of the earlier task was part of a retry, after which the user chose to
+// leave task n finished. Once the retry has succeeded, only that choice distinguishes it from an ordinary change.
+func (w *pastWork) userContinuedAfterRetry(earlier, n *node, host string) bool {
+	if !w.userDeclinedRepeat(n, host, resume.RetryMayRevert, w.progressOf(earlier, host).LastChange) {
+		return false
+	}
+	return slices.ContainsFunc(w.book.nodes, func(retried *node) bool {
+		return retried.keepsGoing() && (retried == earlier || w.book.refersToResult(earlier, retried))
+	})
+}
+
 // actsLate reports whether task n has outstanding work for a host that should have come before the start.
 func (w *pastWork) actsLate(n *node, host string, start pastCall) bool {
+	isOutstanding := n.includes(host) && w.progressOf(n, host).Ending != progress.Completed
+	return isOutstanding && w.actsBefore(n, host, start)
+}
+
+// actsBefore reports whether the work of task n for a host belongs before the start, and could revert it.
+func (w *pastWork) actsBefore(n *node, host string, start pastCall) bool {
 	if !start.sharesTargetWith(n, host) || areInDifferentItemCalls(n, start.node) {
 		return false
 	}
 	precedes := n.index < start.node.index && !runInParallel(w.book.rb.Steps, n.task, start.node.task)
-	isOutstanding := n.includes(host) && w.progressOf(n, host).Ending != progress.Completed
-	return precedes && isOutstanding && slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), pastCall.mayChangeMoreThanFiles)
+	return precedes && slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), pastCall.mayChangeMoreThanFiles)
 }
 
 // sharesTargetWith reports whether the call is for the given host, or runs on the machine on which task n acts for that host.

@@ -3,22 +3,41 @@ package engine_test
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-func TestLaterChangesFollowTheEditOfAFailedTask(t *testing.T) {
-	for tasks, starts := range map[string]string{
-		`task "exec" "stop" {{ key = "work"; value = "old"; on_failure = "keep_going" }}; `:                                 "aabcc",
-		`task "exec" "stop" {{ for_each = ["one", "work"]; key = each.value; value = "old"; on_failure = "keep_going" }}; `: "aabbcc",
-		failingStop + `task "exec" "next" {{ key = "next"; value = "old"; when = !task.stop.failed }}; `:                    "aabcc",
+func TestAnEditedRetryAsksWhereverItRunsAgain(t *testing.T) {
+	for _, tasks := range []string{
+		`task "exec" "stop" {{ key = "work"; value = "old"; on_failure = "keep_going" }}; `,
+		`task "exec" "stop" {{ for_each = ["one", "work"]; key = each.value; value = "old"; on_failure = "keep_going" }}; `,
+		failingStop + `task "exec" "next" {{ key = "next"; value = "old"; when = !task.stop.failed }}; `,
 	} {
-		s := failedSite(t, tasks+plainStart)
-		s.replace("old", "new")
-		require.NoError(t, s.start(edited, continuing).run(), tasks)
-		assert.Equal(t, starts, s.writers("start"), tasks)
+		for starts, choose := range map[string]func(*engine.Config){"aabbcc": startingOver, "abc": continuing} {
+			s := failedSite(t, tasks+plainStart)
+			s.replace("old", "new")
+			doubts := []string{"start a retry_may_revert", "start b retry_may_revert", "start c retry_may_revert"}
+			assert.Subset(t, s.start(edited).decisions(resume.Ask), doubts, tasks)
+			require.NoError(t, s.start(edited, choose).run(), tasks)
+			assert.Equal(t, starts, s.writers("start"), tasks)
+		}
 	}
+}
+
+func TestTheChoiceToContinueOutlastsASuccessfulRetry(t *testing.T) {
+	s := failedSite(t, failingStop+plainStart+`; task "exec" "last" {{ key = "last"; when = !task.stop.failed }}`)
+	s.failOn("b", "last")
+	require.Error(t, s.start(continuing).run())
+	s.failOn("b", "")
+	require.NoError(t, s.start(continuing).run())
+	assert.Equal(t, "abc", s.writers("start"))
+}
+
+func TestTheQuestionOfARetryStatesTheLimitsOfStartingOver(t *testing.T) {
+	p := failedSite(t, failingStop+plainStart).start()
+	assert.Contains(t, resume.Advice(p.plan.Resume), "a stop without its start")
 }
 
 func TestARetryAsksAboutTheMachineOnWhichItActs(t *testing.T) {

@@ -29,7 +29,7 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 		return w.decideOnRenamedCommand(pc, facts), true
 	}
 	hasRunUnedited := !facts.Edited && pc.hasMadeChange()
-	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, positionOfThisProcess) {
+	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, resume.MayFollow, positionOfThisProcess) {
 		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
 	}
 	return resume.Decision{}, false
@@ -57,11 +57,11 @@ func (w *pastWork) labelOfThisResume() string {
 	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
 }
 
-// userDeclinedRepeat reports whether the user has said no to askWhetherToRepeat for task n. It considers only one resume, the
-// one to which the given position in the journal belongs.
-func (w *pastWork) userDeclinedRepeat(n *node, host string, position int) bool {
+// userDeclinedRepeat reports whether the user has chosen to continue when asked about task n for the given reason. It considers
+// only one resume, the one to which the given position in the journal belongs.
+func (w *pastWork) userDeclinedRepeat(n *node, host string, reason resume.Reason, position int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == resume.MayFollow
+		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == reason
 		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)
 		return isAboutTask && c.Action == resume.Skip && inSameResume
 	})

@@ -10,6 +10,9 @@ func Advice(doubts []Item) string {
 			"restore the state by hand, and then start over.\n"
 	case slices.ContainsFunc(doubts, func(d Item) bool { return d.KeepsOld }):
 		return "If you have corrected one of the old values, restore the other old values on the hosts by hand, and then start over.\n"
+	case slices.ContainsFunc(doubts, func(d Item) bool { return d.Reason == RetryMayRevert }):
+		return "Starting over can repeat a stop without its start: tasks for other hosts stay finished, " +
+			"and creates or unless can still skip a command. Run such a start by hand afterwards.\n"
 	}
 	return ""
 }
