@@ -2,9 +2,9 @@ package lua
 
 import (
 	"fmt"
-	"regexp"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
@@ -47,7 +47,7 @@ func waiting(env Environment) builtin {
 
 // conditionText matches "wait(function() ... end" in a source line. A resume finds the wait's history by that text, so the user
 // may edit the timeout after it. Waits with the same text, or without a match, are identified by their order.
-var conditionText = regexp.MustCompile(`\bwait\b.*?\bend\b`)
+var conditionText = lazy.Compile(`\bwait\b.*?\bend\b`)
 
 func (w *runningWait) loadRecord() {
 	if w.root == nil {
@@ -58,11 +58,13 @@ func (w *runningWait) loadRecord() {
 	w.timeoutCall = scope.NewCall([]string{"wait", source})
 	w.timedOutBefore = w.timeoutCall.ReplayWait("wait") != ""
 	file, line := w.currentLine(w.thread)
-	w.record = scope.BeginWait(conditionText.FindString(source), fmt.Sprintf("%s:%d", file, line), w.timedOutBefore)
+	place := fmt.Sprintf("%s:%d", file, line)
+	w.record = scope.BeginWait(conditionText.FindString(source), place, w.timedOutBefore)
 	if scope.IsRecording() {
 		search := w.newChangeSearch(w.condition)
 		search.findOuterChange()
 		w.record.KeepsHistory = search.found.line != 0 || search.found.unloadedLine != 0
+		w.record.WarnIfEdited(place)
 	}
 }
 

@@ -22,6 +22,9 @@ func TestAFinishedWaitSetsItsVariablesAgain(t *testing.T) {
 		`wait(function() parallel({1}, function() if h:query("get x") == "yes" then n = n + 1 end end) return n == 3 end)`,
 		`wait(function() n = n .. h:query("date") .. time.now() return #n > 90 end)`,
 		`wait(function() n = n .. h:query("get y") if #n == 5 then h:run("set y") end return h:query("get y") == "yes" and #n > 9 end)`,
+		`local was wait(function() was = was or h:query("get x") n = n .. was return #n > 9 end)`,
+		`wait(function() local was, k = nil, 0 wait(function() was = was or h:query("get x") k = k + 1 return k == 3 end) n = n .. was return #n > 9 end)`,
+		`wait(function() if n == 0 then ` + threeGoodChecks + ` time.sleep("1s") end n = n + 1 return n == 6 end)`,
 		`pcall(wait, function() n = n .. h:query("get x") end, {timeout = "3s"})`,
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -78,6 +81,23 @@ func TestAWaitAfterRepeatedWorkMakesAllItsChecksAgain(t *testing.T) {
 	values, err := r.process(`h:run("set b")` + rest)
 	require.NoError(t, err)
 	require.Equal(t, []lua.Value{true}, values)
+}
+
+func TestAResumeChecksAReadThatOnlyAnEarlyAttemptHasMade(t *testing.T) {
+	const src = `local ready, n = false, 0
+		wait(function() ready = ready or h:query("get x") == "yes" n = n + 1 return ready and n >= 3 end, {timeout = "3s"})
+		h:run("note") h:run("need y")`
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecordedRun(t, "x")
+		_, err := r.process(src)
+		require.Error(t, err)
+		r.flags["x"] = false
+		r.flags["y"] = true
+		r.changes = nil
+		_, err = r.process(src)
+		require.Error(t, err)
+		require.Empty(t, r.changes)
+	})
 }
 
 func TestALongWaitWithEqualResultsHasASmallRecord(t *testing.T) {

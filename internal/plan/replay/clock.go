@@ -46,7 +46,7 @@ func (s *Scope) identifyReading(placeID string) (key string, index int) {
 //  2. The journal, by index. The reading needs recording under its new key, unless its step is already completed.
 //  3. The approved plan. The journal lacks the reading, so it needs recording. In a completed step, ReadClock fails instead.
 func (s *Scope) findEarlierReading(key string, index int) (seconds string, needsRecording bool) {
-	if inWait := s.resultInFailedAttempt(key); inWait != "" {
+	if inWait, _ := s.resultInFailedAttempt(key); inWait != "" {
 		return inWait, false
 	}
 	at := address{s.name, key}

@@ -56,4 +56,8 @@ func (s *Scope) discardPending(from int) (discarded []pendingEntry) {
 }
 
 // uncount frees a discarded entry's key ("DIGEST#N" for the Nth equal call), so that keys do not depend on the number of attempts.
-func (s *Scope) uncount(e Entry) { s.callCounts[address{e.Scope, e.address().digest()}]-- }
+func (s *Scope) uncount(e Entry) {
+	if !e.isEarlyRead() {
+		s.callCounts[address{e.Scope, e.address().digest()}]--
+	}
+}

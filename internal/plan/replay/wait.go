@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+	"strings"
 )
 
-// Lua's wait() calls a function until a condition holds. Only the last attempt's reads are recorded as calls. But the function may
+// Lua's wait() calls a function until a condition holds. The last attempt's reads are recorded as calls. But the function may
 // also set variables, for example to count three good checks in a row. Such a wait also records its history: the results of its
 // failed attempts, which a resume replays first. The history is stored like one read, so it is dropped if the work starts over.
 //
@@ -30,7 +31,9 @@ type waitHistory struct {
 type failedAttempt struct {
 	Results []Entry `json:"results,omitempty"`
 	Count   int     `json:"count"`
-	size    int
+	// EarlyReads has the indexes of the Results that are also recorded as calls. It applies to the last of these attempts.
+	EarlyReads []int `json:"early_reads,omitempty"`
+	size       int
 }
 
 // Wait is one call of wait(). The methods of a nil *Wait record and replay nothing.
@@ -44,11 +47,15 @@ type Wait struct {
 	history     waitHistory     // of this pass
 	historySize int
 	replayed    []Entry // the results that the current attempt has taken from toReplay
+
+	earlyReadSuffix  string             // turns the key of a read into that of an early read
+	reusedEarlyReads map[address]string // the results of the early reads that are already recorded
 }
 
 // BeginWait loads the history of the wait that id identifies. place is its FILE:LINE. timedOut says that its timeout is replayed.
 func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
-	w := &Wait{call: s.NewCall([]string{"wait history", id})}
+	w := &Wait{call: s.NewCall([]string{"wait history", id}), reusedEarlyReads: map[address]string{}}
+	w.earlyReadSuffix = earlyReadSeparator + w.call.key
 	w.stored = w.call.ReplayWait(place + ": wait")
 	var past waitHistory
 	// A wait starts afresh if its timeout or one of its last reads is retried.
@@ -62,6 +69,24 @@ func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
 	w.toReplay = past.Attempts
 	w.history = waitHistory{Incomplete: past.Incomplete, Private: past.Private}
 	return w
+}
+
+// WarnIfEdited warns if the wait has no history, while the edited script has not used one that its scope has recorded.
+func (w *Wait) WarnIfEdited(place string) {
+	s := w.call.scope
+	if !s.cfg.Edited || !w.KeepsHistory || w.call.IsRecorded() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.past.calls {
+		isUnusedRead := c.Scope == s.name && c.Kind == Read && c.On == "" && !s.isKeyTaken(c.Entry)
+		if isUnusedRead && strings.HasPrefix(s.valueOf(c.Entry), `{"attempts":`) {
+			s.warnOnce(place + ": if you have edited this wait, its first attempts are not replayed. " +
+				"Variables that those attempts have set may now have other values")
+			return
+		}
+	}
 }
 
 // repeatsReadOf reports whether the resume repeats a read of the wait's last attempt. history only supplies the addresses.
@@ -145,7 +170,7 @@ func (w *Wait) addToHistory(discarded []pendingEntry) {
 	results := w.replayed
 	for _, e := range discarded {
 		if e.Kind == Read || e.Kind == Clock || e.Kind == TaskFailed {
-			results = append(results, e.Entry)
+			results = w.addResult(results, e.Entry)
 			h.Private = h.Private || e.private
 		}
 	}
@@ -175,6 +200,7 @@ func (w *Wait) End(timedOut bool) {
 	// An empty history needs an entry only to replace an older one, or so that an enclosing wait can uncount w.call.
 	needsEntry := len(w.history.Attempts) > 0 || w.history.Incomplete || w.call.IsRecorded() || len(s.waits) > 0
 	w.history.TimedOut = timedOut
+	w.recordEarlyReads()
 	encoded, _ := json.Marshal(w.history) //nolint:errchkjson // plain data
 	if needsEntry && string(encoded) != w.stored {
 		s.addPending(pendingEntry{Entry: w.call.entry(Read, string(encoded)), private: w.history.Private})
@@ -182,9 +208,13 @@ func (w *Wait) End(timedOut bool) {
 }
 
 // ReplayFailedAttempt returns the call's results if it belongs to a failed attempt that a wait is replaying, or else "".
-func (c *Call) ReplayFailedAttempt() string { return c.scope.resultInFailedAttempt(c.key) }
+// An early read gets "" and the key of its own record, so that it continues as an ordinary call.
+func (c *Call) ReplayFailedAttempt() (result string) {
+	result, c.key = c.scope.resultInFailedAttempt(c.key)
+	return result
+}
 
-func (s *Scope) resultInFailedAttempt(key string) string {
+func (s *Scope) resultInFailedAttempt(key string) (result, recordKey string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isCall := func(e Entry) bool { return e.address() == address{s.name, key} }
@@ -193,13 +223,16 @@ func (s *Scope) resultInFailedAttempt(key string) string {
 			if !w.IsReplaying() {
 				continue
 			}
-			results := w.toReplay[0].Results
-			if i := slices.IndexFunc(results, isCall); i >= 0 {
-				w.replayed = append(w.replayed, results[i])
-				s.skipTasks(&pastCall{Entry: results[i]})
-				return results[i].Value
+			attempt := w.toReplay[0]
+			switch i := slices.IndexFunc(attempt.Results, isCall); {
+			case attempt.Count == 1 && slices.Contains(attempt.EarlyReads, i):
+				key = w.reuseEarlyRead(attempt.Results[i]) // that record may be in the history of an enclosing wait
+			case i >= 0:
+				w.replayed = append(w.replayed, attempt.Results[i])
+				s.skipTasks(&pastCall{Entry: attempt.Results[i]})
+				return attempt.Results[i].Value, key
 			}
 		}
 	}
-	return ""
+	return "", key
 }
