@@ -90,11 +90,17 @@ func (w *pastWork) actsLate(n *node, host string, start pastCall) bool {
 
 // actsBefore reports whether the work of task n for a host belongs before the start, and could revert it.
 func (w *pastWork) actsBefore(n *node, host string, start pastCall) bool {
-	if !start.sharesTargetWith(n, host) || areInDifferentItemCalls(n, start.node) {
+	if n.index >= start.node.index || areInDifferentItemCalls(n, start.node) {
 		return false
 	}
-	precedes := n.index < start.node.index && !runInParallel(w.book.rb.Steps, n.task, start.node.task)
-	return precedes && slices.ContainsFunc(w.callsOf(n, host, w.originalResults()), pastCall.mayChangeMoreThanFiles)
+	acts := func(task *node) bool {
+		return slices.ContainsFunc(w.callsOf(task, host, w.originalResults()), pastCall.mayChangeMoreThanFiles)
+	}
+	// Starting over also repeats the host's tasks between n and the start. One of those may be delegated to the start's machine.
+	reachesStart := start.sharesTargetWith(n, host) || slices.ContainsFunc(w.book.nodes[n.index+1:start.node.index], func(task *node) bool {
+		return task.includes(host) && start.sharesTargetWith(task, host) && acts(task)
+	})
+	return reachesStart && !runInParallel(w.book.rb.Steps, n.task, start.node.task) && acts(n)
 }
 
 // sharesTargetWith reports whether the call is for the given host, or runs on the machine on which task n acts for that host.

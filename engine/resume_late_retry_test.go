@@ -26,6 +26,14 @@ func TestAnEditedRetryAsksWhereverItRunsAgain(t *testing.T) {
 	}
 }
 
+func TestStartingOverRepeatsTheStartAfterADelegatedStop(t *testing.T) {
+	s := failedSite(t, failingStop+`task "exec" "halt" {{ hosts = ["b"]; delegate_to = "c"; key = "halt" }}
+		task "exec" "start" {{ hosts = ["a", "c"]; key = "start" }}`)
+	assert.ElementsMatch(t, []string{"halt b retry_may_revert", "start c retry_may_revert"}, s.start().decisions(resume.Ask))
+	require.NoError(t, s.start(startingOver).run())
+	assert.Equal(t, "acc", s.writers("start"))
+}
+
 func TestTheChoiceToContinueOutlastsASuccessfulRetry(t *testing.T) {
 	s := failedSite(t, failingStop+plainStart+`; task "exec" "last" {{ key = "last"; when = !task.stop.failed }}`)
 	s.failOn("b", "last")
