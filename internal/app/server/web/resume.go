@@ -7,10 +7,14 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // Doubts are those of the run's ResumeQuestion.
 func (d runData) Doubts() []report.ResumeRow { return report.ResumeRows(d.ResumeQuestion.Doubts) }
+
+// DoubtAdvice says what to do by hand before or after answering the ResumeQuestion.
+func (d runData) DoubtAdvice() string { return resume.Advice(d.ResumeQuestion.Doubts) }
 
 func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {
 	back := destination{path: pathOf("runs", r.PathValue("run"))}

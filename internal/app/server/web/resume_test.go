@@ -24,7 +24,7 @@ import (
 
 func TestThePageAsksAboutTheDoubtsOfASlowResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		doubts := []resume.Item{{Work: "role", Host: "pve1", Old: "replica", New: "<primary> hunter2hunter2"}}
+		doubts := []resume.Item{{Work: "role", Host: "pve1", Old: "replica", New: "<primary> hunter2hunter2", KeepsOld: true}}
 		w := newWorld(t, func(cfg *fleet.Config) {
 			cfg.Controller.Secrets.Add(secret.New("hunter2hunter2"))
 			start := cfg.Start
@@ -42,6 +42,7 @@ func TestThePageAsksAboutTheDoubtsOfASlowResume(t *testing.T) {
 		pass(time.Minute)
 		assert.Regexp(t, "(?s)replica.*&lt;primary&gt;", w.get(run))
 		assert.NotContains(t, w.get(run), "hunter2")
+		assert.Contains(t, w.get(run), `"warn">`+resume.Advice(doubts)+"</p>")
 
 		for _, form := range []url.Values{{"on_doubt": {"continue"}}, {"on_doubt": {"yes"}, "question": {"1"}}} {
 			assert.Equal(t, http.StatusBadRequest, w.do(http.MethodPost, run+"/resume", form).Code)
