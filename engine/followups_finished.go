@@ -73,16 +73,16 @@ func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []f
 // follow-up may have been skipped for that reason alone, and must stay pending.
 func (r *run) followUpSawChanges(followUp, source *node, changes []followup.Note, host string) bool {
 	for _, change := range changes {
-		if followUp.isConcernedByChange(source, change, host) && !r.resultShowsChange(source, change) {
+		if followUp.isConcernedByChange(source, change, host) && !r.wasChangeVisible(source, change) {
 			return false
 		}
 	}
 	return true
 }
 
-// resultShowsChange reports whether the follow-ups have certainly seen a noted change in the source's result. The result may lack
+// wasChangeVisible reports whether the follow-ups have certainly seen a noted change in the source's result. The result may lack
 // the change if the source has not succeeded in this run, or if --limit excludes the change.
-func (r *run) resultShowsChange(source *node, change followup.Note) bool {
+func (r *run) wasChangeVisible(source *node, change followup.Note) bool {
 	// change.Host is empty for a cluster-wide task, and may be a host that the source no longer has. So success on all of the
 	// source's present hosts counts too.
 	sourceSucceeded := r.hasSucceededOn(source, change.Host) || r.hasSucceededEverywhere(source)

@@ -21,8 +21,8 @@ func (b *book) markRepairedTasks() {
 		if repair.block == nil || len(repair.task.Handles) == 0 {
 			continue
 		}
-		takesNodesOut := b.drainTaskOf(repair.block) != nil
-		if takesNodesOut || repair.isDeselected() {
+		drainsHosts := b.drainTaskOf(repair.block) != nil
+		if drainsHosts || repair.isDeselected() {
 			continue
 		}
 		for _, path := range repair.task.Handles {

@@ -25,12 +25,12 @@ import (
 //
 // label, stored as Choice.Occasion, distinguishes two doubts with the same call and reason. If a task was edited, for example,
 // label is the digest of its new arguments, so that a second edit raises the question again.
-func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label string) resume.Decision {
+func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID string) resume.Decision {
 	byFacts := decisionWithoutChoice(facts)
 	if byFacts.Action != resume.Ask {
 		return byFacts
 	}
-	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: label}
+	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: doubtID}
 	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // If the output of a read-only command has changed, ask even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
 		return toContinue.Decision
@@ -38,7 +38,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, label str
 
 	chosen := resume.Decide(facts, w.engine.cfg.OnDoubt)
 	if chosen.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: label})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: doubtID})
 	}
 	return chosen
 }

@@ -30,13 +30,13 @@ const changedFilePrefix = "file "
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.engine.cfg.OnDoubt)
 	if decision.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.fileQuestionLabel(pc)})
+		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.doubtIDOfChangedFile(pc)})
 	}
 	return w.repeatOrSkipCall(pc, decision)
 }
 
-// fileQuestionLabel returns the label for a choice. It includes a digest of the task's arguments, which reveals a later edit.
-func (w *pastWork) fileQuestionLabel(pc pastCall) string {
+// doubtIDOfChangedFile returns the label for a choice. It includes a digest of the task's arguments, which reveals a later edit.
+func (w *pastWork) doubtIDOfChangedFile(pc pastCall) string {
 	if hasArguments := pc.call.runs(); !hasArguments {
 		return changedFilePrefix
 	}

@@ -81,7 +81,7 @@ func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChang
 	// An earlier resume may have asked the same question. Its choice to continue still applies if it was stored with the same
 	// label. For an edit, the label is the digest of the new arguments, so a second edit raises the question again.
 	reason := decisionWithoutChoice(facts.History).Reason
-	decision := w.decideWithChoice(pc, facts.History, facts.labels[reason])
+	decision := w.decideWithChoice(pc, facts.History, facts.doubtIDs[reason])
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}

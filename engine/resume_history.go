@@ -20,16 +20,16 @@ import (
 // callFacts is the input of resume.Decide for one call.
 type callFacts struct {
 	resume.History
-	// labels has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
+	// doubtIDs has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
 	// choice is stored with the label, and the question is not asked again while the label stays the same.
-	labels map[resume.Reason]string
+	doubtIDs map[resume.Reason]string
 	// retriedTask names the failed task behind RetryMayRevert.
 	retriedTask string
 }
 
 // collectFacts collects the facts about a call. fresh has the tasks that make changes in this process.
 func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
-	facts := callFacts{labels: map[resume.Reason]string{}}
+	facts := callFacts{doubtIDs: map[resume.Reason]string{}}
 	itemFinished := pc.node.task.Items != nil && pc.hasMadeChange() // Another item of the task may have failed.
 	facts.Finished = pc.recorded.IsDone() || itemFinished
 	facts.FollowsChange = w.followsNewChange(pc, fresh)

@@ -30,9 +30,9 @@ func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 	// h.labels has a text for each of the three questions. An answered question is asked again only if that text changes, so
 	// with the digest of the arguments, the user's answer holds until the next edit.
 	digest := w.argumentsDigest(pc)
-	h.labels[resume.EditUnknown] = digest
-	h.labels[resume.EditOfFinishedHost] = digest
-	h.labels[resume.EditOfFinishedBlock] = digest
+	h.doubtIDs[resume.EditUnknown] = digest
+	h.doubtIDs[resume.EditOfFinishedHost] = digest
+	h.doubtIDs[resume.EditOfFinishedBlock] = digest
 }
 
 // addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the

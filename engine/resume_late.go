@@ -39,7 +39,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 	switch {
 	// The call writes a file that has changed since the call ran.
 	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
-		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.fileQuestionLabel(pc))
+		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.doubtIDOfChangedFile(pc))
 		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
 
 	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
@@ -59,8 +59,8 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 
 // recordLateDoubt keeps the next resume from retrying the refused call like any other failure. The label identifies the
 // question, and is stored with the user's choice.
-func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, label string) {
-	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: label}
+func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, doubtID string) {
+	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: doubtID}
 	r.e.tell(ctx, "", "", progress.Chosen{LateDoubts: []progress.Choice{doubt}})
 }
 

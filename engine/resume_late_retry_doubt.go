@@ -28,7 +28,7 @@ func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall, fresh *fr
 	facts.RetryMayRevert = true
 	facts.retriedTask = w.book.nodes[index].task.Name
 	// The choice to continue holds until the start runs again.
-	facts.labels[resume.RetryMayRevert] = strconv.Itoa(w.StopsBefore(start.recorded.LastChange))
+	facts.doubtIDs[resume.RetryMayRevert] = strconv.Itoa(w.StopsBefore(start.recorded.LastChange))
 }
 
 // retryMayRevert reports whether the failed task is retried, and it or a task that uses its result may then revert the start.

@@ -38,11 +38,11 @@ func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
 	// Situations 1 and 2 share a question. The joined label changes if either part does.
 	blockOrEdit := w.failedBlockAfter(command) + w.editedTaskAfter(command)
 	facts.MayHavePrepared = blockOrEdit != ""
-	facts.labels[resume.MayHavePrepared] = blockOrEdit
+	facts.doubtIDs[resume.MayHavePrepared] = blockOrEdit
 
 	failure := w.failedTaskAfter(command)
 	facts.ChangesAfterFailure = failure != ""
-	facts.labels[resume.ChangesAfterFailure] = failure
+	facts.doubtIDs[resume.ChangesAfterFailure] = failure
 }
 
 // guardShowedWorkInEffect reports whether a command's guard (creates or unless) showed that its work was still in effect when the
@@ -52,7 +52,7 @@ func (w *pastWork) guardShowedWorkInEffect(command pastCall) bool {
 }
 
 // failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The label is the last such stop.
-func (w *pastWork) failedBlockAfter(command pastCall) (label string) {
+func (w *pastWork) failedBlockAfter(command pastCall) (doubtID string) {
 	latest := 0
 	for taskOfFailedBlock, stopNumber := range w.blockFailedAtStop {
 		concernsHost := taskOfFailedBlock.Host == command.host || command.node.once() // A run_once command may prepare any host.
@@ -73,7 +73,7 @@ func (n *node) isInLaterBlockThan(command *node) bool {
 }
 
 // editedTaskAfter looks for a later finished task that was edited (situation 2). The label is the digest of its new arguments.
-func (w *pastWork) editedTaskAfter(command pastCall) (label string) {
+func (w *pastWork) editedTaskAfter(command pastCall) (doubtID string) {
 	if !w.runbookEdited {
 		return ""
 	}
@@ -117,7 +117,7 @@ func (w *pastWork) mayHaveCleanedUpAfter(edited *node, command pastCall) bool {
 
 // failedTaskAfter looks for a later failed task that was followed by a possible cleanup (situation 3). The label is the number
 // of stops before that cleanup.
-func (w *pastWork) failedTaskAfter(command pastCall) (label string) {
+func (w *pastWork) failedTaskAfter(command pastCall) (doubtID string) {
 	if !w.failedHosts[command.host] {
 		return ""
 	}

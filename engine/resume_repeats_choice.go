@@ -38,22 +38,22 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 // decideOnRenamedCommand asks whether to run a command that may have run under another name. The choice holds until the
 // command's arguments change. If the command also follows an earlier task's change, the choice holds only for this resume.
 func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
-	label := w.labelOfThisResume()
+	doubtID := w.doubtIDOfThisResume()
 	if !facts.FollowsChange {
-		label = w.argumentsDigest(pc)
+		doubtID = w.argumentsDigest(pc)
 	}
 	doubt := resume.History{Finished: true, EditUnknown: true}
-	return w.decideWithChoice(pc, doubt, label)
+	return w.decideWithChoice(pc, doubt, doubtID)
 }
 
 // askWhetherToRepeat asks whether to repeat a command after an added task. The choice holds only for this resume.
 func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
 	doubt := resume.History{Finished: true, MayFollow: true}
-	return w.decideWithChoice(pc, doubt, w.labelOfThisResume())
+	return w.decideWithChoice(pc, doubt, w.doubtIDOfThisResume())
 }
 
-// labelOfThisResume returns the label for a choice that holds only for this resume: how often the run has stopped so far.
-func (w *pastWork) labelOfThisResume() string {
+// doubtIDOfThisResume returns the label for a choice that holds only for this resume: how often the run has stopped so far.
+func (w *pastWork) doubtIDOfThisResume() string {
 	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
 }
 

@@ -39,14 +39,14 @@ type externalChange struct {
 func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
 	w := p.b.past
 	change.Finished = true // Only finished calls get here.
-	label := w.labelOfExternalChange(pc, change)
-	decision := w.decideWithChoice(pc, change.History, label) // This also records a new choice.
+	doubtID := w.doubtIDOfExternalChange(pc, change)
+	decision := w.decideWithChoice(pc, change.History, doubtID) // This also records a new choice.
 	// The reason Finished means that nothing speaks against skipping the call.
 	if changeMatters := decision.Reason != resume.Finished; changeMatters {
 		return p.resumptionAfterChange(pc, decision, change)
 	}
 	if userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice; userHasChosen && change.repeatsRead {
-		accepted := w.acceptNewAnswer(pc, label)
+		accepted := w.acceptNewAnswer(pc, doubtID)
 		return p.resumptionAfterChange(pc, accepted, change)
 	}
 	return fromJournal
@@ -54,20 +54,20 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 
 // acceptNewAnswer records that the run continues with a new answer that raised no question of its own. Suppose that a task runs if
 // "installed && enabled", and that both reads have become true. The user was asked only about "enabled", but the run needs both.
-func (w *pastWork) acceptNewAnswer(read pastCall, label string) resume.Decision {
+func (w *pastWork) acceptNewAnswer(read pastCall, doubtID string) resume.Decision {
 	// Skip is how the choice to continue is stored. The read is not skipped: resumeByJournal repeats a call if the label of
 	// its choice begins with repeatedReadPrefix.
 	toContinue := resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}
-	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: label})
+	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: doubtID})
 	return toContinue
 }
 
-// labelOfExternalChange returns a label that tells this change from later changes of the same call. It is stored with the
+// doubtIDOfExternalChange returns a label that tells this change from later changes of the same call. It is stored with the
 // choice, as Choice.Occasion, and the user is not asked twice about one label.
 //
 // A read gets a new label each time it runs. Any other call gets one each time the run stops and checks that finished
 // call.
-func (w *pastWork) labelOfExternalChange(pc pastCall, change externalChange) string {
+func (w *pastWork) doubtIDOfExternalChange(pc pastCall, change externalChange) string {
 	if change.repeatsRead {
 		positionInJournal := pc.recorded.End
 		return repeatedReadPrefix + strconv.Itoa(positionInJournal)
