@@ -10,15 +10,17 @@ import (
 	"github.com/sourcegraph/conc/iter"
 )
 
-// A follow-up is a task whose condition tests the result of another task, its source. Suppose that the source "config" changes a
-// file, and has the follow-ups "reload" and "verify". The run skips "reload" because its condition is false, and "verify" fails.
+// A follow-up is a task whose condition tests whether another task, its source, has made a change. So that a failed run does not
+// lose its follow-ups, each host stores two kinds of followup.Note:
 //
-// A note on the host keeps the change pending. The next run adds that noted change to the result of "config" as the follow-ups
-// see it, so "verify" runs again. But "reload" would be pending too, because only a follow-up that runs records its completion.
-// So at its end, a run writes a "finished" note for each follow-up that has nothing left to do, such as "reload".
+//	a change note    "the task config has changed a file"; later runs then treat config as changed too
+//	a finished note  "the follow-up reload has dealt with that change"; reload then no longer sees the change
+//
+// A follow-up that runs writes its own finished note. But a follow-up may have nothing to do, for example because its condition
+// also requires a variable that is false. This file writes the finished notes for such follow-ups, at the end of a run.
 
-// recordFinishedFollowUps writes the "finished" notes for the noted changes of this run and earlier runs. A token is the ID that
-// all changes of one source in one process share. It omits completedTokens, whose follow-ups have all succeeded.
+// recordFinishedFollowUps groups the change notes by their token, which identifies one execution of a source, and writes the
+// finished notes for each group. The groups in completedTokens need none, because all their follow-ups have succeeded.
 func (r *run) recordFinishedFollowUps(ctx context.Context, completedTokens []string) {
 	changesByToken := map[string][]followup.Note{}
 	for _, change := range r.b.followUps.allChanges() {
@@ -48,7 +50,7 @@ func (r *run) writeFinishedNotes(ctx context.Context, host string, changesByToke
 	}
 }
 
-// finishedFollowUps returns the "finished" notes for one host. All changes have the same token, and thus the same source.
+// finishedFollowUps takes the change notes of one token, and returns the finished notes to write on one host.
 func (r *run) finishedFollowUps(changes []followup.Note, host string) (notes []followup.Note) {
 	anyChange := changes[0]
 	source := r.b.byPath(anyChange.Step)
@@ -80,8 +82,8 @@ func (r *run) followUpSawChanges(followUp, source *node, changes []followup.Note
 	return true
 }
 
-// wasChangeVisible reports whether the follow-ups have certainly seen a noted change in the source's result. The result may lack
-// the change if the source has not succeeded in this run, or if --limit excludes the change.
+// wasChangeVisible reports whether this run has certainly shown a change note to the follow-ups. That requires that the source
+// has succeeded, and that --limit includes the change.
 func (r *run) wasChangeVisible(source *node, change followup.Note) bool {
 	// change.Host is empty for a cluster-wide task, and may be a host that the source no longer has. So success on all of the
 	// source's present hosts counts too.
@@ -101,6 +103,7 @@ func (r *run) followUpEndedWell(n *node, host string) bool {
 // blockIgnoredFailure reports whether the failure of follow-up n was ignored, and another task of its block or called runbook has
 // made a change. Suppose that a block has three follow-ups: "stop" (n), "convert" and "start". The failure of "stop" is ignored,
 // and "convert" changes a service's data. Later runs must not repeat the block only because "stop" has failed.
+// If the block has changed nothing, there is nothing to protect, and "stop" stays pending.
 func (r *run) blockIgnoredFailure(n *node, host string) bool {
 	if o := r.records[n.index].outcomeOf(host); o == nil || o.handled != event.Ignored {
 		return false

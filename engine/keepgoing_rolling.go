@@ -7,12 +7,13 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
-// In a rolling block, a failed task (node) normally ends the work on its host. keep_going has two separate uses there:
+// In a rolling block, a failed task (node) normally ends the work on its host, and then the run. keep_going changes that in one of
+// two ways, which exclude each other:
 //
-//  1. The host continues if the task has a repair: a later task of the block with, for example, "when = task.NAME.failed".
-//     A block that drains its hosts allows no repairs (markRepairedTasks).
-//  2. The block ends but the run continues, if all of the block's tasks use keep_going and none has a repair (keepsGoingPast).
-//     The failure becomes a setback, which the run reports at its end (rollAndKeepGoing).
+//  1. The task has a repair: a later task of the block with, for example, "when = task.NAME.failed". Then keep_going only lets
+//     the host reach that repair. A block that drains its hosts allows no repairs (markRepairedTasks).
+//  2. All tasks of the block use keep_going, and case 1 applies to none. Then the block ends, but the run continues after it
+//     (keepsGoingPast). The failure becomes a setback, which the run reports at its end (rollAndKeepGoing).
 
 // markRepairedTasks sets node.repaired before anything runs. That field means "has a repair", and not that a repair has happened.
 // Task.Handles has the paths of the tasks whose failure a task asks about.

@@ -19,12 +19,12 @@ import (
 // decideWithChoice decides what the resume does with a call. If the facts about the call leave a doubt, the first
 // matching rule applies:
 //
-//  1. mayAsk forbids a question, or the user has already chosen to continue for the same call, reason and label. The resume continues.
+//  1. mayAsk forbids a question, or the user has already chosen to continue for the same call, reason and doubt ID. The resume continues.
 //  2. Config.OnDoubt has a choice. That choice is applied and recorded.
 //  3. The decision is resume.Ask, so that the controller asks the user.
 //
-// label, stored as Choice.Occasion, distinguishes two doubts with the same call and reason. If a task was edited, for example,
-// label is the digest of its new arguments, so that a second edit raises the question again.
+// doubtID, stored as Choice.Occasion, distinguishes two doubts with the same call and reason. If a task was edited, for example,
+// doubtID is the digest of its new arguments, so that a second edit raises the question again.
 func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID string) resume.Decision {
 	byFacts := decisionWithoutChoice(facts)
 	if byFacts.Action != resume.Ask {

@@ -88,7 +88,7 @@ func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
 	return found && choice.Action == resume.Skip && n.hasImperativeModule()
 }
 
-// repeatedReadPrefix begins the label of a choice that makes a read or check run again, as in "answer 12".
+// repeatedReadPrefix begins the doubt ID of a choice that makes a read or check run again, as in "answer 12".
 const repeatedReadPrefix = "answer "
 
 func choiceRepeatsRead(c progress.Choice) bool {

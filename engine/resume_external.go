@@ -9,8 +9,14 @@ import (
 )
 
 // Before a resume skips a finished call (a task evaluated for one host and item), it checks whether somebody else has changed
-// the host since the run stopped. An externalChange holds the finding. If its AnswerChanged or WorkReverted is set, the user
-// sees its oldValue and newValue, and must choose between continuing and starting over.
+// the host since the run stopped. An externalChange holds the finding. Its flags have these effects:
+//
+//	AnswerChanged    ask the user whether to continue or start over, and show oldValue and newValue
+//	WorkReverted     ask, because somebody may have reverted the work
+//	MayHavePrepared  ask, because a later block runs again and may need the work
+//	repeatsRead      run the read again after the user has chosen
+//	keepsOld         give later tasks the original result if the user continues
+//	oldLost          tell the user that the original result is not available
 //
 // The evidence is the state of the call at two times: when the run stopped, and now. The state is progress.Intact if the
 // call's work is in effect or its check passes, progress.Altered if not, and otherwise stateUndetermined.
@@ -58,9 +64,9 @@ func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stat
 		return found
 	}
 	if laterTaskMayHaveReverted := r.assumedCause != nil; laterTaskMayHaveReverted {
-		// Without a state from the stop, nothing shows whether it was that task or somebody else.
+		// Without a state from the stop, nothing shows whether it was that task or somebody else. So ask.
 		found.WorkReverted = stateAtStop == stateUndetermined && stateNow == progress.Altered
-		// A later block that has failed will start over, and may need this work as its preparation.
+		// For example, the work has started a service, and a failed block's cleanup has stopped it. The block's retry may need it.
 		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
 	}
 	return found

@@ -22,7 +22,7 @@ import (
 //
 // In all functions, pc is the file's task, evaluated for one host and item.
 
-// changedFilePrefix starts the label of a choice about a changed file.
+// changedFilePrefix starts the doubt ID of a choice about a changed file.
 const changedFilePrefix = "file "
 
 // decideOnFile applies the user's choice to keep or overwrite a changed file, or marks the call as needing that
@@ -35,7 +35,7 @@ func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	return w.repeatOrSkipCall(pc, decision)
 }
 
-// doubtIDOfChangedFile returns the label for a choice. It includes a digest of the task's arguments, which reveals a later edit.
+// doubtIDOfChangedFile returns the doubt ID for a choice. It includes a digest of the task's arguments, which reveals a later edit.
 func (w *pastWork) doubtIDOfChangedFile(pc pastCall) string {
 	if hasArguments := pc.call.runs(); !hasArguments {
 		return changedFilePrefix
@@ -63,7 +63,7 @@ func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool)
 	return progress.Choice{}, false
 }
 
-// wasTaskEditedSince compares the task's arguments with the digest in the label of a choice.
+// wasTaskEditedSince compares the task's arguments with the digest in the doubt ID of a choice.
 func (w *pastWork) wasTaskEditedSince(choice progress.Choice, pc pastCall) bool {
 	comparison := identity.Unknown
 	if hasArguments := pc.call.runs(); hasArguments {

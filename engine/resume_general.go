@@ -79,7 +79,7 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
 func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
 	// An earlier resume may have asked the same question. Its choice to continue still applies if it was stored with the same
-	// label. For an edit, the label is the digest of the new arguments, so a second edit raises the question again.
+	// doubt ID. For an edit, the ID is the digest of the new arguments, so a second edit raises the question again.
 	reason := decisionWithoutChoice(facts.History).Reason
 	decision := w.decideWithChoice(pc, facts.History, facts.doubtIDs[reason])
 	if decision.Action == resume.StartOver {

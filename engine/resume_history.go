@@ -20,8 +20,8 @@ import (
 // callFacts is the input of resume.Decide for one call.
 type callFacts struct {
 	resume.History
-	// doubtIDs has a label for each question that the facts may raise, such as the digest of edited arguments. The user's
-	// choice is stored with the label, and the question is not asked again while the label stays the same.
+	// doubtIDs has an ID for each question that the facts may raise, such as the digest of edited arguments. The user's
+	// choice is stored with the ID, and the question is not asked again while the ID stays the same.
 	doubtIDs map[resume.Reason]string
 	// retriedTask names the failed task behind RetryMayRevert.
 	retriedTask string

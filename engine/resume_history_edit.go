@@ -27,7 +27,7 @@ func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
 	}
 	h.BlockFinished = h.Edited && w.isInMiddleOfFinishedBlock(pc, fresh)
 
-	// h.labels has a text for each of the three questions. An answered question is asked again only if that text changes, so
+	// h.doubtIDs has an ID for each of the three questions. An answered question is asked again only if its ID changes, so
 	// with the digest of the arguments, the user's answer holds until the next edit.
 	digest := w.argumentsDigest(pc)
 	h.doubtIDs[resume.EditUnknown] = digest

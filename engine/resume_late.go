@@ -57,7 +57,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 	return nil
 }
 
-// recordLateDoubt keeps the next resume from retrying the refused call like any other failure. The label identifies the
+// recordLateDoubt keeps the next resume from retrying the refused call like any other failure. The doubt ID identifies the
 // question, and is stored with the user's choice.
 func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, doubtID string) {
 	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: doubtID}

@@ -24,8 +24,8 @@ import (
 //   - A position, such as a task's LastChange, is an index into the journal.
 //   - A stop is an end of the run: stop 1 precedes the first resume, stop 2 the second.
 //
-// The user must be asked only once about each failure or edit. So the search for each situation returns a label that identifies
-// what it has found, such as "2" for a block that failed at stop 2. The label is "" if the situation does not apply.
+// The user must be asked only once about each failure or edit. So the search for each situation returns a doubt ID that identifies
+// what it has found, such as "2" for a block that failed at stop 2. The ID is "" if the situation does not apply.
 
 // addPreparation adds to facts whether the command is in one of these situations.
 func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
@@ -35,7 +35,7 @@ func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
 	if w.cleanupRanAfter(command.node, command.host) { // The cleanup of the command's own block has run, which has its own rule.
 		return
 	}
-	// Situations 1 and 2 share a question. The joined label changes if either part does.
+	// Situations 1 and 2 share a question. The joined doubt ID changes if either part does.
 	blockOrEdit := w.failedBlockAfter(command) + w.editedTaskAfter(command)
 	facts.MayHavePrepared = blockOrEdit != ""
 	facts.doubtIDs[resume.MayHavePrepared] = blockOrEdit
@@ -51,7 +51,7 @@ func (w *pastWork) guardShowedWorkInEffect(command pastCall) bool {
 	return command.footprint().HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
 }
 
-// failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The label is the last such stop.
+// failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The ID is the last such stop.
 func (w *pastWork) failedBlockAfter(command pastCall) (doubtID string) {
 	latest := 0
 	for taskOfFailedBlock, stopNumber := range w.blockFailedAtStop {
@@ -72,7 +72,7 @@ func (n *node) isInLaterBlockThan(command *node) bool {
 	return n.index > command.index && n.handlingBlocks.Outermost() != command.enclosingBlocks.Outermost()
 }
 
-// editedTaskAfter looks for a later finished task that was edited (situation 2). The label is the digest of its new arguments.
+// editedTaskAfter looks for a later finished task that was edited (situation 2). The ID is the digest of its new arguments.
 func (w *pastWork) editedTaskAfter(command pastCall) (doubtID string) {
 	if !w.runbookEdited {
 		return ""
@@ -115,7 +115,7 @@ func (w *pastWork) mayHaveCleanedUpAfter(edited *node, command pastCall) bool {
 	return inSameBlock && w.hasLaterChangeInBlock(edited, host)
 }
 
-// failedTaskAfter looks for a later failed task that was followed by a possible cleanup (situation 3). The label is the number
+// failedTaskAfter looks for a later failed task that was followed by a possible cleanup (situation 3). The ID is the number
 // of stops before that cleanup.
 func (w *pastWork) failedTaskAfter(command pastCall) (doubtID string) {
 	if !w.failedHosts[command.host] {

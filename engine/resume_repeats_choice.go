@@ -11,12 +11,12 @@ import (
 // Suppose that a run has taken a backup with a command, and has failed later. Before the resume, the user edits the runbook. Two
 // edits could take the backup a second time, so the resume asks first:
 //
-//   - The user renames the command's task, so that the command looks new. The reason for this question is EditUnknown.
-//   - The user adds a task above the command, which may have to run again after it. The reason for this question is MayFollow.
+//   - The user renames the backup task. pxrun cannot tell that from a new task, so the question's reason is EditUnknown.
+//   - The user adds a task before the backup. A new backup may have to follow that task, so the reason is MayFollow.
 //
-// A pastCall is the command for one host and item, together with its entry in the journal. To ask about it, this file passes
-// decideWithChoice only the facts that lead to the question, and a label. That is a string, such as the number of the
-// resume, which is stored with the user's choice. The user is not asked again while the label stays the same.
+// A pastCall is the command for one host and item, together with its entry in the journal. decideWithChoice asks the question,
+// unless the user has already answered one with the same doubt ID. It takes the question in the form of a resume.History in
+// which only Finished and the reason are set. The answer "continue" declines the repeat, and is stored as resume.Skip.
 
 // preventUnwantedRepeat precedes the ordinary rules of a resume. It asks about a command that may have been renamed, and skips
 // one that the user has declined to repeat after an added task. If applies is false, the ordinary rules decide.
@@ -52,7 +52,7 @@ func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
 	return w.decideWithChoice(pc, doubt, w.doubtIDOfThisResume())
 }
 
-// doubtIDOfThisResume returns the label for a choice that holds only for this resume: how often the run has stopped so far.
+// doubtIDOfThisResume returns the doubt ID for a choice that holds only for this resume: how often the run has stopped so far.
 func (w *pastWork) doubtIDOfThisResume() string {
 	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
 }

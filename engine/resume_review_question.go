@@ -55,17 +55,17 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 // acceptNewAnswer records that the run continues with a new answer that raised no question of its own. Suppose that a task runs if
 // "installed && enabled", and that both reads have become true. The user was asked only about "enabled", but the run needs both.
 func (w *pastWork) acceptNewAnswer(read pastCall, doubtID string) resume.Decision {
-	// Skip is how the choice to continue is stored. The read is not skipped: resumeByJournal repeats a call if the label of
+	// Skip is how the choice to continue is stored. The read is not skipped: resumeByJournal repeats a call if the doubt ID of
 	// its choice begins with repeatedReadPrefix.
 	toContinue := resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}
 	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: doubtID})
 	return toContinue
 }
 
-// doubtIDOfExternalChange returns a label that tells this change from later changes of the same call. It is stored with the
-// choice, as Choice.Occasion, and the user is not asked twice about one label.
+// doubtIDOfExternalChange returns an ID that tells this change from later changes of the same call. It is stored with the
+// choice, as Choice.Occasion, and the user is not asked twice about one doubt ID.
 //
-// A read gets a new label each time it runs. Any other call gets one each time the run stops and checks that finished
+// A read gets a new doubt ID each time it runs. Any other call gets one each time the run stops and checks that finished
 // call.
 func (w *pastWork) doubtIDOfExternalChange(pc pastCall, change externalChange) string {
 	if change.repeatsRead {

@@ -5,9 +5,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// In a loop over results, each item gets one of several reserved calls of a runbook, a slot (see call_loops.go). Another
-// run may put a different item into the same slot, so a task's name does not say which item it has worked on. This file
-// gives the engine a value that does. The slot's binding computes the HCL variable `each`, which is null for an empty slot.
+// A task can call a runbook once for each disk that an earlier task finds. The steps are built before the disks are known, so a
+// fixed number of calls, the slots, is reserved (see call_loops.go). Slot 1 may get "sda" in one run and "sdb" in the next.
+// The engine must not confuse the work on those two disks, so this file computes the identity of the item in a slot.
+//
+// The parameter slot is the definition of the HCL variable `each` for one slot. That variable is null if the slot is empty.
 
 // identifyItem returns the function for engine.Task.LoopItem. outer is the same function of an enclosing loop, or nil.
 // In nested loops, the identity is the pair of both identities, or null if either slot is empty.
@@ -33,8 +35,9 @@ func slotItemIdentity(slot *binding, current engine.Scope) cty.Value {
 		return each
 	}
 	key, value := each.GetAttr("key"), each.GetAttr("value")
-	_, isListIndex := inNumericOrder([]string{key.AsString()})
-	mayContainResult := slot.uses.usesWholeCollection() && !value.Type().IsPrimitiveType() // as with for_each = task.NAME.items
+	_, isListIndex := inNumericOrder([]string{key.AsString()}) // The second result says whether the key is a number.
+	// With for_each = task.NAME.items, which uses a whole collection, each value is the result of one item of that task.
+	mayContainResult := slot.uses.usesWholeCollection() && !value.Type().IsPrimitiveType()
 	if isListIndex && !mayContainResult {
 		return each
 	}
