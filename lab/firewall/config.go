@@ -36,10 +36,14 @@ var (
 	sharedSection = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?i)^\[(?:(aliases)\]$|(group|ipset)\s+(\S+)\]\s*(?:#.*)?$)`)
 	})
-	clusterOption = regexp.MustCompile(
-		`(?i)^(enable:\s*\d+|ebtables:\s*[01]|policy_(in|out|forward):\s*(ACCEPT|DROP|REJECT)|log_ratelimit:\s*\S+)$`)
-	hostOption = regexp.MustCompile(
-		`(?i)^((enable|nosmurfs|tcpflags|ndp|nftables):\s*[01]|(\w*log_\w+|nf_conntrack_\w+|protection_\w+):\s*\S*)$`)
+	clusterOption = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(
+			`(?i)^(enable:\s*\d+|ebtables:\s*[01]|policy_(in|out|forward):\s*(ACCEPT|DROP|REJECT)|log_ratelimit:\s*\S+)$`)
+	})
+	hostOption = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(
+			`(?i)^((enable|nosmurfs|tcpflags|ndp|nftables):\s*[01]|(\w*log_\w+|nf_conntrack_\w+|protection_\w+):\s*\S*)$`)
+	})
 )
 
 // parse reads the files of a node.
@@ -83,7 +87,7 @@ func (c *config) add(s *scope, section, name, line string) (complaint string) {
 	bare = strings.TrimSpace(bare)
 	switch section {
 	case "options":
-		if s == &c.cluster && !clusterOption.MatchString(line) || s == &c.host && !hostOption.MatchString(line) {
+		if s == &c.cluster && !clusterOption().MatchString(line) || s == &c.host && !hostOption().MatchString(line) {
 			return fmt.Sprintf(": can't parse option '%s'", line)
 		}
 		key, value, _ := strings.Cut(line, ":")
