@@ -45,6 +45,9 @@ func (a *actor) add(ctx context.Context, s Spec, storages map[string]*storage) e
 		return fmt.Errorf("guest %d: %s: %s", s.ID, path, machine.Reason(err))
 	}
 	a.editing(k, s.ID, conf, nil).addFiles(ctx, storages)
+	if s.Config != "" {
+		a.addMedia(ctx, k.drivesOf(conf.Values), storages)
+	}
 	if s.Pool != "" {
 		if err := a.addToPool(s.Pool, s.ID); err != nil {
 			return err
@@ -87,6 +90,24 @@ func (e *editor) addFiles(ctx context.Context, storages map[string]*storage) {
 		sid, _, _ := d.volume()
 		if s := storages[sid]; e.owns(d) && s != nil && (s.files() || s.kind == "zfspool") {
 			_ = e.w.images.SetImage(ctx, e.node, d.file, e.id, d.size()) // a storage that is offline does not get it
+		}
+	}
+}
+
+// addMedia makes the shared ISO images of a copied guest, because a snapshot does not list the files of storages.
+func (a *actor) addMedia(ctx context.Context, drives []drive, storages map[string]*storage) {
+	a.w.mu.Lock()
+	hosts := slices.Collect(maps.Values(a.w.hosts))
+	a.w.mu.Unlock()
+	for _, d := range drives {
+		sid, name, isImage := strings.Cut(d.file, ":iso/")
+		if !isImage || storages[sid] == nil || !storages[sid].shared {
+			continue
+		}
+		for _, h := range hosts { // each node has its own folder for a shared directory
+			if on := h.byDaemon(ctx); on.reach(ctx, storages, sid) == nil {
+				_ = on.view.WriteFile(storages[sid].path+"/template/iso/"+name, nil, 0o644) // a subfolder is not listed anyway
+			}
 		}
 	}
 }

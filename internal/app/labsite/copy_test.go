@@ -86,3 +86,25 @@ func TestCopyHasTheHAMasterOfTheOriginal(t *testing.T) {
 		})
 	}
 }
+
+func TestCopyHasTheISOImagesOfItsGuests(t *testing.T) {
+	for _, storage := range []string{"nfs: isos\n\tserver 192.0.2.60\n\texport /isos", "dir: isos\n\tshared 1"} {
+		s := synthetic.Cluster(synthetic.Size{Nodes: 3})
+		s.Files["storage.cfg"] += "\n" + storage + "\n\tpath /mnt/pve/isos\n\tcontent iso\n"
+		s.Guests = []snapshot.Guest{
+			{ID: 100, Kind: "vm", Node: "pve1", Config: "ide2: isos:iso/one.iso,media=cdrom\n"},
+			{ID: 101, Kind: "vm", Node: "pve2", Config: "sata0: file=isos:iso/two words.iso,media=cdrom\n"},
+		}
+		synctest.Test(t, func(t *testing.T) {
+			c, err := copyOf(s, nil, 1, 1)
+			require.NoError(t, err)
+			made, err := lab.New(c.spec)
+			require.NoError(t, err)
+			defer made.Close()
+			require.NoError(t, made.Form(t.Context(), c.formed))
+			listed := string(runOnCopy(t.Context(), made.Machine("pve3"), "pvesm list isos"))
+			require.Contains(t, listed, "isos:iso/one.iso")
+			require.Contains(t, listed, "isos:iso/two words.iso")
+		})
+	}
+}
