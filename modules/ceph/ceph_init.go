@@ -174,7 +174,8 @@ func (w *world) complain() {
 		return
 	}
 	const says = "Ceph reports %s: %s (check: ceph health detail)"
-	if status, what := w.Status.Health.Status, strings.Join(w.Status.Complaints(), "; "); status == "HEALTH_ERR" {
+	status, what := w.Status.Health.Status, strings.Join(w.Status.Complaints(), "; ")
+	if slices.ContainsFunc(w.Status.Unmuted(), w.Status.Critical) {
 		w.find("", "Ceph", finding.Failing, says, status, what)
 	} else {
 		w.warn("", says, status, what)

@@ -37,7 +37,7 @@ type restartArgs struct {
 	Libraries bool `hcl:"libraries,optional" doc:"Restart a daemon even if an update replaced only a library that the daemon uses."`
 	Optional  bool `hcl:"optional,optional" doc:"Let the run continue if pxrun cannot begin the daemon restarts. pxrun then only reports the problem."`
 
-	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 	Within    time.Duration      `hcl:"healthy_within,optional" default:"1h" doc:"How long to wait for Ceph to become healthy. The limit applies to each wait separately. Values below one minute count as one minute."`
 	Start     time.Duration      `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster."`
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes that are allowed to be down during the restarts. Ceph must be healthy without these nodes." example:"[cluster.lab.pve5]"`

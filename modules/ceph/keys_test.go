@@ -68,8 +68,9 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 		require.False(t, policy.Allows(ceph.Problem("AUTH_INSECURE_OTHER", "")))
 
 		health := labkit.Only(t, cluster.All(), "health")
-		_, err := tgt.Plan(health, "")
+		_, err := tgt.Plan(health, `fail_on = "warning"`)
 		require.ErrorContains(t, err, "AUTH_INSECURE_SERVICE_TICKETS")
+		require.Empty(t, tgt.Converge(health, ""))
 		require.Empty(t, tgt.Converge(health, `ceph_accept = ["legacy_keys"]`))
 		require.Empty(t, tgt.Converge(cephKeys(), ""))
 

@@ -26,7 +26,7 @@ import (
 // upgradeArgs are shared by the three modules of a release upgrade.
 type upgradeArgs struct {
 	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The Ceph release to upgrade to. This must be the next release after the cluster's current release." example:"\"squid\""`
-	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait for Ceph to become healthy. The limit applies to each wait separately."`
 
 	Incidents []string `hcl:"accept_incidents,optional" doc:"An incident (a failure such as a crashed daemon) stops the upgrade. List here the names of the incidents to ignore." example:"[\"daemon:pve1:ceph-osd-3\"]"`
@@ -39,9 +39,6 @@ func (*upgradeArgs) Traits() traits.Traits {
 
 // Validate checks the names of incidents.
 func (a *upgradeArgs) Validate() error { return incidents.CheckNames(a.Incidents) }
-
-// causedByUpgrade are the health checks that the upgrade itself raises.
-var causedByUpgrade = append([]string{"OSD_UPGRADE_FINISHED", "DAEMON_OLD_VERSION"}, ceph.LegacyKeyChecks...)
 
 const (
 	upgradePoll = 5 * time.Second
@@ -200,7 +197,7 @@ func (u *upgrade) readHealth(ctx context.Context, t module.Target) (*gates.CephF
 
 func (u *upgrade) judgeHealth(c *gates.CephFacts) []gates.Verdict {
 	f := gates.Facts{Ceph: c, States: slices.Collect(maps.Values(u.states))}
-	return gates.Decide("", u.policy, f.CephHealth(gates.Options{}, causedByUpgrade...))
+	return gates.Decide("", u.policy, f.CephHealth(gates.Options{}))
 }
 
 // unhealthy says why no daemon should stop now; "" if one may.

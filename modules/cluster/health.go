@@ -30,7 +30,7 @@ type healthArgs struct {
 	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Also run the health checks during planning, even if earlier tasks will change the cluster. If a lasting problem would make the task fail, pxrun refuses the plan. A temporary problem causes only a warning."`
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose problems are ignored." example:"[cluster.lab.pve5]"`
 	Ignore    []string           `hcl:"ignore,optional" doc:"Names of checks to ignore. In each warning of the plan, the word before the colon is the name of the check." example:"[\"kernel\", \"tasks\"]"`
-	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 }
 
 // Traits implements traits.Declarer.

@@ -58,7 +58,7 @@ type drainArgs struct {
 	Attempts int                `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"Number of attempts per migration."`
 	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to wait for a gate (safety check) that fails temporarily. After this time, pxrun refuses to drain the node."`
 	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance. If you put a node into maintenance mode yourself, list it here so that pxrun may drain it." example:"[cluster.lab.pve5]"`
-	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 	Ignore   []string           `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start." example:"[\"ha\"]"`
 
 	OnlyOld bool `hcl:"only_old_code,optional" doc:"Drain only the VMs whose QEMU process still runs code from before an update. Use this in a rolling block that does not reboot."`

@@ -39,7 +39,7 @@ type rebootArgs struct {
 	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Use the new kernel for one test boot. If that boot fails, the node automatically boots the previous kernel."`
 	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to wait for a gate (safety check) that fails temporarily, for example during a backup. After this time, pxrun refuses the reboot."`
 	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance." example:"[cluster.lab.pve5]"`
-	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"POOL_TOO_MANY_PGS\"]"`
+	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 	Ignore   []string       `hcl:"ignore,optional" doc:"The gates (safety checks) to ignore. Valid names: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
 
 	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Reboot only if the plan showed a reboot. If an unplanned reboot is needed, pxrun only warns. If pxrun knows that the packages need no reboot, the plan shows no reboot."`

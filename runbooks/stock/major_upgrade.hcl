@@ -131,7 +131,7 @@ runbook "major_upgrade" {
 
     task "drain" "evacuate" {
       # Ceph reports its existing keys as insecure once the first monitor is upgraded.
-      ceph_accept = concat(arg.ceph_accept, ["legacy_keys"])
+      ceph_accept = arg.ceph_accept
 
       settings_of "rolling_upgrade" {}
     }
@@ -159,7 +159,7 @@ runbook "major_upgrade" {
       mode            = "major_upgrade"
       fallback_kernel = arg.fallback_kernel
       return_within   = arg.return_within
-      ceph_accept     = concat(arg.ceph_accept, ["legacy_keys"])
+      ceph_accept     = arg.ceph_accept
       tolerate        = arg.tolerate
       ignore          = arg.ignore
       decided         = arg.decided
@@ -196,7 +196,7 @@ runbook "major_upgrade" {
     within      = "5m"
     ignore      = arg.ignore_findings
     tolerate    = arg.tolerate
-    ceph_accept = concat(arg.ceph_accept, ["legacy_keys"])
+    ceph_accept = arg.ceph_accept
 
     ask_before = true
   }

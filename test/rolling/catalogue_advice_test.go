@@ -20,7 +20,7 @@ var repairs = map[string]cause{
 	"services:pve#:pvestatd":            byCommand("systemctl enable --now pvestatd"),
 	"maintenance:pve#":                  byCommand("ha-manager crm-command node-maintenance disable pve#"),
 	"storage:pve#:usb#":                 byCommand("pvesm set usb# --disable 1"),
-	"ceph:POOL_APP_NOT_ENABLED":         byCommand("ceph osd pool application enable spare# rbd"),
+	"ceph:MDS_INSUFFICIENT_STANDBY":     byCommand("pveceph mds create --name spare"),
 	"cannot_start:vm20#":                byCommand("sed -i /^net1:/d /etc/pve/qemu-server/20#.conf"),
 	"next_boot:pve#:network:pending":    byCommand("rm /etc/network/interfaces.new"),
 	"certificate:pve#+expired":          byCommand("pvecm updatecerts --force 1; systemctl reload pveproxy"),

@@ -27,7 +27,11 @@ var examples = []example{
 	{name: "zfs:pve#:tank", story: stopsThePlan, cause: byFault("zfs-pool", "tank:degraded"), shape: withTank},
 	{name: "storage:pve#:usb#", story: stopsThePlan, cause: byCommand(addMissingStorage)},
 	{name: "disk:pve#:/boot", story: stopsThePlan, cause: byFault("boot-full", "190")},
-	{name: "ceph:POOL_APP_NOT_ENABLED", story: stopsThePlan, cause: byCommand("ceph osd pool create spare#"), shape: withCeph},
+	{
+		name: "ceph:MDS_INSUFFICIENT_STANDBY", story: stopsThePlan, shape: withCeph, planOnly: true,
+		cause: byCommand("pveceph mds create && pveceph fs create --pg_num 8 && pveceph mds create --name spare && " +
+			"sleep 60 && ceph health && pveceph mds destroy spare"),
+	},
 	{name: "storage_full:san+critical", story: stopsThePlan, cause: byLab(lab.Fault{Kind: "storage-full", Target: "nas"})},
 	{
 		name: "cannot_start:vm20#", story: stopsThePlan, cause: unstartableVM, shape: withArgument("policy=shutdown"), planOnly: true,

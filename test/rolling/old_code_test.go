@@ -91,3 +91,20 @@ func (w *world) publishAll(updates ...string) {
 	w.t.Helper()
 	require.NoError(w.t, w.lab.AddUpdates(nil, updates...))
 }
+
+func TestScenarioCephsNewCipherStopsNoUpdate(t *testing.T) {
+	t.Parallel()
+	for _, reboot := range []string{"always", "never"} {
+		t.Run("reboot "+reboot, func(t *testing.T) {
+			onSmallSite(t, shape{nodes: 3, current: 3, pve: nine, ceph: true, out: 1}, func(w *world, c *controller) {
+				w.publishAll("ceph=19.2.6-pve1")
+				require.Contains(w.t, w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --arg reboot="+reboot), "ceph_keys")
+				require.NotContains(w.t, w.must("pve1", "ceph versions"), "19.2.3")
+				require.Contains(w.t, w.must("pve1", "ceph health"), "HEALTH_ERR")
+
+				w.onSite(c, "apply ceph_upgrade --auto-approve --arg to=squid --arg rotate_ceph_keys=true")
+				require.NotContains(w.t, w.must("pve1", "ceph health"), "HEALTH_ERR")
+			})
+		})
+	}
+}

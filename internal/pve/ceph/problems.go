@@ -28,6 +28,28 @@ func FlagProblem(flag, on string) checks.Problem {
 	return checks.Problem{Check: "ceph_flags", Subject: strings.TrimSuffix(flag+":"+on, ":")}
 }
 
+// harmlessChecks say nothing about whether Ceph can spare a daemon, so they stop no runbook.
+var harmlessChecks = append([]string{
+	// With LegacyKeyChecks, these are the checks that Proxmox's own rolling restart ignores (pve-manager, PVE/Ceph/Services.pm).
+	"MON_CLOCK_SKEW", "RECENT_CRASH", "TELEMETRY_CHANGED", "AUTH_INSECURE_GLOBAL_ID_RECLAIM", "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED",
+	"BLUESTORE_BLUEFS_OVERSIZED", "BLUESTORE_DISK_SIZE_MISMATCH", "BLUESTORE_SLOW_OP_ALERT", "PG_NOT_SCRUBBED", "PG_NOT_DEEP_SCRUBBED",
+	"LARGE_OMAP_OBJECTS",
+	// An upgrade raises these itself.
+	"OSD_UPGRADE_FINISHED", "DAEMON_OLD_VERSION",
+	// These last until an admin acts, and a restart does not make them worse.
+	"POOL_TOO_FEW_PGS", "POOL_TOO_MANY_PGS", "POOL_PG_NUM_NOT_POWER_OF_TWO", "MANY_OBJECTS_PER_PG", "POOL_APP_NOT_ENABLED",
+	"POOL_TARGET_SIZE_BYTES_OVERCOMMITTED", "POOL_HAS_TARGET_SIZE_BYTES_AND_RATIO", "MON_MSGR2_NOT_ENABLED", "BLUEFS_SPILLOVER",
+	"RECENT_MGR_MODULE_CRASH",
+}, LegacyKeyChecks...)
+
+// Harmless reports whether the complaint is only a warning to pxrun, whichever severity Ceph gives it.
+func (c Complaint) Harmless() bool { return slices.Contains(harmlessChecks, c.Check) }
+
+// Critical reports whether a complaint is an error that is not harmless.
+func (s *Status) Critical(c Complaint) bool {
+	return s.Health.Checks[c.Check].Severity == "HEALTH_ERR" && !c.Harmless()
+}
+
 // countedChecks count daemons, pools, disks or damage. The counts of the others vary by themselves.
 var countedChecks = []string{
 	"MON_DOWN", "MON_DISK_LOW", "MON_DISK_CRIT", "OSD_DOWN", "OSD_HOST_DOWN", "OSD_NEARFULL", "OSD_BACKFILLFULL", "OSD_FULL",

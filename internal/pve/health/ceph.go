@@ -79,7 +79,7 @@ func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCause
 			Severity: pve.Warning, Check: "ceph", Subject: name,
 			Saw: complaint.String(), Look: "ceph health detail", Remedy: remedy,
 		}
-		if s.Health.Checks[name].Severity == "HEALTH_ERR" {
+		if s.Critical(complaint) {
 			f.Severity = pve.Critical
 		}
 		if maintenance {
@@ -89,6 +89,9 @@ func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCause
 			f.Remedy = "leave the flag set: " + half.String()
 		}
 		f.Follows, f.Brief = why.of(name, s)
+		if slices.Contains(ceph.ServiceKeyChecks, name) {
+			f.Saw += "; storage keeps working. To rotate the keys, see: pxrun modules ceph_keys"
+		}
 		found = append(found, forEach(f, s.Problems(name, m, mons))...)
 	}
 	return found

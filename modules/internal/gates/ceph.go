@@ -16,13 +16,6 @@ func silent(why string) Verdict {
 		about(ceph.UnavailableProblem())
 }
 
-// benign are health checks that say nothing about a node that goes down: those that Proxmox's own rolling restart lets pass
-// (pve-manager 9.2.11, PVE/Ceph/Services.pm). Any other counts unless it is muted in Ceph or accepted.
-var benign = []string{
-	"MON_CLOCK_SKEW", "RECENT_CRASH", "TELEMETRY_CHANGED", "AUTH_INSECURE_GLOBAL_ID_RECLAIM", "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED",
-	"BLUESTORE_DISK_SIZE_MISMATCH", "BLUESTORE_SLOW_OP_ALERT", "PG_NOT_SCRUBBED", "PG_NOT_DEEP_SCRUBBED", "LARGE_OMAP_OBJECTS",
-}
-
 // ofAbsence are health checks that say no more than that OSDs are away. ofOutage also follow from a long absence.
 var (
 	ofAbsence = []string{"OSD_HOST_DOWN", "PG_DEGRADED"}
@@ -30,10 +23,7 @@ var (
 )
 
 // ofSettings are health checks that stay until somebody changes a setting or a disk: they are not waited for.
-var ofSettings = []string{
-	"POOL_NO_REDUNDANCY", "POOL_TOO_FEW_PGS", "POOL_TOO_MANY_PGS", "POOL_PG_NUM_NOT_POWER_OF_TWO", "TOO_FEW_OSDS", "OSD_UPGRADE_FINISHED",
-	"MON_MSGR2_NOT_ENABLED", "DEVICE_HEALTH",
-}
+var ofSettings = []string{"POOL_NO_REDUNDANCY", "TOO_FEW_OSDS", "DEVICE_HEALTH"}
 
 // ceph judges Ceph; without any there is nothing to judge.
 func (f Facts) ceph(o Options) []Verdict {

@@ -106,8 +106,8 @@ func recovers(group ceph.PGState) bool {
 }
 
 // complaints are the health checks that count. Flags have their own gate, and daemons that are down their own faults.
-func (out outage) complaints(c *CephFacts, expected []string) (bad faults) {
-	skipped := slices.Concat(benign, expected, []string{ceph.OSDFlagsCheck, ceph.ClusterFlagsCheck})
+func (out outage) complaints(c *CephFacts) (bad faults) {
+	skipped := []string{ceph.OSDFlagsCheck, ceph.ClusterFlagsCheck}
 	if out.working || len(out.mons) > 0 {
 		skipped = append(skipped, "MON_DOWN")
 	}
@@ -118,10 +118,10 @@ func (out outage) complaints(c *CephFacts, expected []string) (bad faults) {
 		skipped = append(skipped, ofAbsence...)
 	}
 	for _, complaint := range c.Status.Unmuted() {
-		if slices.Contains(skipped, complaint.Check) {
+		if complaint.Harmless() || slices.Contains(skipped, complaint.Check) {
 			continue
 		}
-		stays := slices.Contains(ofSettings, complaint.Check) || slices.Contains(ceph.LegacyKeyChecks, complaint.Check)
+		stays := slices.Contains(ofSettings, complaint.Check)
 		for _, p := range c.Status.Problems(complaint.Check, c.Map, c.Mons) {
 			if slices.Contains(ofOutage, complaint.Check) {
 				p = out.explain(p)
@@ -132,12 +132,12 @@ func (out outage) complaints(c *CephFacts, expected []string) (bad faults) {
 	return bad
 }
 
-// CephHealth judges a Ceph that answers. expected are the health checks that the caller's own work raises.
-func (f Facts) CephHealth(o Options, expected ...string) Verdict {
+// CephHealth judges a Ceph that answers.
+func (f Facts) CephHealth(o Options) Verdict {
 	const want = "Ceph healthy except for harmless warnings, every placement group active and clean, " +
 		"all monitors in quorum, an active manager"
 	s, out := f.Ceph.Status, f.outage(o)
-	bad := slices.Concat(out.osds, out.mons, out.complaints(f.Ceph, expected), out.unclean(s))
+	bad := slices.Concat(out.osds, out.mons, out.complaints(f.Ceph), out.unclean(s))
 	if len(f.Ceph.Mons) < s.MonMap.NumMons && !out.working {
 		bad.add(checks.Problem{}, fmt.Sprintf("%d of %d monitors are in quorum", len(s.QuorumNames), s.MonMap.NumMons))
 	}

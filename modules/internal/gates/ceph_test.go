@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -60,5 +61,17 @@ func TestUnknownOutputOfCephClosesItsGate(t *testing.T) {
 			require.Len(t, refusals, 1, question)
 			require.Equal(t, "read:pve2:ceph+essential", refusals[0].Problem, question)
 		}
+	}
+}
+
+func TestOnlyHarmlessHealthChecksPassCephsGate(t *testing.T) {
+	for check, passes := range map[string]bool{
+		"AUTH_INSECURE_SERVICE_TICKETS": true, "AUTH_INSECURE_CLIENT_KEY_TYPE": true, "BLUESTORE_BLUEFS_OVERSIZED": true,
+		"POOL_TOO_MANY_PGS": true, "DAEMON_OLD_VERSION": true,
+		"AUTH_BAD_CAPS": false, "AUTH_EMERGENCY_CIPHERS_SET": false, "POOL_NO_REDUNDANCY": false, "PG_DAMAGED": false, "NEW_CHECK": false,
+	} {
+		c := ParseCeph([]byte(cephSays(nil)), 0)
+		c.Status.Health.Checks = map[string]ceph.Check{check: {Severity: "HEALTH_ERR"}}
+		assert.Equal(t, passes, cluster(3, 0, func(f *Facts) { f.Ceph = &c }).CephHealth(Options{}).OK, check)
 	}
 }
