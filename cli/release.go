@@ -74,8 +74,8 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	if err != nil {
 		return err
 	}
-	pending := store.PendingInScope(all)
-	if len(pending) < len(all) {
+	pending := a.controller(o.network).ScopeUndos(store, o.request(a)).PendingInScope(all)
+	if !o.network.lab && len(store.PendingInScope(all)) < len(all) {
 		a.note("Other sites have temporary changes in place. To list them, run this command outside a site's folder, without -i.")
 	}
 	if a.global.json {

@@ -1,6 +1,10 @@
 package controller
 
-import "github.com/pxrun/pxrun/internal/app/journal"
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/app/journal"
+)
 
 // FollowsLab reports whether Follow would show a run in the lab. For an unknown run, it returns r.Lab.
 func (c *Controller) FollowsLab(r Request, word string) bool {
@@ -40,6 +44,27 @@ func (c *Controller) rejectRealRunInLab(r Request, store *journal.Store, id stri
 	}
 	return Invalid("run %s works on real hosts, so --lab cannot be used: specify a run from the lab\nSee: pxrun runs%s",
 		id, c.Flags)
+}
+
+// ScopeUndos narrows a site's store to the runs whose temporary changes r can mean. Without --lab, that includes a lab only
+// while the lab runs, and only if the site has never run on real hosts.
+func (c *Controller) ScopeUndos(store *journal.Store, r Request) *journal.Store {
+	if r.Lab || c.InTest {
+		return store
+	}
+	_, hasRealRun := store.Latest(func(m journal.Meta) bool { return !m.Lab && store.InScope(m.ID) })
+	return store.WithScope(func(m journal.Meta) bool {
+		inUnwantedLab := m.Lab && hasRealRun || c.inStoppedLab(m)
+		return !inUnwantedLab && store.InScope(m.ID)
+	})
+}
+
+// inStoppedLab reports whether the simulated hosts of a run are gone.
+func (c *Controller) inStoppedLab(m journal.Meta) bool {
+	if !m.Lab || c.InTest || c.Labs == nil {
+		return false
+	}
+	return !slices.ContainsFunc(c.Labs(), func(id string) bool { return !isDifferentLab(id, m.LabID) })
 }
 
 // labNetwork is a network that may lead to a lab.

@@ -4,7 +4,10 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
 
@@ -50,4 +53,52 @@ func TestNothingOfAnEarlierLabIsReleased(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, pending)
 	require.ErrorContains(t, c.Revert(t.Context(), Request{}, Selection{RunsAndHosts: []string{run.ID()}}), "no longer runs")
+}
+
+func TestALabAndRealHostsShareNoTemporaryChanges(t *testing.T) {
+	dir := t.TempDir()
+	labs := []string{"a"}
+	c := &Controller{StateDir: func() (string, error) { return dir, nil }, Labs: func() []string { return labs }}
+	store, err := c.Store()
+	require.NoError(t, err)
+	leaveChange := func(m journal.Meta) []string {
+		run, err := store.Create(m)
+		require.NoError(t, err)
+		undo := event.UndoRegistered{ID: "pve1/noout", Undo: module.Undo{Host: "pve1"}}
+		require.NoError(t, run.Handle(t.Context(), event.Event{Run: run.ID(), Host: "pve1", Body: undo}))
+		require.NoError(t, run.Close())
+		return []string{run.ID()}
+	}
+	released := func(r Request) []string {
+		selection := Selection{RunsAndHosts: []string{"pve1"}}
+		scoped, err := c.loadStoreForRevert(t.Context(), r, selection)
+		require.NoError(t, err)
+		pending, err := store.Pending()
+		require.NoError(t, err)
+		return runsOf(choosePending(scoped, pending, selection))
+	}
+	inStatus := func(r Request) []string {
+		site := &monitoredSite{}
+		site.Request = r
+		site.doc = &runbooks.Document{Site: &inventory.Site{}}
+		left, err := (&Monitor{c: c}).leftInCluster(site, &inventory.Cluster{Nodes: []string{"pve1"}})
+		require.NoError(t, err)
+		return runsOf(left)
+	}
+
+	inLab := leaveChange(journal.Meta{Command: "apply", Lab: true, LabID: "a"})
+	require.Empty(t, inStatus(Request{}))
+	require.Equal(t, inLab, released(Request{}), "the site has only its lab")
+	labs = nil
+	require.Empty(t, released(Request{}), "the lab has stopped")
+
+	onHosts := leaveChange(journal.Meta{Command: "apply"})
+	resumed, err := c.chooseRun(t.Context(), store, "", Request{})
+	require.NoError(t, err)
+	require.Equal(t, onHosts[0], resumed)
+	labs = []string{"a"}
+	for _, list := range []func(Request) []string{released, inStatus} {
+		require.Equal(t, onHosts, list(Request{}))
+		require.Equal(t, inLab, list(Request{Lab: true}))
+	}
 }

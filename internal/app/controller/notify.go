@@ -21,7 +21,7 @@ import (
 
 // Notify redacts a message and sends it now, without the outbox, to the notify blocks that subscribe to its event.
 // The optional names in only select the blocks instead. doc must be loaded with its secrets.
-func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notify.Message, only ...string) error {
+func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, r Request, m notify.Message, only ...string) error {
 	if c.InTest {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, m notif
 	if len(only) == 0 {
 		to = notify.Recipients(to, m.Event)
 	}
-	m.Body = c.readPages(doc).LinkedBody(m)
+	m.Body = c.readPages(doc, r).LinkedBody(m)
 	m.Subject, m.Body = c.Secrets.Redact(m.Subject), c.Secrets.Redact(m.Body)
 	return errors.Join(unknown, notify.Deliver(ctx, c.sender(), to, m))
 }
@@ -98,7 +98,7 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 	return iter.Mapper[notify.Target, Delivery]{MaxGoroutines: len(to)}.Map(to, func(t *notify.Target) Delivery {
 		body := fmt.Sprintf("This is a test of the \"notify\" block %q, sent by %s. No action needed.\nThis destination receives these messages: %s.",
 			t.Name, c.Owner, cmp.Or(strings.Join(notify.EventsFor(all, *t), ", "), "none"))
-		body = c.readPages(doc).LinkedBody(notify.Message{Body: body})
+		body = c.readPages(doc, r).LinkedBody(notify.Message{Body: body})
 		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
 	}), nil
 }

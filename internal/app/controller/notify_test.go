@@ -21,9 +21,9 @@ func TestNotifyRoutesByMomentOrByName(t *testing.T) {
 		sent = append(sent, url.Reveal())
 		return nil
 	}}
-	require.NoError(t, c.Notify(t.Context(), notifyingSite, notify.Message{Event: "digest"}))
-	require.NoError(t, c.Notify(t.Context(), notifyingSite, notify.Message{Event: "missed"}))
-	require.NoError(t, c.Notify(t.Context(), notifyingSite, notify.Message{Event: "missed"}, "chat"))
+	require.NoError(t, c.Notify(t.Context(), notifyingSite, Request{}, notify.Message{Event: "digest"}))
+	require.NoError(t, c.Notify(t.Context(), notifyingSite, Request{}, notify.Message{Event: "missed"}))
+	require.NoError(t, c.Notify(t.Context(), notifyingSite, Request{}, notify.Message{Event: "missed"}, "chat"))
 	require.Equal(t, []string{"pager", "chat"}, sent)
 }
 

@@ -55,7 +55,7 @@ func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, s
 	}
 	box.Targets, _ = notifyTargets(doc, nil) // nil selects all targets; only an unknown name is an error
 	box.CommandFlags = c.CommandFlags(r) + ClusterFlag(cluster, len(doc.Site.Clusters))
-	box.Pages = c.readPages(doc)
+	box.Pages = c.readPages(doc, r)
 	box.Pages.Cluster = cluster
 	box.File = c.outboxFile(doc, r, cluster)
 	// Hosts without a cluster have a board only if they have a schedule.

@@ -19,9 +19,9 @@ import (
 
 // PublishPages tells all processes of this state folder where a server shows a site, so that their messages link there.
 // An empty URL ends the links.
-func (c *Controller) PublishPages(doc *runbooks.Document, pages notify.Pages) error {
-	file := c.pagesFile(doc)
-	if file == "" || pages == c.readPages(doc) {
+func (c *Controller) PublishPages(doc *runbooks.Document, r Request, pages notify.Pages) error {
+	file := c.pagesFile(doc, r)
+	if file == "" || pages == c.readPages(doc, r) {
 		return nil
 	}
 	if pages.URL == "" {
@@ -41,8 +41,8 @@ func (c *Controller) PublishPages(doc *runbooks.Document, pages notify.Pages) er
 }
 
 // readPages returns the zero value if the file is missing or damaged: a message must not depend on its link.
-func (c *Controller) readPages(doc *runbooks.Document) (pages notify.Pages) {
-	data, err := os.ReadFile(c.pagesFile(doc))
+func (c *Controller) readPages(doc *runbooks.Document, r Request) (pages notify.Pages) {
+	data, err := os.ReadFile(c.pagesFile(doc, r))
 	if err != nil || json.Unmarshal(data, &pages) != nil {
 		return notify.Pages{}
 	}
@@ -50,7 +50,7 @@ func (c *Controller) readPages(doc *runbooks.Document) (pages notify.Pages) {
 }
 
 // pagesFile is "" for a site that sends no messages. Several sites may share their notify blocks, so the first host is part of the name.
-func (c *Controller) pagesFile(doc *runbooks.Document) string {
+func (c *Controller) pagesFile(doc *runbooks.Document, r Request) string {
 	if len(doc.Notifies) == 0 || doc.Site == nil {
 		return ""
 	}
@@ -61,6 +61,9 @@ func (c *Controller) pagesFile(doc *runbooks.Document) string {
 	site := realPath(doc.Notifies[0].Range.Filename)
 	if hosts := doc.Site.Hosts; len(hosts) > 0 {
 		site += fmt.Sprintf(" %s %s %s", hosts[0].Cluster, hosts[0].Name, hosts[0].Address)
+	}
+	if r.Lab {
+		site += " lab"
 	}
 	return filepath.Join(state, "server", "pages", fmt.Sprintf("%.8x.json", sha256.Sum256([]byte(site))))
 }

@@ -105,7 +105,7 @@ func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Stor
 	}
 	if doc, problems, readErr := c.Read(ctx, r, WithSecrets); readErr == nil && !problems.HasErrors() {
 		subject := fmt.Sprintf("pxrun: %s was not resumed after the boot", m.Runbook)
-		err = errors.Join(err, c.Notify(ctx, doc, notify.Message{Event: string(event.Failed), Subject: subject, Body: text}))
+		err = errors.Join(err, c.Notify(ctx, doc, r, notify.Message{Event: string(event.Failed), Subject: subject, Body: text}))
 	}
 	return Fail(ExitCode(cause), errors.Join(errors.New(text), writeErr, err))
 }

@@ -93,6 +93,9 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	if len(unfinished) == 0 {
 		return "", c.explainNoUnfinishedRun(store, runs)
 	}
+	if resumable := lists.Filter(unfinished, func(r journal.Info) bool { return !c.inStoppedLab(r.Meta) }); len(resumable) > 0 {
+		unfinished = resumable
+	}
 	newest := unfinished[0]
 	if err := c.refuseBesideNewerRun(newest, runs); err != nil {
 		return "", err

@@ -85,13 +85,16 @@ func (c *Controller) loadStoreForRevert(ctx context.Context, r Request, selectio
 	if err != nil {
 		return nil, err
 	}
-	runs := runsOf(choosePending(store, pending, selection))
+	runs := runsOf(choosePending(c.ScopeUndos(store, r), pending, selection))
 	c.expectKeyLogins(store, runs...) // a booting node may refuse SSH keys, which must not cause a password prompt
 	for _, word := range slices.Concat(selection.RunsAndHosts, runs) {
 		r.Lab = r.Lab || isLabRun(store, word)
 	}
 	const anyRun = ""
-	return c.FetchRuns(ctx, r, anyRun)
+	if store, err = c.FetchRuns(ctx, r, anyRun); err != nil {
+		return nil, err
+	}
+	return c.ScopeUndos(store, r), nil
 }
 
 // isModuleUndo reports whether a module has registered the undo. Only the undos of hooks and scripts have an Origin.

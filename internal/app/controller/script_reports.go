@@ -102,10 +102,14 @@ func (s *session) reportFolder() (string, error) {
 		return ".", nil
 	}
 	state, err := s.c.StateDir()
-	if s.book.Cluster == nil {
-		return filepath.Join(state, "reports"), err
+	folder := filepath.Join(state, "reports")
+	if s.req.Lab {
+		folder += "-lab"
 	}
-	return filepath.Join(state, "reports", s.book.Cluster.Name), err
+	if s.book.Cluster == nil {
+		return folder, err
+	}
+	return filepath.Join(folder, s.book.Cluster.Name), err
 }
 
 // post sends a script's message through the run's outbox.
@@ -117,7 +121,7 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 	m.Run = s.run.ID()
 	if len(m.Body) > outbox.MaxBody {
 		// The outbox would shorten the text, so send it directly. Only the targets that fail are left for the outbox.
-		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, m, t.Name) == nil })
+		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, s.req, m, t.Name) == nil })
 	}
 	m.ID = s.run.ID() + "/script/" + rand.Text()
 	sink.Send(ctx, m, to)

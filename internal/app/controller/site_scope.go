@@ -18,6 +18,7 @@ import (
 
 // SiteStore is Store for a command that may omit the run ID. Its scope is the site that r names, or else the site in the
 // current folder. Outside a site, all runs are in scope. The site is read only when the scope is needed.
+// With --lab, no run on real hosts is in scope.
 func (c *Controller) SiteStore(ctx context.Context, r Request) (*journal.Store, error) {
 	store, err := c.Store()
 	if err != nil {
@@ -26,6 +27,9 @@ func (c *Controller) SiteStore(ctx context.Context, r Request) (*journal.Store, 
 	matcher := sync.OnceValue(func() func(journal.Meta) bool { return c.siteMatcher(ctx, r) })
 	var verdicts sync.Map
 	return store.WithScope(func(m journal.Meta) bool {
+		if r.Lab && !m.Lab && !c.InTest {
+			return false
+		}
 		key := strings.Join(slices.Concat(m.Files, m.VarFiles, []string{m.Cluster}), "\x00")
 		verdict, known := verdicts.Load(key)
 		if !known {

@@ -105,7 +105,8 @@ func (m *Monitor) leftInCluster(site *monitoredSite, cluster *inventory.Cluster)
 			return true
 		}
 		run, err := store.Info(p.Run)
-		return err == nil && (ranElsewhere(run.Meta, sitePaths[0], cluster.Name) || isDifferentLab(run.LabID, labOf(site.net)))
+		onOtherHosts := run.Lab != site.Request.Lab || isDifferentLab(run.LabID, labOf(site.net))
+		return err == nil && (onOtherHosts || ranElsewhere(run.Meta, sitePaths[0], cluster.Name))
 	}
 	return slices.DeleteFunc(slices.Clone(pending), isUnrelated), err
 }

@@ -32,7 +32,6 @@ type Access struct {
 	mark                         int // of what was not tried
 	expected                     lab.Expected
 	follower                     *follower
-	folder                       string // of a temporary lab
 	dial                         Dialer
 	names                        map[string]string // address in the inventory → name in the lab
 }
@@ -170,7 +169,5 @@ func Temporary(ctx context.Context, doc *runbooks.Document, o Options) (_ *Acces
 		stop()
 		return nil, nil, err
 	}
-	access := NewAccess(doc.Site, keys, made.Dial)
-	access.folder = dir
-	return access, stop, nil
+	return NewAccess(doc.Site, keys, made.Dial), stop, nil
 }

@@ -181,18 +181,18 @@ func (f *follower) tell(t *engine.Task, s engine.Scope, args any) {
 	f.ask(lab.Request{Op: "expect", Expected: *e})
 }
 
-// ownFiles moves the secret_file of a task into the folder of a temporary lab. Its secret ends with that lab, and would be in
+// ownFiles moves the secret_file of a task into the folder of the lab. Its secret ends with that lab, and would be in
 // the way of the next one and of the real cluster.
 func (f *follower) ownFiles(args any) any {
 	v := reflect.Indirect(reflect.ValueOf(args))
-	if f.folder == "" || v.Kind() != reflect.Struct || !v.FieldByName("SecretFile").IsValid() {
+	if v.Kind() != reflect.Struct || !v.FieldByName("SecretFile").IsValid() {
 		return args
 	}
 	moved := reflect.New(v.Type())
 	moved.Elem().Set(v)
 	file := moved.Elem().FieldByName("SecretFile")
 	real, err := filepath.Abs(file.String())
-	inLab := filepath.Join(f.folder, "files", real)
+	inLab := filepath.Join(filepath.Dir(f.IdentityFile), "files", f.ID(), real)
 	if file.String() == "" || err != nil || os.MkdirAll(filepath.Dir(inLab), 0o700) != nil {
 		return args
 	}

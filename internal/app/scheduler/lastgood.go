@@ -25,6 +25,8 @@ import (
 // lastGood is the copy of the site. It is stored as JSON in lastGoodFile.
 type lastGood struct {
 	Files map[string][]byte `json:"files"`
+	// Lab says that the ticks are for the lab, and so run no schedule of the real hosts.
+	Lab bool `json:"lab,omitempty"`
 	// ReportAt is when broken files are reported next; zero while they load.
 	ReportAt time.Time `json:"report_at,omitzero"`
 }
@@ -72,7 +74,7 @@ func (s *Scheduler) keepLastGood() error {
 	if err != nil {
 		return err
 	}
-	good := lastGood{Files: map[string][]byte{}}
+	good := lastGood{Files: map[string][]byte{}, Lab: s.siteRequest.Lab}
 	for i, name := range s.doc.Names {
 		good.Files[paths[i]] = s.doc.Files[name].Bytes
 	}
@@ -124,7 +126,7 @@ func (s *Scheduler) notifyLastGood(ctx context.Context, good lastGood, m notify.
 	if err != nil {
 		return err
 	}
-	return s.controller.Notify(ctx, doc, m)
+	return s.controller.Notify(ctx, doc, r, m)
 }
 
 func loadLastGood(dir string) (good lastGood, ok bool) {
@@ -156,6 +158,6 @@ func Ticked(stateDir, file string, now time.Time) bool {
 			return false
 		}
 		good, _ := loadLastGood(dir)
-		return good.Files[file] != nil
+		return !good.Lab && good.Files[file] != nil
 	})
 }

@@ -42,4 +42,12 @@ func TestBrokenFilesAreReportedOnceADay(t *testing.T) {
 	}
 	require.True(t, Ticked(dir, file, now.Add(time.Minute)))
 	require.False(t, Ticked(dir, file, now.Add(time.Hour)))
+
+	now = now.Add(time.Hour)
+	require.NoError(t, os.WriteFile(file, good, 0o600))
+	inLab, err := Load(t.Context(), c, ticker.Site)
+	require.NoError(t, err)
+	inLab.siteRequest.Lab = true
+	require.NoError(t, inLab.keepLastGood())
+	require.False(t, Ticked(dir, file, now), "the lab's timer runs no real schedule")
 }

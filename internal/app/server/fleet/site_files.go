@@ -76,7 +76,7 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 		s.info.Error = f.explain(err)
 		return s
 	}
-	if err := f.controller().PublishPages(doc, notify.Pages{URL: f.cfg.PublicURL, Site: found.Name}); err != nil {
+	if err := f.controller().PublishPages(doc, found.Request, notify.Pages{URL: f.cfg.PublicURL, Site: found.Name}); err != nil {
 		f.cfg.Log.Warn("cannot save the address that messages link to: " + f.explain(err))
 	}
 	s.notifies = len(doc.Notifies) > 0
