@@ -263,10 +263,10 @@ func TestAnOSDIsTakenAwayStepByStep(t *testing.T) {
 	tgt := s.target()
 	changes := testkit.Converge(t, cephOSD(), tgt, "ensure = \"absent\"\nids = [3]\ncleanup = true")
 	require.Equal(t, module.RiskDestructive, changes[0].Risk)
-	require.Len(t, s.ran, 6)
+	require.Len(t, s.ran, 7)
 	require.Contains(t, s.ran[0], "osd out 3")
 	require.Contains(t, s.ran[4], "systemctl stop ceph-osd@3")
-	require.Contains(t, s.ran[5], "pveceph osd destroy 3 --cleanup 1")
+	require.Contains(t, s.ran[6], "pveceph osd destroy 3 --cleanup 1")
 }
 
 func TestAnOSDThatIsNotSafeStays(t *testing.T) {

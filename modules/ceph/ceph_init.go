@@ -90,6 +90,13 @@ func cephInit() module.Module {
 		Name: "ceph_init", Summary: "Set up all of Ceph: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, installing(func(ctx context.Context, t module.Target, w *world, args initArgs) ([]module.Change, error) {
+		claimDaemons(t, "mon", "present", args.Mons...)
+		claimDaemons(t, "mgr", "present", args.Mgrs...)
+		claimDaemons(t, "mds", "present", args.MDS...)
+		w.claimDisks(t, args.Disks)
+		for _, p := range args.Pools {
+			w.claimPool(t, p.Name, "present", p.poolSettings)
+		}
 		return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
 	}))
 }

@@ -50,6 +50,7 @@ func cephMDS() module.Module {
 		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args mdsArgs) ([]module.Change, error) {
 		hosts := inRun(t, args.Nodes)
+		claimDaemons(t, "mds", args.Ensure, hosts...)
 		if args.Ensure == "absent" {
 			return w.done(t, w.withoutMDS(args.Nodes, hosts))
 		}

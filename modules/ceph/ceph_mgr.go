@@ -69,6 +69,7 @@ func cephMgr() module.Module {
 			claim.Of(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
 		}
 		hosts := inRun(t, args.Nodes)
+		claimDaemons(t, "mgr", args.Ensure, hosts...)
 		if args.Ensure == "absent" {
 			return w.done(t, w.withoutManagers(args.Nodes, hosts))
 		}

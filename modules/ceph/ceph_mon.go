@@ -46,6 +46,7 @@ func cephMon() module.Module {
 		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args monArgs) ([]module.Change, error) {
 		hosts := inRun(t, args.Nodes)
+		claimDaemons(t, "mon", args.Ensure, hosts...)
 		if args.Ensure == "absent" {
 			return w.done(t, w.withoutMonitors(args.Nodes, hosts))
 		}

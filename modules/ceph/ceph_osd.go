@@ -115,8 +115,13 @@ func cephOSD() module.Module {
 		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args osdArgs) ([]module.Change, error) {
 		if args.Ensure == "absent" {
-			return w.done(t, w.withoutOSDs(args))
+			changes := w.withoutOSDs(args)
+			for _, id := range args.IDs {
+				w.guardRemoval(ctx, t, id)
+			}
+			return w.done(t, changes)
 		}
+		w.claimDisks(t, args.Disks)
 		changes := w.osds(disksOf(t, args.Disks), osdWishes{upWait: args.UpWait, startStopped: args.Start}, nil)
 		return w.doneIfOpen(ctx, t, changes, nil)
 	}))

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -146,14 +145,15 @@ func cephPool() module.Module {
 				return nil, err
 			}
 		}
-		if o := claim.Of(t, "/ceph/pool/"+name, "Ceph pool "+name); o.Ensure(args.Ensure) {
-			o.Arguments(args, "size", "min_size", "autoscale", "pg_num", "pg_num_min", "target_size", "target_size_ratio",
+		if args.Ensure != "absent" {
+			poolObject(t, name).Arguments(args, "size", "min_size", "autoscale", "pg_num", "pg_num_min", "target_size", "target_size_ratio",
 				"crush_rule", "device_class", "failure_domain", "application")
 		}
 		w, err := look(ctx, t)
 		if err != nil {
 			return nil, err
 		}
+		w.claimPool(t, name, args.Ensure, args.poolSettings)
 		if args.Ensure == "absent" {
 			return w.done(t, w.withoutPool(name, args))
 		}

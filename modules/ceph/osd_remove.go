@@ -125,6 +125,9 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 			return err
 		}
 	}
+	if err := recordRemoval(ctx, t, actor, id); err != nil {
+		return err
+	}
 	argv := []string{"pveceph", "osd", "destroy", fmt.Sprint(id)}
 	if args.Cleanup {
 		argv = append(argv, "--cleanup", "1")
@@ -174,6 +177,9 @@ func (w *world) purge(o ceph.OSD) module.Change {
 						"if the disk still exists, start the OSD and wait until its data has moved to other OSDs"
 					return refusal
 				}
+			}
+			if err := recordRemoval(ctx, t, actor, o.ID); err != nil {
+				return err
 			}
 			err = tell(ctx, t, actor, "osd", "purge", fmt.Sprint(o.ID), "--yes-i-really-mean-it")
 			return gone(ctx, t, actor, o.ID, err)

@@ -192,6 +192,8 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 		return reply(s.snapshot(c.n))
 	case strings.HasSuffix(text, "tell mon.pve1 config get mon_max_pg_per_osd"):
 		return reply(fmt.Sprintf("{\n    \"mon_max_pg_per_osd\": %q\n}\n", cmp.Or(s.pgLimit, "250")))
+	case strings.HasSuffix(text, "config-key dump "+removedKeys):
+		return reply("{}")
 	case strings.HasSuffix(text, "-s -f json"):
 		if s.silent {
 			return transport.Result{Stderr: []byte("[errno 110] RADOS timed out\n"), Exit: 1}, nil

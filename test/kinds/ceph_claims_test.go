@@ -1,0 +1,52 @@
+package kinds_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/stretchr/testify/require"
+)
+
+func TestScenarioNoTaskRemovesWhatAnotherDeclaresOfCeph(t *testing.T) {
+	t.Parallel()
+	task := func(module, name string, lines ...string) string {
+		return fmt.Sprintf("task %q %q {\n%s\n}\n", module, name, strings.Join(lines, "\n"))
+	}
+	removal := func(module string, lines ...string) string {
+		return task(module, "gone", append(lines, `ensure = "absent"`)...)
+	}
+	whole := func(lines ...string) string {
+		return task("ceph_init", "kept", append(lines, `network = "192.0.2.0/24"`)...)
+	}
+	const disk = "disk {\nnode = \"pve4\"\ndevice = \"/dev/disk/by-id/ata-D4\"\n}"
+	command := task("command", "between", `run = "true"`)
+	synctest.Test(t, func(t *testing.T) {
+		s := newCephSite(t, 4)
+		defer s.close()
+		s.inventory = regexp.MustCompile(`osds = .*\n`).ReplaceAllString(s.inventory, "")
+		s.applied(task("ceph_mon", "all") + task("ceph_pool", "spare", "pg_num = 8"))
+		noPool := removal("ceph_pool", `name = "spare"`, `destroy = "spare"`)
+		noOSD := removal("ceph_osd", "ids = ["+strings.TrimSpace(s.shell("ceph osd ls-tree pve4"))+"]")
+		noMonitor := removal("ceph_mon", `nodes = ["pve4"]`)
+		for _, row := range []struct{ kept, gone string }{
+			{whole(`pool "spare" {}`), noPool},
+			{task("ceph_pool", "spare"), noPool},
+			{whole(disk), noOSD},
+			{task("ceph_osd", "kept", disk), noOSD},
+			{whole("mons = cluster.lab.nodes"), noMonitor},
+			{task("ceph_mon", "kept"), noMonitor},
+			{whole(`mgrs = ["pve1", "pve2"]`), removal("ceph_mgr", `nodes = ["pve2"]`)},
+		} {
+			for tasks, want := range map[string]int{
+				row.kept: 0, whole() + row.gone: 0, row.gone + row.kept: engine.ExitRefused, row.kept + command + row.gone: engine.ExitRefused,
+			} {
+				code, out := s.planOf(tasks)
+				require.Equal(t, want, code, tasks+out)
+			}
+		}
+	})
+}
