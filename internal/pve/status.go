@@ -54,6 +54,8 @@ type Finding struct {
 	Losses []Loss `json:"-"`
 	// Passing says that it usually ends by itself within minutes.
 	Passing bool `json:"-"`
+	// UpgradeSafe says that an upgrade does not make the state more dangerous, and only warns of it even if it is critical.
+	UpgradeSafe bool `json:"-"`
 	// Group is the beginning of Saw that findings share which people read as one line. Their Subject is its end.
 	Group string `json:"-"`
 	// Run is the run that it is about, if any.

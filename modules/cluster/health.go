@@ -35,7 +35,7 @@ type healthArgs struct {
 
 // Traits implements traits.Declarer.
 func (healthArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Checks, Rank: 1, Guards: true}
+	return traits.Traits{Topic: traits.Checks, Rank: 1, Guards: true, Readiness: true}
 }
 
 type healthOut struct {
@@ -109,7 +109,8 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 	}
 	var lasting module.Refusals
 	policy := a.policy(t)
-	all, _ := a.gate(r, policy)
+	all, warnings := a.gate(r, policy)
+	warnOfFindings(t, lists.Filter(warnings, func(f pve.Finding) bool { return f.Severity == pve.Critical }))
 	recordExcused(t, policy, r)
 	for _, f := range all {
 		_, freed := forecast.Last[packages.OldKernels](forecast.Of(t).On(f.Node))
@@ -180,13 +181,17 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 		err = fatal.Cause
 	}
 	recordExcused(t, policy, last)
-	for _, f := range warnings {
-		t.Warn(f.Node, f.Check+": "+f.Saw+" ("+f.Problem().Name()+")")
-	}
+	warnOfFindings(t, warnings)
 	if err != nil && ctx.Err() == nil && len(refusals) > 0 {
 		return refusals // that it timed out is told by what is still wrong
 	}
 	return err
+}
+
+func warnOfFindings(t module.Target, findings []pve.Finding) {
+	for _, f := range findings {
+		t.Warn(f.Node, f.Check+": "+f.Saw+" ("+f.Problem().Name()+")")
+	}
 }
 
 func (a healthArgs) policy(t module.Target) checks.Policy {
@@ -213,8 +218,9 @@ func (a healthArgs) gate(r health.Report, policy checks.Policy) (closing, warnin
 	counted := lists.Filter(r.Findings, func(f pve.Finding) bool { return !policy.Allows(f.Problem()) })
 	for _, f := range pve.Fold(counted) {
 		closed := a.FailOn != "never" && f.Severity == pve.Critical || a.FailOn == "warning" && f.Severity == pve.Warning
+		harmless := a.AskBefore && a.FailOn == "critical" && f.UpgradeSafe
 		switch {
-		case closed:
+		case closed && !harmless:
 			closing = append(closing, f)
 		case f.Severity != pve.Info:
 			warnings = append(warnings, f)

@@ -5,8 +5,11 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -61,4 +64,22 @@ func TestHealthAsksBefore(t *testing.T) {
 		_, err = tgt.Plan(healthModule(), "ask_before = true")
 		require.NoError(t, err, "a run that is resumed may begin")
 	})
+}
+
+func TestOnlyTheHealthCheckOfAnUpgradeToleratesAHarmlessState(t *testing.T) {
+	for _, c := range []struct {
+		args        healthArgs
+		safe, stops bool
+	}{
+		{healthArgs{FailOn: "critical", AskBefore: true}, true, false},
+		{healthArgs{FailOn: "critical", AskBefore: true}, false, true},
+		{healthArgs{FailOn: "warning", AskBefore: true}, true, true},
+		{healthArgs{FailOn: "critical"}, true, true},
+	} {
+		var r health.Report
+		r.Findings = []pve.Finding{{Severity: pve.Critical, UpgradeSafe: c.safe}}
+		closing, warnings := c.args.gate(r, checks.Policy{})
+		require.Equal(t, c.stops, len(closing) == 1, c)
+		require.Equal(t, !c.stops, len(warnings) == 1, c)
+	}
 }

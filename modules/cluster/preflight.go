@@ -53,6 +53,7 @@ func (*preflightArgs) Traits() traits.Traits {
 		Topic:        traits.Checks,
 		Rank:         2,
 		Guards:       true,
+		Readiness:    true,
 		NeedsNetwork: true,
 		Import:       traits.Import{Runbook: "site"},
 	}

@@ -206,8 +206,9 @@ func (n readyNode) storages(full int) []problem {
 		case storage.Preallocates(s.Type):
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
 			use := health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}
+			harmless := !storage.HoldsDisks(entry) || health.LocalOf(n.host, n.answers).PoolHasSpace(entry)
 			found = append(found, problem{
-				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)), warn: !storage.HoldsDisks(entry),
+				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)), warn: harmless,
 				saw: fmt.Sprintf("storage %s is %d %% full", s.ID, use.Percent()), want: fmt.Sprintf("less than %d %%", full),
 				look: look, cure: "delete unneeded data, or enlarge the storage",
 			})

@@ -68,7 +68,7 @@ type drainArgs struct {
 
 // Traits implements traits.Declarer.
 func (*drainArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 3, Effects: forecast.Drains}
+	return traits.Traits{Topic: traits.Steps, Rank: 3, Effects: forecast.Drains, Readiness: true}
 }
 
 // Validate checks policies, ids, gates and the reserve.

@@ -49,7 +49,7 @@ type rebootArgs struct {
 
 // Traits implements traits.Declarer.
 func (*rebootArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Nodes, Rank: 9, Effects: forecast.Reboots | forecast.Devices}
+	return traits.Traits{Topic: traits.Nodes, Rank: 9, Effects: forecast.Reboots | forecast.Devices, Readiness: true}
 }
 
 var guestID = lazy.Compile(`^(vm|ct):[1-9][0-9]*$`)

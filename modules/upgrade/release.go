@@ -37,7 +37,7 @@ type releaseArgs struct {
 
 // Traits implements traits.Declarer.
 func (releaseArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 6}
+	return traits.Traits{Topic: traits.Steps, Rank: 6, Readiness: true}
 }
 
 type releaseOut struct {

@@ -63,7 +63,7 @@ func (a *upgradeArgs) StandingRefusals(ctx context.Context, t module.Target, sou
 		return nil, gates.RefuseUnread(host, err)
 	}
 	gate := "upgrade " + host
-	objections := packages.StandingObjections(s, a.limits())
+	objections := append(packages.StandingObjections(s, a.limits()), packages.SpaceForKernel(s, a.limits())...)
 	if sourcesChange {
 		return refused(host, gate, objections.Except("sources")), nil
 	}

@@ -23,7 +23,7 @@ var repairs = map[string]cause{
 	"ceph:MDS_INSUFFICIENT_STANDBY":     byCommand("pveceph mds create --name spare"),
 	"cannot_start:vm20#":                byCommand("sed -i /^net1:/d /etc/pve/qemu-server/20#.conf"),
 	"next_boot:pve#:network:pending":    byCommand("rm /etc/network/interfaces.new"),
-	"certificate:pve#+expired":          byCommand("pvecm updatecerts --force 1; systemctl reload pveproxy"),
+	"services:pve#:pveproxy":            byCommand("systemctl start pveproxy"),
 	"configuration:pve#":                byCommand("cp /etc/pve/corosync.conf /etc/corosync/corosync.conf"),
 	"infrastructure:vm20#:clients":      func(w *world, _ string) { w.must("pve1", "qm shutdown 100") },
 	"next_boot:pve#:service:pve-ha-lrm": byCommand("systemctl enable pve-ha-lrm"),

@@ -41,7 +41,7 @@ var examples = []example{
 	{name: "guest:vm20#", story: stopsThePlan, cause: byFault("guests", "20# running=1 hostpci0=0000:01:00.0"), planOnly: true},
 	{name: "next_boot:pve#:network:pending", story: stopsThePlan, cause: byCommand(stageSpareNIC), planOnly: true, dangerous: true},
 	{name: "count", story: stopsThePlan, cause: allOf(), shape: withArgument("max_nodes=2"), planOnly: true},
-	{name: "certificate:pve#+expired", story: stopsThePlan, cause: expireCertificate},
+	{name: "services:pve#:pveproxy", story: stopsThePlan, cause: byCommand("systemctl stop pveproxy"), shape: withoutGuests},
 	{name: "backup_age:vm20#", story: stopsThePlan, cause: backedUpVM, shape: withFreshBackups, planOnly: true},
 	{name: "infrastructure:vm20#:clients", story: mustBeFixed, cause: pinnedServer, shape: withArgument("policy=shutdown"), planOnly: true},
 	{
@@ -60,6 +60,9 @@ var examples = []example{
 	{name: "reachable:pve#", story: mustBeFixed, cause: byFault("sshd-refuse", ""), shape: withoutGuests, alsoNamed: "votes:pve1 votes:pve3"},
 
 	{name: "unique:pve#:machine-id", story: onlyWarnsInThePlan, cause: copyMachineID, planOnly: true},
+	{name: "certificate:pve#+expired", story: onlyInforms, cause: expireCertificate},
+	{name: "storage_full:pve#:tank+critical", story: onlyInforms, cause: byCommand(reserveTank), shape: withTank},
+	{name: "storage_full:san+critical", story: onlyInforms, cause: fullBackupStorage, shape: withoutGuests},
 	{name: "failover:vm101", story: onlyInforms, cause: byCommand(addLocalDiskToHAGuest)},
 	{name: "reloads:pve#:pveproxy", story: onlyInforms, cause: failReload, shape: withoutGuests},
 	{name: "guest_policy:299", story: onlyInforms, cause: allOf(), shape: withPolicyForNoGuest},
@@ -139,6 +142,7 @@ const (
 	addStrandedGuest      = `d=/etc/pve/nodes/old#/qemu-server; mkdir -p $d && echo 'memory: 512' >$d/24#.conf`
 	stageSpareNIC         = `cd /etc/network; { cat interfaces; echo 'iface eno9 inet manual'; } >interfaces.new`
 	addLocalDiskToHAGuest = "echo 'scsi1: local-lvm:vm-101-disk-1,size=1G' >>/etc/pve/nodes/pve1/qemu-server/101.conf"
+	reserveTank           = `qm create 20# --scsi0 tank:$(pvesm status | awk '$1 == "tank" { print int($4 * 0.97 / 1048576) }')`
 	addMultipath          = "apt-get install -y multipath-tools && multipath -a " + lunID + " && multipathd reconfigure"
 )
 
@@ -153,6 +157,7 @@ var (
 		byFault("link-down", "10.0.3.#"),
 	)
 	vmWithAgent        = allOf(byFault("guests", "20# running=1 memory=512 qga=1"), byWaiting(time.Minute))
+	fullBackupStorage  = allOf(byCommand("pvesm set san --content backup && pvesm status"), byLab(lab.Fault{Kind: "storage-full", Target: "nas"}))
 	backedUpVM         = byCommand("qm create 20# && vzdump 20# --storage local")
 	pinnedServer       = allOf(byFault("guests", "20# running=1 hostpci0=0000:01:00.0"), declareServer)
 	renamedCard        = byLab(lab.Fault{Kind: "nic-renamed", Target: "pve#", Value: "vmbr3=enp5s0", Phase: "boot:done"})
@@ -288,7 +293,10 @@ func withFreshBackups(s *shape) {
 
 func withPolicyForNoGuest(s *shape) {
 	s.guests = nil
-	s.more = `defaults "rolling_upgrade" { guests = { "299" = "shutdown" } }` + "\n"
+	s.more = `defaults "rolling_upgrade" {
+  guests = { "299" = "shutdown" }
+}
+`
 }
 
 func withQDevice(s *shape) {

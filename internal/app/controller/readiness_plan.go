@@ -50,7 +50,7 @@ func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, 
 	addPolicyReview(answer, plan)
 
 	// The problems of the cluster, with one remedy for all of them.
-	answer.Problems, answer.Reason = lastingObstacles(plan)
+	answer.Problems, answer.Reason = obstaclesOf(plan)
 	answer.Problems = append(answer.Problems, rewriter.packageRefusals()...)
 	s.req.beforeApply = true // makes describeInvocation suggest `pxrun apply` instead of `pxrun plan`
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
@@ -70,9 +70,9 @@ func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, 
 	}
 }
 
-// lastingObstacles returns the refusals of a plan, without those that end by themselves. unplanned is the first reason
+// obstaclesOf returns the lasting refusals of a plan or, if there are none, those that end by themselves. unplanned is the first reason
 // why a part of the runbook could not be planned at all, or "".
-func lastingObstacles(plan *engine.Plan) (refused module.Refusals, unplanned string) {
+func obstaclesOf(plan *engine.Plan) (refused module.Refusals, unplanned string) {
 	for _, t := range plan.Tasks {
 		if t.Continue { // its failure does not stop the run
 			continue
@@ -99,7 +99,10 @@ func lastingObstacles(plan *engine.Plan) (refused module.Refusals, unplanned str
 		}
 	}
 	unplanned, _, _ = strings.Cut(unplanned, "\n")
-	return readiness.Lasting(refused), unplanned
+	if lasting := readiness.Lasting(refused); len(lasting) > 0 {
+		return lasting, unplanned
+	}
+	return refused, unplanned
 }
 
 func refuseUnreachable(away engine.Away) *module.Refusal {

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -19,7 +20,7 @@ import (
 //
 //  1. The site's gates and hooks are removed, because the check must not run the user's code.
 //  2. A task that installs packages pretends to install a kernel (assumingModule).
-//  3. A task that can refuse any upgrade, such as the drain, is planned as usual (decidingModules).
+//  3. A task that can refuse any upgrade, such as the drain, is planned as usual (the trait Readiness).
 //  4. Every other task is disabled.
 type upgradeRewriter struct {
 	// keeps is an optional setting. It exempts tasks from rules 2 to 4, for a diagnosis that plans the real updates.
@@ -42,9 +43,6 @@ func (a *upgradeRewriter) packageRefusals() (all module.Refusals) {
 	}
 	return all
 }
-
-// decidingModules can refuse an upgrade whatever its packages are. None of them asks apt or runs code of the site.
-var decidingModules = []string{"preflight", "drain", "reboot", "node_healthy", "release"}
 
 // rewrite returns the steps for the readiness plan. It works on copies, because documents share the originals.
 func (a *upgradeRewriter) rewrite(steps []engine.Step) (kept []engine.Step) {
@@ -89,7 +87,7 @@ func (a *upgradeRewriter) rewriteTask(t engine.Task) *engine.Task {
 		a.setsSources = true
 	}
 	_, installsPackages := t.Module.NewArgs().(readiness.Assumer)
-	canRefuse := installsPackages || slices.Contains(decidingModules, t.Module.Spec().Name)
+	canRefuse := installsPackages || traits.Of(t.Module).Readiness
 	if belongsToHook(&t) || !canRefuse {
 		disableForReadiness(&t)
 	} else if usesEarlierResults(&t) {
@@ -118,7 +116,7 @@ func disableForReadiness(t *engine.Task) {
 func uncheckedParts(doc *runbooks.Document, book *engine.Runbook) (parts []string) {
 	for _, t := range book.Tasks() {
 		name := t.Module.Spec().Name
-		planned := name == "upgrade" || slices.Contains(decidingModules, name)
+		planned := name == "upgrade" || traits.Of(t.Module).Readiness
 		writtenByUser := belongsToHook(t) || slices.Contains(doc.Names, t.Range.Filename)
 		isUserGate := writtenByUser && name == "gate"
 		if isUserGate || len(t.Checks)+len(t.Gates) > 0 {

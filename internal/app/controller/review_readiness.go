@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 )
 
@@ -104,6 +105,9 @@ func obstacleConditions(answer readiness.Readiness, previous schedule.Conditions
 	prefix := "obstacle " + answer.Schedule + " "
 	names, text := answer.Names(), answer.Text()
 	for _, name := range names {
+		if checks.EntryFor(name).Transient { // it ends by itself, and needs no message
+			continue
+		}
 		conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: true, News: text, Calm: obstacleQuietPeriod})
 	}
 	if !answer.Complete() { // some nodes were not planned, so an obstacle that is not listed may still exist

@@ -26,7 +26,7 @@ func TestOnlyANewObstacleAndTheEndOfTheLastAreNews(t *testing.T) {
 	} {
 		answer := readiness.Readiness{State: readiness.Ready}
 		for name := range strings.FieldsSeq(hour.problems) {
-			answer.Problems = readiness.Lasting(append(answer.Problems, &module.Refusal{Problem: name}))
+			answer.Problems = append(answer.Problems, &module.Refusal{Problem: name})
 		}
 		if len(answer.Problems) > 0 {
 			answer.State = readiness.Blocked

@@ -25,8 +25,8 @@ import (
 // "id", which has the node's clock, and "guests", which must match the guests' configurations.
 func readsOfHealthAndPlan() []frame.Read {
 	node := slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name == "id" || r.Name == "guests" })
-	return slices.Concat(node, health.LocalReads(), packages.BootReads(), packages.ESPReads(), boot.PendingReads(),
-		[]frame.Read{health.SpaceRead, health.StorageConfigRead, major.UnfinishedRead, {Command: health.FailedUnitsCommand}})
+	return slices.Concat(node, health.ReusableReads(), packages.BootReads(), packages.ESPReads(), boot.PendingReads(),
+		[]frame.Read{major.UnfinishedRead})
 }
 
 // sharedReads caches command results of the readiness check, so that predictFailures need not run the commands again.

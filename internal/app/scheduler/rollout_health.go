@@ -26,6 +26,7 @@ func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (rea
 	}
 	// The schedule's runbook may tolerate more problems than the site does, so judge the report again with its policy.
 	status.Report = status.Report.WithPolicy(s.healthPolicy(ctx, sch))
+	status.Report.Findings = slices.DeleteFunc(status.Report.Findings, func(f pve.Finding) bool { return f.UpgradeSafe })
 	code := status.Code()
 	if code == engine.ExitDone {
 		return "", nil

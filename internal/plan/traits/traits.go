@@ -31,6 +31,8 @@ type Traits struct {
 	CreatesCluster bool
 	// Guards means that the module's tasks stop a run before later tasks do harm, so --only keeps them.
 	Guards bool
+	// Readiness means that the readiness check plans the module's tasks. Their plans must not query apt or run code of the site.
+	Readiness bool
 	// NeedsEveryNode means that a runbook with this module never skips an offline node, even if that problem is accepted.
 	NeedsEveryNode bool
 	// Finds means that the module's findings (package finding) are listed even if its Spec.Purpose is not module.State.

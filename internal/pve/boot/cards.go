@@ -39,9 +39,17 @@ func parseCards(text string) []card {
 
 var (
 	kernelName = lazy.Compile(`^eth[0-9]+$`)
+	driverName = lazy.Compile(`^(ib|usb|wwan|wlan|thunderbolt)[0-9]+$`)
 	plainName  = lazy.Compile(`^[A-Za-z0-9_-]+$`)
 	ethernet   = lazy.Compile(`^([0-9a-f]{2}:){5}[0-9a-f]{2}$`)
 )
+
+// namedByKernel reports whether the NIC has a name that the kernel assigns. Some drivers do not say where a name comes from.
+func (c card) namedByKernel() bool {
+	const enumerated, predictable = "1", "2"
+	origin := c.last("name_assign_type")
+	return origin == enumerated || origin == predictable || kernelName.MatchString(c.name) || origin == "" && driverName.MatchString(c.name)
+}
 
 // mac is the permanent address; "" if there is none. A member of a bond shows the bond's address as its own.
 func (c card) mac() string {
@@ -85,7 +93,7 @@ func (s State) pinnable(c card) bool {
 	if c.has("shadowed") {
 		return false // udev could not confirm the pin
 	}
-	return strings.HasSuffix(c.last("link"), "/lib/systemd/network/99-default.link") && plainName.MatchString(c.name) && !kernelName.MatchString(c.name) &&
+	return strings.HasSuffix(c.last("link"), "/lib/systemd/network/99-default.link") && plainName.MatchString(c.name) && !c.namedByKernel() &&
 		c.mac() != "" && !slices.ContainsFunc(s.cards, func(o card) bool { return o.name != c.name && o.mac() == c.mac() })
 }
 
@@ -96,7 +104,7 @@ func (s State) cardFindings(newSeries bool) (f findings) {
 			continue
 		}
 		next, fixed := c.nextName(!s.network.has("classic"))
-		unnamed := next == "" && kernelName.MatchString(c.name)
+		unnamed := next == "" && c.namedByKernel()
 		renamed := next != c.name && !unnamed
 		name, text := "nic:"+c.name, "the new kernel may rename "+c.name+", which the network configuration uses"
 		if renamed {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
@@ -53,7 +55,7 @@ func (n network) findings() (f findings) {
 			"compare the file with host.fw, then rename it to host.fw or remove it")
 	}
 	// ifquery -c also fails on options that it cannot read back, so a difference alone is no reason to stop.
-	switch differs := slices.Concat(n.facts["differs"], n.facts["loses"]); {
+	switch differs := slices.Concat(n.disturbedInterfaces(), n.lostAddresses()); {
 	case len(differs) > 0 && slices.Contains(n.facts["edited"], "network") && !n.has("broken"):
 		f.add(major.Decision, "network:unapplied",
 			"the network configuration was edited since the last boot and differs from the running state of "+list(differs),
@@ -64,4 +66,40 @@ func (n network) findings() (f findings) {
 			"compare the configuration and the running state with ifquery -c -a")
 	}
 	return append(f, n.madeByHand()...)
+}
+
+// disturbedInterfaces are those that fail ifquery's check, and through which the next boot may change something in use.
+func (n network) disturbedInterfaces() []string {
+	links, err := interfaces.ParseLinks([]byte(strings.Join(n.facts["links"], "\n")))
+	if err != nil {
+		return n.facts["differs"]
+	}
+	file, err := interfaces.Parse(strings.Join(n.facts["conf"], "\n"))
+	if err != nil {
+		return n.facts["differs"]
+	}
+	config := interfaces.Read(file)
+	return lists.Filter(n.facts["differs"], func(name string) bool {
+		return config.BootDisturbs(links, interfaces.Mismatch{
+			Name:    name,
+			Option:  slices.Contains(n.facts["option"], name),
+			Applied: slices.Contains(n.facts["applied"], name),
+		})
+	})
+}
+
+// lostAddresses are those by which the node is known, and which nothing sets at the next boot.
+func (n network) lostAddresses() (lost []string) {
+	conf := n.facts["conf"]
+	for _, line := range n.facts["loses"] {
+		address, device, _ := strings.Cut(line, " ")
+		setsAddress := func(line string) bool { return strings.HasPrefix(line+"/", "address "+address+"/") }
+		// ifquery -a lists neither of these interfaces.
+		byHotplug := slices.Contains(conf, "allow-hotplug "+device) && slices.ContainsFunc(conf, setsAddress)
+		byService := ofAService.MatchString(device) && !slices.Contains(conf, "auto "+device)
+		if !byHotplug && !byService {
+			lost = append(lost, address)
+		}
+	}
+	return lost
 }

@@ -28,19 +28,34 @@ EOF
 # foreign INTERFACE ADDRESS succeeds for a running address that ifupdown2 did not set, as from SLAAC, keepalived or a hook.
 # An address that was only removed from the files is still in ifupdown2's saved state.
 foreign() {
-	ip -o addr show dev "$1" 2>/dev/null | grep -qF -e " $2 " -e " ${2%/*} peer " || return 1
-	printf '%s\n' "$files" | grep -E '^[[:space:]]*(pre-|post-)?up[[:space:]].* a(ddr|ddress)? (add|replace) ' |
-		grep -qwiF "${2%/*}" ||
+	feed "$files" grep -E '^[[:space:]]*(pre-|post-)?up[[:space:]].*( a(dd|ddr|ddress)? +(a|add|replace)|ifconfig) ' |
+		grep -qwiF "${2%/*}" && return
+	ip -o addr show dev "$1" 2>/dev/null | grep -qF -e " $2 " -e " ${2%/*} peer " &&
 		! grep -aqswiF "${2%/*}" /run/network/ifstatenew /var/tmp/network/ifstatenew
 }
 # differs prints the interfaces that fail the check in $1 for another reason than a foreign address.
+# "option" marks those with a failed option other than their ports.
 differs() {
 	printf '%s\n' "$1" | awk '
 		$1 == "iface" { if (bare) print name; name = $2; failed = /\[fail\]/; bare = failed; next }
-		failed && /\[fail\]/ { bare = 0; if ($1 == "address") print name, $2; else print name }
-		END { if (bare) print name }' | while read -r name a; do
-		if [ -z "$a" ] || ! foreign "$name" "$a"; then echo "differs $name"; fi
+		failed && /\[fail\]/ { bare = 0; print name, $1, $2 }
+		END { if (bare) print name }' | while read -r name key value; do
+		if [ "$key" = address ] && foreign "$name" "$value"; then continue; fi
+		echo "differs $name"
+		case $key in '' | bridge-ports | bond-slaves) ;; *) echo "option $name" ;; esac
 	done | sort -u
+}
+# applied prints the interfaces whose stanzas in $1 are those that ifupdown2 has last brought up. The saved state may
+# have the lines in another order, and with repetitions.
+applied() {
+	{ printf '%s\n' "$1" @saved; ifquery -a --print-savedstate 2>/dev/null; } | awk '
+		$1 == "@saved" { saved = 1; next }
+		$1 == "iface" { name = $2; same[name] = 1 }
+		NF && $1 != "auto" { line = name " " $0; owner[line] = name; if (saved) before[line] = 1; else after[line] = 1 }
+		END {
+			for (line in owner) if (before[line] != after[line]) delete same[owner[line]]
+			for (name in same) print "applied", name
+		}' | sort
 }
 # unknown prints the first line of ifquery's output if that has no interface, or else the first unknown verdict.
 unknown() {
@@ -76,15 +91,18 @@ elif ! checked=$(ifquery -c -a 2>/dev/null) || ! feed "$checked" select_passed |
 	{ [ -z "$digest" ] && ! plain; } || [ -n "$(loses "$passed")" ]; then
 	if expanded=$(ifquery -a 2>&1); then k=conf; else k=broken; fi
 	printf '%s\n' "$expanded" | sed "s/^/$k /"
-	differs "$checked"
+	if differs "$checked" | grep .; then
+		applied "$expanded"
+		{ ip -d -j addr && bridge -j -compressvlans vlan show; } 2>/dev/null | sed 's/^/links /'
+	fi
 	if [ $k = conf ] && [ -n "$checked" ]; then
 		unknown "$checked"
 		if unknown "$expanded" | grep .; then expanded=$files; fi
 	fi
 	loses "$expanded" | while read -r _ a; do
-		echo "loses $a"
-		grep -qswF "$a" /etc/corosync/corosync.conf || continue
 		device=$(ip -o addr show | awk -v a="$a/" 'index($4, a) == 1 { print $2; exit }')
+		echo "loses $a $device"
+		grep -qswF "$a" /etc/corosync/corosync.conf || continue
 		grep -qswF -e "$a" -e "$device" /etc/udev/rules.d/* /etc/wireguard/* /etc/systemd/network/*.network \
 			/etc/systemd/system/*.service /etc/rc.local || echo "ring $a $device"
 	done

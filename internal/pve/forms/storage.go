@@ -42,7 +42,7 @@ func storageForms() []form {
 	}
 	return []form{
 		{
-			reads: "h_df df+installed free+summary_at", program: "df -PB1", weight: Essential, exit: 1, hides: "read:space",
+			reads: "h_df df+installed df+selections free+summary_at", program: "df -PB1", weight: Essential, exit: 1, hides: "read:space",
 			shape: all(some(`( +-?\d+){3} +\S+ +/`), rows(`^(at|Filesystem|df:)\s|( +(-?\d+|-)){3} +\S+ +/`)),
 		},
 		{reads: "h_zfs", program: "zpool status", shape: before("#list", pools)},

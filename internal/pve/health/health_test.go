@@ -181,6 +181,8 @@ func TestFindings(t *testing.T) {
 		"full storage": {func(a, _ map[string]string) {
 			a["h_rrd"] = strings.ReplaceAll(a["h_rrd"], "local:1:100:20", "local:1:100:97")
 		}, "critical storage : local is 97 % full"},
+		"reserved ZFS space": {fullZFSStorage("3"), "warning storage : tank is 97 % full"},
+		"written ZFS space":  {fullZFSStorage("92"), "critical storage : tank is 97 % full"},
 		"no statistics": {func(a, _ map[string]string) {
 			a["h_rrd"] = strings.Replace(a["h_rrd"], "pve-node-9.0/pve2:1::2\n", "", 1)
 		}, "warning statistics pve2: the node has not reported its load"},
@@ -272,5 +274,14 @@ func TestHAThatIsDisabledIsOnlyAWarning(t *testing.T) {
 		})
 		require.Contains(t, says(r), severity+" services pve1: pve-ha-lrm is not running")
 		require.Equal(t, state == "disabled", strings.Contains(fmt.Sprint(r.Findings), "systemctl enable --now pve-ha-lrm"))
+	}
+}
+
+// fullZFSStorage gives pve1 a full storage on a pool of which some percent are written.
+func fullZFSStorage(written string) func(a, b map[string]string) {
+	return func(a, _ map[string]string) {
+		a["h_storage"] += "\nzfspool: tank\n\tpool tank/vm\n\tnodes pve1\n"
+		a["h_rrd"] += "pve-storage-9.0/pve1/tank:1:100:97\n"
+		a["h_zfs"] = "  pool: tank\n state: ONLINE\n#list\ntank\t" + written + "\n"
 	}
 }

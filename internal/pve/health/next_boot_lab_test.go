@@ -26,6 +26,14 @@ func TestScenarioEditsThatWaitForTheNextBoot(t *testing.T) {
 printf 'iface vmbr0 inet static [fail]\n\taddress 198.51.100.7/24 [fail]\n'; exit 1
 END
 chmod 755 /usr/local/sbin/ifquery; `
+		// After an edit, ifquery -c fails for an option. The saved state of ifupdown2 is in /root/saved.
+		mismatch = `echo '# a comment' >>$i; mkdir -p /usr/local/sbin; cat >/usr/local/sbin/ifquery <<'END'
+#!/bin/sh
+[ "$2" != --print-savedstate ] || exec cat /root/saved
+[ "$1" = -c ] || exec /usr/sbin/ifquery "$@"
+printf 'iface vmbr0 inet static [fail]\n\tbridge-fd 2 [fail]\n'; exit 1
+END
+chmod 755 /usr/local/sbin/ifquery; `
 	)
 	for _, c := range []struct {
 		edit, want string
@@ -40,6 +48,10 @@ chmod 755 /usr/local/sbin/ifquery; `
 		{surplus + "true", "network:unapplied", true, false},
 		{surplus + "ip addr add 198.51.100.7/24 dev vmbr0; mkdir -p /var/tmp/network; echo 198.51.100.7/24 >/var/tmp/network/ifstatenew",
 			"network:unapplied", true, false},
+		{surplus + "echo ' up /sbin/ip a a 198.51.100.7/24 dev vmbr0' >$i.d/more", "", false, false},
+		{"printf 'auto enp5s0\\niface enp5s0 inet manual\\n' >>$i", "network:differs", false, false},
+		{mismatch + "cp $i /root/saved", "network:differs", false, false},
+		{mismatch + "sed 's/bridge-fd 0/bridge-fd 2/' $i >/root/saved", "network:unapplied", true, false},
 		{"systemctl disable networking", "network:service", true, true},
 		{"touch /etc/pve/local/host.fw.new", "firewall:pending", true, false},
 		{"mkdir -p /etc/pve/sdn /lib/systemd/system; echo 'simple: a' >/etc/pve/sdn/zones.cfg; " +

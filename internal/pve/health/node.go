@@ -70,6 +70,7 @@ func (r *Report) fileSystems(n Node, l *Load) {
 				Severity: severity, Node: n.Host, Check: "disk", Subject: fs.Mount, Fault: fs.Problem(n.Host),
 				Saw:  fmt.Sprintf("%s is %d %% full, %s free", fs.Mount, use.Percent(), size(fs.Free)),
 				Look: "df -h " + fs.Mount, Remedy: remedy,
+				UpgradeSafe: fs.Mount == "/var/lib/vz", // no package is installed there, and its storage has its own check
 			})
 		}
 	}
@@ -167,6 +168,7 @@ func (r *Report) certificate(n Node) {
 		}
 		if left < 0 {
 			f.Fault.Level = pve.Worse
+			f.UpgradeSafe = true // migrations use SSH
 			f.Severity, f.Saw = pve.Critical, fmt.Sprintf("the API certificate expired on %s", end.Format(time.DateOnly))
 		}
 		r.add(f)

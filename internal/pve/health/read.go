@@ -88,6 +88,11 @@ func readsWith(shared bool, more []frame.Read) []frame.Read {
 	return reads
 }
 
+// ReusableReads are the reads of Read whose answers may be some seconds old. Those of HA are compared with the node's clock.
+func ReusableReads() []frame.Read {
+	return slices.Concat(nodeReads, LocalReads(), packages.NextBootReads(), []frame.Read{StorageConfigRead, cephRead(true), cephRead(false)})
+}
+
 // ownGuests is the list of guests of a node that is in no cluster. A member's is the same on every node, and long.
 const ownGuests = `sh -c 'if [ -e /etc/pve/corosync.conf ]; then echo "{}"; else exec cat /etc/pve/.vmlist; fi'`
 

@@ -207,7 +207,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		if r.Standalone { // it is a member of nothing
 			members = s.States()
 		}
-		r.storages(source, rrd, members)
+		r.storages(source, s.Nodes, rrd, members)
 		r.deadStorages(source, s.Nodes, rrd)
 		r.memory(rrd, s)
 		r.statistics(source, rrd, members)

@@ -85,7 +85,7 @@ func listGuests(s *ha.State, locks map[string]string) (all []Guest) {
 }
 
 // storages compares what should be there with what the nodes have told of it.
-func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
+func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeState) {
 	text, err := n.text("h_storage")
 	if err != nil || !loads.known {
 		r.noteUnseen("", "storage", checkStorageFull, "statistics", "memory")
@@ -113,7 +113,8 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 				storage.Fullest = use
 			}
 			if !storage.Shared {
-				r.fullStorage(storage, StorageUse{m.Host, told.total, told.used})
+				owner := lists.First(nodes, func(n Node) bool { return n.Host == m.Host })
+				r.fullStorage(s, StorageUse{m.Host, told.total, told.used}, Local{node: owner})
 			}
 			if told.total > storage.Total {
 				storage.Total, storage.Used = told.total, told.used
@@ -121,6 +122,9 @@ func (r *Report) storages(n Node, loads rrd, members []pve.NodeState) {
 		}
 		r.Storages = append(r.Storages, storage)
 		r.storage(storage, causeOfStorage(s), pvestorage.RemedyForLack(s, storage.Missing, n.Conf.Names()))
+		if storage.Shared {
+			r.fullStorage(s, StorageUse{Total: storage.Total, Used: storage.Used}, Local{})
+		}
 	}
 }
 
@@ -137,19 +141,23 @@ func (r *Report) storage(s Storage, follows, remedy string) {
 			Look: "pvesm status --storage " + s.ID, Remedy: cmp.Or(remedy, "check the server and the network path to it, or disable the storage"),
 		})
 	}
-	if s.Shared {
-		r.fullStorage(s, StorageUse{Total: s.Total, Used: s.Used})
-	}
 }
 
-func (r *Report) fullStorage(s Storage, use StorageUse) {
-	if use.Total > 0 && use.Severity() != "" && !pvestorage.Preallocates(s.Type) {
-		r.add(pve.Finding{
-			Severity: use.Severity(), Check: "storage", Fault: use.Problem(s.ID, s.Shared),
-			Saw:  strings.TrimSuffix(fmt.Sprintf("%s is %d %% full on %s", s.ID, use.Percent(), use.Node), " on "),
-			Look: "pvesm status --storage " + s.ID, Remedy: "remove unneeded data, or enlarge the storage",
-		})
+func (r *Report) fullStorage(s config.Section, use StorageUse, owner Local) {
+	if use.Total == 0 || use.Severity() == "" || pvestorage.Preallocates(s.Type) {
+		return
 	}
+	f := pve.Finding{
+		Severity: use.Severity(), Check: "storage", Fault: use.Problem(s.ID, pvestorage.Shared(s)),
+		Saw:  strings.TrimSuffix(fmt.Sprintf("%s is %d %% full on %s", s.ID, use.Percent(), use.Node), " on "),
+		Look: "pvesm status --storage " + s.ID, Remedy: "remove unneeded data, or enlarge the storage",
+		UpgradeSafe: !pvestorage.HoldsDisks(s),
+	}
+	if owner.PoolHasSpace(s) {
+		f.Severity = pve.Warning
+		f.Saw += ", but its ZFS pool has free space"
+	}
+	r.add(f)
 }
 
 // statistics: a node that tells nothing has no pvestatd.

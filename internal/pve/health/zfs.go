@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Without the kernel's module there is no pool. A storage that needs one is reported as inactive.
@@ -49,6 +50,14 @@ type vdev struct {
 func (l Local) Pools() []Pool {
 	text, _ := l.node.text(zfsRead.Name)
 	return parsePools(text)
+}
+
+// PoolHasSpace reports whether a storage is on a ZFS pool that is not filling up. The usage of a storage includes the
+// space that thick volumes have reserved, while that of a pool counts only written data.
+func (l Local) PoolHasSpace(storage config.Section) bool {
+	name, _, _ := strings.Cut(storage.Values["pool"], "/")
+	hasSpace := func(p Pool) bool { return p.Name == name && p.Percent < fullWarning }
+	return storage.Type == "zfspool" && slices.ContainsFunc(l.Pools(), hasSpace)
 }
 
 var poolHeading = lazy.Compile(`(?m)^ *pool: `)

@@ -19,7 +19,7 @@ var selectionsRead = frame.Read{
 }
 
 func standingReads() []frame.Read {
-	return append(Select("os", "files", "subscription", "audit", "busy"), selectionsRead)
+	return append(Select("os", "files", "subscription", "audit", "busy", "df", "wayback", "esps", "kernel_sizes"), selectionsRead)
 }
 
 // UpgradeBlockersProbe reads what can refuse every upgrade of a node. It does not start apt.
@@ -27,7 +27,7 @@ func UpgradeBlockersProbe() transport.Command {
 	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 3 * time.Minute}
 }
 
-// ReadStanding reads the output of UpgradeBlockersProbe. The state serves only StandingObjections and Unsubscribed.
+// ReadStanding reads the output of UpgradeBlockersProbe. The state serves only StandingObjections, SpaceForKernel and Unsubscribed.
 func ReadStanding(result transport.Result) (State, error) {
 	frames, err := frame.Split(result)
 	if err != nil {
@@ -53,6 +53,10 @@ func ReadStanding(result transport.Result) (State, error) {
 		}
 	}
 	s.Held = parseHolds(text("selections"))
+	s.Free, _ = parseDF(text("df")) // the preflight check reports a df that fails
+	s.WayBack = parseWayBack(text("wayback"))
+	s.ESPs = parseESPs(text("esps"))
+	s.KernelSize = parseKernelSize(text("kernel_sizes"))
 	return s, nil
 }
 
@@ -74,6 +78,21 @@ func StandingObjections(s State, l Limits) Objections {
 		return found
 	}
 	return append(found, s.dpkg()...)
+}
+
+// SpaceForKernel returns the objections about free space against an update that brings a new kernel.
+func SpaceForKernel(s State, l Limits) Objections {
+	if len(s.Free) == 0 || l.RemovesKernels { // only apt knows which kernels can be removed
+		return nil
+	}
+	s.Upgrade.Installs = []Change{{Name: "proxmox-kernel-0.0.0-0-pve"}}
+	found := append(s.space(l), s.espSpace(l)...)
+	for i, o := range found {
+		if o.Disk.Mount != "/" {
+			found[i].Fix = "free up space on that partition, or remove old kernels: " + HowToRemoveKernels
+		}
+	}
+	return found
 }
 
 // needsLists reports whether only apt's lists tell the product or the release of a repository.

@@ -12,3 +12,10 @@ func TestAHalfInstalledPackageIsAFaultOnceDpkgHasEnded(t *testing.T) {
 	s.Busy = []string{"dpkg (process 7)"}
 	require.Empty(t, StandingObjections(s, Limits{}))
 }
+
+func TestAnAssumedKernelNeedsSpace(t *testing.T) {
+	s := State{Free: map[string]Space{"/": {Mount: "/", Free: 1 << 30}}, ESPs: []ESP{{UUID: "A", Free: 1 << 20}}}
+	require.Len(t, SpaceForKernel(s, Limits{FreeRoot: 2 << 30}), 1)
+	require.Len(t, SpaceForKernel(s, Limits{FreeBoot: defaultFreeBoot}), 1)
+	require.Empty(t, SpaceForKernel(s, Limits{FreeBoot: defaultFreeBoot, RemovesKernels: true}))
+}
