@@ -2,7 +2,7 @@ package forms
 
 const (
 	activeState = `^ActiveState=(active|inactive|failed|activating|deactivating|reloading|refreshing|maintenance)$`
-	journal     = "h_journal i_events i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
+	journal     = "h_journal i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
 )
 
 // systemForms are those of the kernel, systemd and Debian's tools.

@@ -226,10 +226,10 @@ func TestFaultsOfNodes(t *testing.T) {
 		{name: "silent", want: "unread:pve2", after: func(w *world) { w.pve2.Err = errors.New("no route") }},
 		{name: "tolerated", after: func(w *world) { w.pve2.Err, w.run.Out = errors.New("no route"), []string{"pve2"} }},
 		{name: "silent before", before: func(w *world) { w.pve2.Err = errors.New("no route") }, after: func(*world) {}},
-		{name: "the journal hangs", want: "unread:pve1", after: func(w *world) { w.pve1.exit[combinedRead] = 124 }},
-		{name: "the journal has no match", after: func(w *world) { w.pve1.exit[combinedRead] = 1 }},
+		{name: "the journal hangs", want: "unread:pve1", after: func(w *world) { w.pve1.exit["i_kernel"] = 124 }},
+		{name: "the journal has no match", after: func(w *world) { w.pve1.exit["i_kernel"] = 1 }},
 		{name: "the journal fails", want: "unread:pve1", after: func(w *world) {
-			w.pve1.exit[combinedRead], w.pve1.text[combinedRead] = 1, "Failed to open journal"
+			w.pve1.exit["i_kernel"], w.pve1.text["i_kernel"] = 1, "Failed to open journal"
 		}},
 	})
 }
@@ -321,7 +321,7 @@ func FuzzTraces(f *testing.F) {
 		w := newWorld()
 		mark := w.read(0).Baseline()
 		answers := map[string]frame.Answer{}
-		for _, read := range reads(NodeBaseline{At: epoch}, true, combined) {
+		for _, read := range reads(NodeBaseline{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(text)}
 		}
 		r := Reading{nodes: []node{nodeOf(w.pve1.NodeState, frame.Of(answers))}}

@@ -25,9 +25,9 @@ const (
 var iommuMessages = []message{
 	{iommuFault, lazy.Compile(`^DMAR: \[(DMA \w+|INTR-REMAP).*Request device \[` + pciAddress + `\](?:.*fault reason (\w+))?`)},
 	{iommuFault, lazy.Compile(`^` + dev + `DMAR): (ERROR: DMA PTE|VT-d detected Invalidation \S+ Error)`)},
-	{iommuFault, lazy.Compile(amdEvent + ` device=` + pciAddress)},
+	{iommuFault, lazy.Compile(anyPrefix + amdEvent + ` device=` + pciAddress)},
 	{iommuFault, lazy.Compile(`^\S+ ` + pciAddress + `: ` + amdEvent)},
-	{iommuFault, lazy.Compile(dev + `AMD-Vi): (Event logged \[\w+|Completion-Wait loop timed out)`)},
+	{iommuFault, lazy.Compile(anyPrefix + dev + `AMD-Vi): (Event logged \[\w+|Completion-Wait loop timed out)`)},
 	{iommuFault, lazy.Compile(`^arm-smmu\S* ` + dev + `\S+): (event 0x\w+ received|Unhandled context fault|[Uu]nexpected global|` +
 		`Blocked unknown Stream ID|CMDQ error|CMD(?:Q|_SYNC) timeout|TLB sync timed out)`)},
 }

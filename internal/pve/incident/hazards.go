@@ -69,10 +69,7 @@ func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host str
 // readFaults reads only what the rules for logged faults need. Unlike Look, it waits for no storage and no guest agent.
 // A log that cannot be read shows no fault; the next full reading reports that log.
 func readFaults(ctx context.Context, conn transport.Conn, host string, since Baseline) (node, error) {
-	answers, err := askTraces(ctx, conn, faultReads(host, since, combined))
-	if err == nil && isFlooded(answers) {
-		answers, err = askTraces(ctx, conn, faultReads(host, since, separate))
-	}
+	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(faultReads(host, since)...), Timeout: 2 * time.Minute})
 	if err != nil {
 		return node{}, err
 	}
@@ -81,9 +78,9 @@ func readFaults(ctx context.Context, conn transport.Conn, host string, since Bas
 	return nodeOf(pve.NodeState{Host: host, BootID: text("i_boot_id"), Time: time.Unix(seconds, 0)}, answers), nil
 }
 
-func faultReads(host string, since Baseline, mode journalMode) []frame.Read {
+func faultReads(host string, since Baseline) []frame.Read {
 	unused := []string{"i_agents", "i_backups", "i_backup_jobs", "i_replication", "i_running"}
-	all := reads(since.Nodes[host], since.Faults == nil, mode)
+	all := reads(since.Nodes[host], since.Faults == nil)
 	needed := lists.Filter(all, func(r frame.Read) bool { return !slices.Contains(unused, r.Name) })
 	return append(needed, shell("i_boot_id", "cat /proc/sys/kernel/random/boot_id"), shell("i_now", "date +%s"))
 }

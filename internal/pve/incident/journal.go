@@ -68,7 +68,7 @@ func parseEntries(text []byte) (all []entry) {
 
 // readJournal puts the selections together, oldest first.
 func (n *node) readJournal(answers frame.Answers) {
-	for _, s := range modeOf(answers).queries() {
+	for _, s := range selections() {
 		a := answers.Get(s.name)
 		if a.RC != 0 && !noMatch(a) {
 			n.cannotRead("the journal", a)
@@ -76,9 +76,6 @@ func (n *node) readJournal(answers frame.Answers) {
 		}
 		entries := parseEntries(a.Text)
 		slices.Reverse(entries)
-		if s.name == combinedRead {
-			entries = selectEvents(entries)
-		}
 		n.journal = append(n.journal, entries...)
 	}
 	slices.SortStableFunc(n.journal, func(a, b entry) int { return a.at().Compare(b.at()) })

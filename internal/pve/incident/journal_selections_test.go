@@ -1,16 +1,29 @@
 package incident
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheCombinedSearchKeepsOnlyWhatOneSelectionMatches(t *testing.T) {
-	failed := entry{ID: unitFailed, Text: "100.scope: Failed with result 'oom-kill'."}
-	cleanup := entry{Program: "qmeventd", Text: "Starting cleanup for 100"}
-	require.Equal(t, []entry{failed, cleanup}, selectEvents([]entry{
-		{ID: unitEnded, Text: "100.scope: Deactivated successfully."}, failed,
-		{Program: "qmeventd", Text: "BUG: not from the kernel"}, cleanup,
-	}))
+// One alternative without an anchor makes journalctl ten times slower for the whole table.
+func TestEveryDeviceMessageIsAnchored(t *testing.T) {
+	for _, m := range slices.Concat(deviceMessages, requestMessages, poolMessages, correctedMessages, iommuMessages, hardwareMessages) {
+		require.Regexp(t, `^\^`, m.pattern.String())
+	}
+}
+
+func TestAFaultIsSelectedAfterAPrefixButNotInAValue(t *testing.T) {
+	for line, want := range map[string]bool{
+		"watchdog: BUG: soft lockup - CPU#3 stuck for 26s! [kvm:4242]":              true,
+		"watchdog: CPU3: Watchdog detected hard LOCKUP on cpu 3":                    true,
+		"rcu: INFO: rcu_preempt self-detected stall on CPU":                         true,
+		"device-mapper: multipath: 252:5: Failing path 8:32.":                       true,
+		"iommu ivhd0: AMD-Vi: Event logged [IOTLB_INV_TIMEOUT device=0000:03:00.0]": true,
+		`audit: type=1400 audit(1.2:3): apparmor="DENIED" name="/hard LOCKUP"`:      false,
+	} {
+		selects := func(s selection) bool { return s.pattern != nil && s.pattern.MatchString(line) }
+		require.Equal(t, want, slices.ContainsFunc(selections(), selects), line)
+	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
-	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -72,15 +72,11 @@ func Read(ctx context.Context, hosts []string, connect health.Connector, w pve.W
 // lookWith also tries some functions of each host.
 func lookWith(ctx context.Context, hosts []string, connect health.Connector, w pve.Wanted, since Baseline, try func(host string) []string) Reading {
 	snapshot := health.ReadForIncidents(ctx, hosts, connect, func(host string) []frame.Read {
-		return append(reads(since.Nodes[host], since.Faults == nil, combined), function.Reads(try(host)...)...)
+		return append(reads(since.Nodes[host], since.Faults == nil), function.Reads(try(host)...)...)
 	})
 	r := Reading{Report: health.Judge(snapshot, w)}
-	r.nodes = wait.All(snapshot.Nodes, 64, func(n health.Node) node {
-		state, traces := n.NodeState, n.Answers()
-		if isFlooded(traces) {
-			traces, state.Err = rereadTraces(ctx, connect, n.Host, since)
-		}
-		one := nodeOf(state, traces)
+	r.nodes = lists.Map(snapshot.Nodes, func(n health.Node) node {
+		one := nodeOf(n.NodeState, n.Answers())
 		one.units = n.Units
 		if one.silent == "" {
 			one.addResults(since.Nodes[n.Host], try(n.Host), n.Answers())
@@ -88,20 +84,6 @@ func lookWith(ctx context.Context, hosts []string, connect health.Connector, w p
 		return one
 	})
 	return r
-}
-
-// rereadTraces reads a flooded journal with separate searches. It also reads the other traces again, because a task
-// that is newer than the first reading may explain an entry.
-func rereadTraces(ctx context.Context, connect health.Connector, host string, since Baseline) (frame.Answers, error) {
-	conn, err := connect(ctx, host)
-	if err != nil {
-		return frame.Answers{}, err
-	}
-	return askTraces(ctx, conn, reads(since.Nodes[host], since.Faults == nil, separate))
-}
-
-func askTraces(ctx context.Context, conn transport.Conn, reads []frame.Read) (frame.Answers, error) {
-	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute})
 }
 
 // pingAgents asks all agents at once. qm would start Perl for each; socat comes with qemu-server. QEMU drops the
@@ -119,7 +101,7 @@ wait`
 var agentsScript = `for s in /run/qemu-server/[1-9]*.qga; do [ ! -e "$s" ] || exec sh -c ` + shellescape.Quote(pingAgents) + `; done`
 
 // reads are those of one node. With oldFaults they include the history from which Mark.Faults is made.
-func reads(since NodeBaseline, oldFaults bool, mode journalMode) []frame.Read {
+func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 	mark := since.At
 	// A new mark reads all tasks, since a weekly backup may have failed days ago.
 	early, tasksFrom := fmt.Sprintf("$(($(date +%%s) - %.0f))", lookBack.Seconds()), int64(0)
@@ -129,9 +111,9 @@ func reads(since NodeBaseline, oldFaults bool, mode journalMode) []frame.Read {
 		early, from = fmt.Sprint(tasksFrom), fmt.Sprint(mark.Add(-endsWithin).Unix())
 		firstDay = earliestLocalDay(mark.Add(-lookBack))
 	}
-	journal := mode.reads(from)
+	journal := journalReads(from)
 	if oldFaults {
-		journal = append(mode.reads(early), bootErrorsRead(since.Boot))
+		journal = append(journalReads(early), bootErrorsRead(since.Boot))
 	}
 	if !mark.IsZero() {
 		journal = append(journal, shell("i_backup_jobs", backupJobsScript(tasksFrom)))

@@ -53,7 +53,7 @@ func (w *world) read(at int) Reading {
 	for _, p := range []*printer{w.pve1, w.pve2} {
 		p.Time, p.text["i_uptime"] = second(at), fmt.Sprintf("%d.00 1.00\n", at-p.booted)
 		answers := map[string]frame.Answer{}
-		for _, read := range reads(NodeBaseline{At: epoch}, true, combined) {
+		for _, read := range reads(NodeBaseline{At: epoch}, true) {
 			answers[read.Name] = frame.Answer{Text: []byte(p.text[read.Name]), RC: p.exit[read.Name]}
 		}
 		n := nodeOf(p.NodeState, frame.Of(answers))
@@ -95,7 +95,7 @@ func (p *printer) log(at int, text string, fields ...string) {
 		name, value, _ := strings.Cut(field, "=")
 		line += fmt.Sprintf(",%q:%q", name, value)
 	}
-	for _, s := range append(combined.queries(), eventSelections()...) {
+	for _, s := range selections() {
 		if slices.Contains(s.fields, fields[0]) && (s.pattern == nil || s.pattern.MatchString(text)) {
 			p.text[s.name] = line + "}\n" + p.text[s.name]
 		}
