@@ -22,6 +22,8 @@ mkdir -p priv/storage; echo password=PLANTEDinpriv >priv/storage/old.pw
 printf '#PLANTED\niface wlan0 inet manual\n\twpa-psk PLANTED\n\tpost-up login -p PLANTED\n' >>/etc/network/interfaces
 echo '//nas/a /mnt/a cifs noauto,password=PLANTED 0 0' >>/etc/fstab
 echo 'deb https://me:PLANTED@example.com/debian trixie main' >/etc/apt/sources.list.d/own.list
+echo 'deb https://example.com/PLANTED-in_path/debian trixie main' >>/etc/apt/sources.list.d/own.list
+echo '0 1 * * 6 root vzdump 100 && curl https://example.com/PLANTED' >>vzdump.cron
 echo 'ssh-ed25519 AAAAPLANTED me' >>/root/.ssh/authorized_keys
 echo PLANTED >/root/private`
 
@@ -50,6 +52,7 @@ func TestAFaultReportAndTheLogHaveNoSecrets(t *testing.T) {
 			require.NoError(w.t, err)
 			assert.Empty(w.t, regexp.MustCompile(`PLANTED.{0,40}`).FindAllString(string(text), -1), name)
 			assert.True(w.t, regexp.MustCompile("wpa-psk").Match(text), name)
+			assert.True(w.t, regexp.MustCompile("i_kernel").Match(text), name)
 		}
 	})
 }

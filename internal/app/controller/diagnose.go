@@ -11,7 +11,9 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -21,8 +23,9 @@ import (
 
 // The phases of Diagnose.
 const (
-	PhaseStatus = "status"
-	PhasePlan   = "plan"
+	PhaseStatus    = "status"
+	PhasePlan      = "plan"
+	PhaseIncidents = "incidents"
 )
 
 const (
@@ -72,6 +75,9 @@ func (c *Controller) Diagnose(ctx context.Context, r Request, tap Tap) (d Diagno
 	site.net = tappedNetwork{net, d.Nodes, PhasePlan, tap}
 	r.Cluster = cluster.Name
 	d.Plan, d.PlanErr = fresh.planPendingUpdates(ctx, site, r)
+	// Only a run searches for incidents. The tap records the answers, and whether they are understood.
+	tapped := tappedNetwork{net, d.Nodes, PhaseIncidents, tap}
+	incident.Read(ctx, cluster.Nodes, tapped.Conn, pve.WantedCluster(cluster, site.doc.Site), incident.Baseline{})
 	return d, context.Cause(ctx)
 }
 

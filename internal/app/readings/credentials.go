@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const (
@@ -48,8 +49,11 @@ var (
 	query         = lazy.Compile(`\?[^'\\]+`)
 	// bareLogin is USER:PASSWORD@HOST without a scheme. Its second group is the password.
 	bareLogin = lazy.Compile(`((?:^|[\s="'])[\w.-]+:)([^\s:@/"]+)(@[\w-]+\.)`)
-	// pathToken is how commercial repositories identify a customer.
-	pathToken = lazy.Compile(`/(?:[\w-]*[A-Za-z0-9]{16,}[\w-]*|[0-9a-f-]{36})(/|$)`)
+	// pathToken distinguishes a token from plain words such as debian-security.
+	pathToken = lazy.Compile(`[A-Z\d]|[a-z]{16}`)
+	// urlPath has the path of a URL as its group, without the folders that every repository has.
+	urlPath  = lazy.Compile(`://[^\s/]+(/\S*?)(?:/dists/|/pool/|[^/\s]*\.deb\b|[\s"'?]|$)`)
+	pathWord = lazy.Compile(`[\w%+=~-]{10,}`)
 )
 
 func maskCredentials(line string) string {
@@ -69,7 +73,17 @@ func maskCredentials(line string) string {
 func maskURLs(text string) string {
 	return address.ReplaceAllStringFunc(text, func(url string) string {
 		url = userInfo.ReplaceAllString(url, "${1}"+masked+"@")
-		url = query.ReplaceAllString(url, "?"+masked)
-		return pathToken.ReplaceAllString(url, "/"+masked+"${1}")
+		for _, token := range pathTokens(url) {
+			url = strings.ReplaceAll(url, token, masked)
+		}
+		return query.ReplaceAllString(url, "?"+masked)
 	})
+}
+
+// pathTokens returns the words in the paths of URLs by which a commercial repository may identify its customer.
+func pathTokens(text string) (tokens []string) {
+	for _, m := range urlPath.FindAllStringSubmatch(text, -1) {
+		tokens = append(tokens, pathWord.FindAllString(m[1], -1)...)
+	}
+	return lists.Filter(tokens, pathToken.MatchString)
 }

@@ -26,6 +26,8 @@ var (
 		bareLogin,
 	}
 	longWord = lazy.Compile(`[\w!%+-]{8,}`)
+	// aptListName escapes a part of a URL as apt does in the names of its list files.
+	aptListName = strings.NewReplacer("_", "%5f", "=", "%3d", "~", "%7e")
 )
 
 // Learn adds to secrets the credentials that Mask removes from the answer to a question.
@@ -34,6 +36,9 @@ func Learn(q Question, text string, secrets *secret.Redactor) {
 	for i, maskedLine := range maskLines(q, lines) {
 		if maskedLine == lines[i] {
 			continue
+		}
+		for _, token := range pathTokens(comment.ReplaceAllString(lines[i], "")) {
+			secrets.Add(secret.New(token), secret.New(aptListName.Replace(token)))
 		}
 		for _, value := range credentialsIn(lines[i]) {
 			if strings.Count(maskedLine, value) < strings.Count(lines[i], value) {

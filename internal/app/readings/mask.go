@@ -86,6 +86,7 @@ func rulesFor(q Question) (rules []func(line string) string) {
 		{"cat /etc/pve/ceph.conf", cephSettings.maskOthers},
 		{"cat /etc/pve/storage.cfg", storageSettings.maskOthers},
 		{"cat /etc/pve/jobs.cfg", jobSettings.maskOthers},
+		{"cat /etc/pve/vzdump.cron", maskCronLine},
 		{"cat /etc/pve/datacenter.cfg", datacenterSettings.maskOthers},
 		{"/etc/network", interfaceSettings.maskOthers},
 		{"grub", maskKernelParameters},

@@ -34,6 +34,10 @@ func TestMaskRemovesSecretsAndNotes(t *testing.T) {
 			"conf \twpa-psk c0ffee", "conf \tup a c0ffee", "conf \tup a c0ffee post-up b", "conf \tpost-up a \\\nconf \tc0ffee", "hook /a.sh A=c0ffee",
 			"conf \tovs_options options:psk=c0ffee", "conf \twpa-pin c0ffee",
 		},
+		"cat /etc/pve/vzdump.cron": {
+			"0 1 * * 6 root vzdump 100 --all 1&&curl https://host/c0ffee", "@daily root curl host/c0ffee", "PING=https://host/c0ffee",
+			"0 1 * * 6 root vzdump --script 'ping c0ffee'",
+		},
 		"ps -e -o pid,comm,args": {" 12 apt-get apt-get -o A=c0ffee"},
 		"systemctl list-units":   {"run-1.service loaded failed failed /bin/a c0ffee"},
 		"other": {
@@ -114,5 +118,23 @@ func TestACredentialIsMaskedInAllPlaces(t *testing.T) {
 		report := fmt.Sprint(r.Masked(&secret.Redactor{}))
 		assert.NotContains(t, report, "0ffee42", source)
 		assert.Contains(t, report, "local-lvm", source)
+	}
+}
+
+func TestMaskKeepsABackupJobOfCron(t *testing.T) {
+	const job = "0 1 * * sat  root vzdump 100 101 --quiet 1 --storage nas --exclude 102,103 --node pve1"
+	assert.Equal(t, job, readings.Mask(readings.Question{Command: "cat /etc/pve/vzdump.cron"}, job, &secret.Redactor{}))
+}
+
+func TestATokenInARepositoryPathIsMaskedInAllPlaces(t *testing.T) {
+	const public = "'http://deb.debian.org/debian-security/pool/main/libgcrypt20/libgcrypt20_1_amd64.deb'"
+	for _, token := range []string{"c0ffee0123456789abcd", "c0ffee1234", "Ab-c0ffee_x-Yz=", "c0ffee12-0000-4000-8000-0123456789ab"} {
+		file := strings.NewReplacer("_", "%5f", "=", "%3d").Replace(token)
+		output := "deb https://host/" + token + "/debian trixie main\nhost_" + file + "_debian_dists_trixie_InRelease\n" + public
+		var r readings.Recorder
+		r.Record("status", transport.Traced{Command: transport.Command{Script: "a"}, Result: transport.Result{Stdout: []byte(output)}})
+		report := fmt.Sprint(r.Masked(&secret.Redactor{}))
+		assert.NotContains(t, report, "c0ffee")
+		assert.Contains(t, report, public)
 	}
 }

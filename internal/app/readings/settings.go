@@ -74,3 +74,26 @@ func maskKernelParameters(line string) string {
 		return name + "=" + masked
 	})
 }
+
+var (
+	// cronLine has a variable's name or a job's schedule as its first group.
+	cronLine   = lazy.Compile(`^(\s*(?:\w+\s*=|@\w+|[\d*]\S*(?:\s+\S+){4}))(.*)`)
+	backupWord = lazy.Compile(`^(root|vzdump|\d{1,9}|--[a-z-]+)$`)
+)
+
+// maskCronLine keeps a backup's guests and known options. Admins add other commands, such as the ping of a monitor.
+func maskCronLine(line string) string {
+	m := cronLine.FindStringSubmatch(line)
+	if m == nil {
+		return line
+	}
+	previous := ""
+	return m[1] + shellWord.ReplaceAllStringFunc(m[2], func(word string) string {
+		option, isValue := strings.CutPrefix(previous, "--")
+		previous = word
+		if backupWord.MatchString(word) || (isValue && jobSettings.names.MatchString(option)) {
+			return word
+		}
+		return masked
+	})
+}

@@ -73,7 +73,7 @@ func (c conn) answer(q readings.Question) readings.Answer {
 		return readings.Answer{}
 	}
 	for _, a := range slices.Backward(own) {
-		if a.Phase == c.phase || c.phase == controller.PhasePlan {
+		if a.Phase == c.phase || a.Phase == controller.PhaseStatus {
 			return a
 		}
 	}
