@@ -2,6 +2,7 @@ package pve
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -19,9 +20,30 @@ func Major(version string) int {
 	return n
 }
 
-// CompareVersions orders two versions by Debian's rules, as far as Proxmox uses them: numbers compare as numbers,
-// a "~" sorts before the end of the text, other characters by their code with letters first.
+// CompareVersions orders two package versions as dpkg does: by epoch, then upstream version, then revision.
 func CompareVersions(a, b string) int {
+	x, y := splitVersion(a), splitVersion(b)
+	return slices.CompareFunc(x[:], y[:], comparePart)
+}
+
+// CompareKernels orders kernel releases as boot loaders do. A release is a name, and its last hyphen starts no
+// revision: 6.14.8-2-bpo12-pve is older than 6.14.8-2-pve.
+func CompareKernels(a, b string) int { return comparePart(a, b) }
+
+// splitVersion returns the parts of [EPOCH:]UPSTREAM[-REVISION].
+func splitVersion(version string) [3]string {
+	epoch, rest, found := strings.Cut(version, ":")
+	if !found {
+		epoch, rest = "", version
+	}
+	if i := strings.LastIndexByte(rest, '-'); i >= 0 {
+		return [3]string{epoch, rest[:i], rest[i+1:]}
+	}
+	return [3]string{epoch, rest, ""}
+}
+
+// comparePart compares numbers as numbers, and the text between them by weight.
+func comparePart(a, b string) int {
 	for a != "" || b != "" {
 		var ta, tb string
 		ta, a = cutWhile(a, func(c byte) bool { return !isDigit(c) })

@@ -38,12 +38,16 @@ func behind(own map[string]string, neighbours []map[string]string) (older, newer
 		if len(theirs) == 0 {
 			continue
 		}
-		slices.SortFunc(theirs, pve.CompareVersions)
+		compare := pve.CompareVersions
+		if name == runningKernel {
+			compare = pve.CompareKernels
+		}
+		slices.SortFunc(theirs, compare)
 		newest := theirs[len(theirs)-1]
 		want := map[bool]string{true: theirs[0], false: newest}[name == runningKernel]
-		if pve.CompareVersions(have, want) < 0 {
+		if compare(have, want) < 0 {
 			older[name] = want
-		} else if pve.CompareVersions(have, newest) > 0 {
+		} else if compare(have, newest) > 0 {
 			newer[name] = newest
 		}
 	}

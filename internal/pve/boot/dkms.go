@@ -109,7 +109,7 @@ func (s State) usesDriver(d driver) bool {
 
 // bootsNewKernel reports whether the kernel of the next boot is yet to be installed.
 func (s State) bootsNewKernel(ahead Ahead) bool {
-	newest := ahead.Image == "" || pve.CompareVersions(ahead.Image, s.Next()) > 0
+	newest := ahead.Image == "" || pve.CompareKernels(ahead.Image, s.Next()) > 0
 	return ahead.Kernel && newest && !s.PinBlocksNewKernels()
 }
 

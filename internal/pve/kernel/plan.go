@@ -150,7 +150,7 @@ func (s State) next(pin string) string {
 	if pin != "" || !s.has("kernel") {
 		return pin
 	}
-	return slices.MaxFunc(s.facts["kernel"], pve.CompareVersions)
+	return slices.MaxFunc(s.facts["kernel"], pve.CompareKernels)
 }
 
 // fill adds the edits and commands for the plan's settings.

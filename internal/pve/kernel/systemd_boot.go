@@ -106,7 +106,7 @@ func (e systemdEntry) rank() int {
 func compareSystemdEntries(a, b systemdEntry) int {
 	order := cmp.Or(a.rank()-b.rank(), strings.Compare(a.sortKey, b.sortKey))
 	if a.sortKey != "" {
-		order = cmp.Or(order, pve.CompareVersions(b.version, a.version))
+		order = cmp.Or(order, pve.CompareKernels(b.version, a.version))
 	}
-	return cmp.Or(order, pve.CompareVersions(b.id, a.id))
+	return cmp.Or(order, pve.CompareKernels(b.id, a.id))
 }

@@ -178,7 +178,7 @@ func kernelsOf(text, beginning string) []string {
 	if len(own) > 0 {
 		all = own
 	}
-	slices.SortFunc(all, pve.CompareVersions)
+	slices.SortFunc(all, pve.CompareKernels)
 	return all
 }
 

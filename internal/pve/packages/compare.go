@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // migrationPackages must not be older on the target of a live migration than on its source.
@@ -49,7 +51,7 @@ func (n Node) IsAheadOf(other Node) bool {
 		if other.Boot.Rejected.Has(name, n.Versions[name]) {
 			continue
 		}
-		if own := n.Versions[name]; own != "" && own != version && isCore(name) && !slices.Contains(other.Held, name) && compare(own, version) > 0 {
+		if own := n.Versions[name]; own != "" && own != version && isCore(name) && !slices.Contains(other.Held, name) && pve.CompareVersions(own, version) > 0 {
 			return true
 		}
 	}
@@ -75,7 +77,7 @@ func Lags(nodes []Node, exempt []string) []Lag {
 			version, pending := n.target(name)
 			switch l, ok := leads[name]; {
 			case n.Boot.Rejected.Has(name, version):
-			case !ok || version != l.version && compare(version, l.version) > 0:
+			case !ok || version != l.version && pve.CompareVersions(version, l.version) > 0:
 				leads[name] = lead{&nodes[i], version, pending}
 			case version == l.version:
 				if n.ListAge < l.node.ListAge {
@@ -124,7 +126,7 @@ func Differences(nodes []Node, hold []string) map[string]string {
 			continue
 		}
 		var parts []string
-		for _, version := range slices.SortedFunc(maps.Keys(byVersion), compare) {
+		for _, version := range slices.SortedFunc(maps.Keys(byVersion), pve.CompareVersions) {
 			parts = append(parts, version+" on "+strings.Join(byVersion[version], ", "))
 		}
 		differ[name] = strings.Join(parts, "; ")

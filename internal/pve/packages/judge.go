@@ -199,7 +199,7 @@ func (s State) jumps() Objections {
 				Saw: fmt.Sprintf("the repositories offer %s %s, and %s is installed", name, to, have), Want: fmt.Sprintf("%s %d.x", name, from),
 				Look: "apt-cache policy " + name, Fix: fix,
 			}})
-		case compare(to, have) < 0:
+		case pve.CompareVersions(to, have) < 0:
 			if c, ok := s.Upgrade.Find(name); ok {
 				out = append(out, Objection{About: "release", Diagnosis: checks.Diagnosis{
 					Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade",
@@ -227,29 +227,6 @@ func withoutEpoch(version string) string {
 		return rest
 	}
 	return version
-}
-
-// compare orders versions of one package, epochs included.
-func compare(a, b string) int {
-	epoch := func(v string) string {
-		if e, _, ok := strings.Cut(v, ":"); ok {
-			return e
-		}
-		return "0"
-	}
-	if c := pve.CompareVersions(epoch(a), epoch(b)); c != 0 {
-		return c
-	}
-	upstreamA, revisionA := cutRevision(withoutEpoch(a))
-	upstreamB, revisionB := cutRevision(withoutEpoch(b))
-	return cmp.Or(pve.CompareVersions(upstreamA, upstreamB), pve.CompareVersions(revisionA, revisionB))
-}
-
-func cutRevision(version string) (upstream, revision string) {
-	if i := strings.LastIndexByte(version, '-'); i >= 0 {
-		return version[:i], version[i+1:]
-	}
-	return version, ""
 }
 
 func (s State) removals(l Limits) Objections {

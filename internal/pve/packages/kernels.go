@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // HowToRemoveKernels is a whole command, since tasks that lack the argument advise it too.
@@ -58,7 +59,7 @@ func (b Boot) KernelRemovals(names []string) (out Objections) {
 type OldKernels map[string][]string
 
 // Names are the kernels, oldest first.
-func (o OldKernels) Names() []string { return slices.SortedFunc(maps.Keys(o), compare) }
+func (o OldKernels) Names() []string { return slices.SortedFunc(maps.Keys(o), pve.CompareKernels) }
 
 // Packages are those of all kernels.
 func (o OldKernels) Packages() []string {

@@ -3,6 +3,7 @@ package packages
 import (
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -15,7 +16,9 @@ func Select(names ...string) []frame.Read {
 }
 
 // AtLeast reports whether a version is not older than another. The version "", of a missing package, is older than any.
-func AtLeast(version, least string) bool { return version != "" && compare(version, least) >= 0 }
+func AtLeast(version, least string) bool {
+	return version != "" && pve.CompareVersions(version, least) >= 0
+}
 
 // MakesNode reports whether a host stops being a Proxmox VE node without this package.
 func MakesNode(name string) bool { return slices.Contains(nodePackages, name) }

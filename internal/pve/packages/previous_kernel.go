@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // previousKernel is the older kernel that the node has run most recently; "" if no older kernel can boot.
@@ -11,7 +12,7 @@ import (
 func (b Boot) previousKernel() string {
 	older := lists.Filter(b.Kernels, func(kernel string) bool {
 		usable := slices.Contains(b.Initramfs, kernel) && !b.Rejected.HasKernel(kernel)
-		return usable && compare(kernel, b.Running) < 0
+		return usable && pve.CompareKernels(kernel, b.Running) < 0
 	})
 	weakestEvidenceFirst := slices.Concat(older, []string{b.WayBack}, b.Booted)
 	for _, kernel := range slices.Backward(weakestEvidenceFirst) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // The record of rejected versions has a copy on each node, which a rollback can write while pmxcfs is down, and a shared
@@ -115,7 +116,7 @@ func (rs Rejections) Text() string {
 func (rs Rejections) Merge(other Rejections) Rejections {
 	all := slices.Concat(rs, other)
 	byVersion := func(a, b Rejection) int {
-		return cmp.Or(strings.Compare(a.Package, b.Package), compare(a.Version, b.Version))
+		return cmp.Or(strings.Compare(a.Package, b.Package), pve.CompareVersions(a.Version, b.Version))
 	}
 	slices.SortFunc(all, func(a, b Rejection) int {
 		if order := cmp.Or(byVersion(a, b), b.Serial-a.Serial); order != 0 {
@@ -152,7 +153,7 @@ func (rs Rejections) entry(of Rejection) (Rejection, bool) {
 func (rs Rejections) With(more Rejections) Rejections {
 	return rs.put(lists.Filter(more, func(r Rejection) bool {
 		old, known := rs.entry(r)
-		return !known || old.Allowed || old.Cluster != "" || compare(r.Good, old.Good) > 0
+		return !known || old.Allowed || old.Cluster != "" || pve.CompareVersions(r.Good, old.Good) > 0
 	}))
 }
 

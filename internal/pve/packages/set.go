@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // StockDir keeps what the installation of a set needs, out of reach of apt-get update and apt-get clean: package lists,
@@ -104,7 +106,7 @@ func (s State) NotOffered() []string {
 func (s State) Overtaken() []string {
 	var out []string
 	for _, c := range s.Terms.Set {
-		if have := s.Versions[c.Name]; c.To != "" && have != "" && have != c.From && compare(have, c.To) > 0 {
+		if have := s.Versions[c.Name]; c.To != "" && have != "" && have != c.From && pve.CompareVersions(have, c.To) > 0 {
 			out = append(out, fmt.Sprintf("%s %s (this run: %s)", c.Name, have, c.To))
 		}
 	}
@@ -230,7 +232,7 @@ func (s State) bootedAfter(sim Simulation) (name, kernel string) {
 	newest := s.Boot.Next()
 	for _, c := range sim.Installs {
 		rest, _ := strings.CutPrefix(strings.TrimSuffix(c.Name, "-signed"), "proxmox-kernel-")
-		if rest != c.Name && strings.HasSuffix(rest, "-pve") && !AtLeast(newest, rest) {
+		if rest != c.Name && strings.HasSuffix(rest, "-pve") && pve.CompareKernels(rest, newest) > 0 {
 			name, kernel, newest = c.Name, rest, rest
 		}
 	}

@@ -199,5 +199,5 @@ func (t *Tested) allows(kernel string) bool {
 	if t.Kernels == nil || t.otherRelease || slices.Contains(t.Kernels, kernel) {
 		return true
 	}
-	return t.OtherRepository && slices.ContainsFunc(t.Kernels, func(booted string) bool { return AtLeast(booted, kernel) })
+	return t.OtherRepository && slices.ContainsFunc(t.Kernels, func(booted string) bool { return pve.CompareKernels(booted, kernel) >= 0 })
 }

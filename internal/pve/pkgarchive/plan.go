@@ -70,7 +70,7 @@ func imageOf(name string) (string, bool) {
 }
 
 func newest(kernels ...string) string {
-	return slices.MaxFunc(append([]string{""}, kernels...), pve.CompareVersions)
+	return slices.MaxFunc(append([]string{""}, kernels...), pve.CompareKernels)
 }
 
 // obstacle is why a package cannot go back. One with a fix was not known before the upgrade, so it is never passed over.
@@ -188,7 +188,7 @@ func (w *planner) named(name string) bool {
 func (w *planner) oldKernel() string { return w.first.Starts[0].Kernel }
 
 func (w *planner) bootsNewer() bool {
-	return w.state.IsNode() && pve.CompareVersions(w.newestToBoot(), w.oldKernel()) > 0
+	return w.state.IsNode() && pve.CompareKernels(w.newestToBoot(), w.oldKernel()) > 0
 }
 
 // newestToBoot is the newest installed kernel that the next boot may use.
@@ -244,7 +244,7 @@ func (w *planner) againstKernel() obstacle {
 	boot, old := w.state.Boot, w.oldKernel()
 	choice, overridden := boot.Overriding(w.newestToBoot())
 	switch {
-	case pve.CompareVersions(boot.Next(), w.brought) > 0:
+	case pve.CompareKernels(boot.Next(), w.brought) > 0:
 		return obstacle{why: "kernel " + boot.Next() + " was installed since the upgrade"}
 	case !slices.Contains(boot.Kernels, old) || !slices.Contains(boot.Initramfs, old):
 		return obstacle{

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/rejections"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -49,7 +50,7 @@ func takenBack(back []packages.Change, kernels []string) (all packages.Rejection
 func BlockKernels(ctx context.Context, t module.Target, host, good, bad string) error {
 	return reject(ctx, t, host, func(b packages.Boot) (all packages.Rejections) {
 		for _, kernel := range lists.AppendNew(slices.Clone(b.Kernels), bad) {
-			if packages.AtLeast(bad, kernel) && !packages.AtLeast(good, kernel) {
+			if pve.CompareKernels(kernel, bad) <= 0 && pve.CompareKernels(kernel, good) > 0 {
 				all = append(all, packages.RejectKernel(good, kernel))
 			}
 		}
