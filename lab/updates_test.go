@@ -162,9 +162,7 @@ func TestFaultsOfAnUpgrade(t *testing.T) {
 				}
 				c.fault.Target = "pve1"
 				addFault(t, l, c.fault)
-				if c.fault.Kind == "dpkg-lock" {
-					eventually(t, l, "the lock is held", func() bool { out, _ := sh("ps -e -o pid,comm"); return strings.Contains(out, "unattended-upgr") })
-				}
+				synctest.Wait() // a program that the fault starts is in the process list before it has the lock
 				out, code := sh(c.script)
 				require.Equal(t, c.code, code, out)
 				for _, want := range c.wants {

@@ -241,7 +241,7 @@ func TestUpgradesThatFailSayWhatIsLeft(t *testing.T) {
 				id, err := tgt.Lab.AddFault(c.fault)
 				require.NoError(t, err)
 				if c.fault.Kind == "dpkg-lock" {
-					tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
+					synctest.Wait() // until the other program has the lock
 				}
 				changes, err := tgt.Plan(upgradePackages(), c.args)
 				require.NoError(t, err)
@@ -264,7 +264,7 @@ func TestALockThatIsGivenBackIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := upgradeLab(t, "9.1.8", nil)
 		tgt.Fault(lab.Fault{Kind: "dpkg-lock", Target: "pve1", Value: "120s"})
-		tgt.Eventually("pve1", "ps -e -o pid,comm | grep -q unattended-upgr")
+		synctest.Wait() // until the other program has the lock
 		tgt.Converge(upgradePackages(), "")
 		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "another package manager is running: unattended-upgr (process ")
 	})

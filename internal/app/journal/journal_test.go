@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -297,25 +298,27 @@ func FuzzRead(f *testing.F) {
 
 // Whoever lists runs takes a run's lock for a moment to see whether it is free. That is no other process at the run.
 func TestALookAtTheListDoesNotKeepARunFromBeingTakenUp(t *testing.T) {
-	s := &journal.Store{Dir: t.TempDir()}
-	r, err := s.Create(journal.Meta{Command: "apply"})
-	require.NoError(t, err)
-	id := r.ID()
-	require.NoError(t, r.Close())
-	look := flock.New(filepath.Join(s.Dir, "runs", id, "lock"))
-	free, err := look.TryRLock()
-	require.NoError(t, err)
-	require.True(t, free)
-	var wait conc.WaitGroup
-	wait.Go(func() {
-		timer := time.NewTimer(20 * time.Millisecond)
-		<-timer.C
-		_ = look.Close()
+	synctest.Test(t, func(t *testing.T) {
+		s := &journal.Store{Dir: t.TempDir()}
+		r, err := s.Create(journal.Meta{Command: "apply"})
+		require.NoError(t, err)
+		id := r.ID()
+		require.NoError(t, r.Close())
+		look := flock.New(filepath.Join(s.Dir, "runs", id, "lock"))
+		free, err := look.TryRLock()
+		require.NoError(t, err)
+		require.True(t, free)
+		var wait conc.WaitGroup
+		wait.Go(func() {
+			timer := time.NewTimer(20 * time.Millisecond)
+			<-timer.C
+			_ = look.Close()
+		})
+		defer wait.Wait()
+		again, _, err := s.Resume(id)
+		require.NoError(t, err)
+		require.NoError(t, again.Close())
 	})
-	defer wait.Wait()
-	again, _, err := s.Resume(id)
-	require.NoError(t, err)
-	require.NoError(t, again.Close())
 }
 
 func TestARunThatIsOverCanBeKeptFromBeingTakenUp(t *testing.T) {

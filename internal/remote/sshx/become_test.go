@@ -119,7 +119,7 @@ func TestTimeoutUnderSudoKillsAsRoot(t *testing.T) {
 	h.SSH.Become = inventory.Become{Method: "sudo", Password: secret.New("sesame")}
 	c := connectTo(t, dialer(t, Config{}, s), h)
 	run(t, c, transport.Command{Argv: []string{"true"}})
-	_, err := c.Run(t.Context(), transport.Command{Argv: []string{"sleep", "600"}, Timeout: 50 * time.Millisecond})
+	err := runUntilTimeout(t, c, transport.Command{Argv: []string{"sleep", "600"}, Timeout: 50 * time.Millisecond})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.Equal(t, "ok", run(t, c, transport.Command{Argv: []string{"echo", "ok"}}).Out())
 }

@@ -200,8 +200,8 @@ func TestTimeoutKillsTheWholeGroupAndTheNextCommandRuns(t *testing.T) {
 			for _, own := range []bool{false, true} {
 				pidFile := filepath.Join(t.TempDir(), "pid")
 				require.NoError(t, os.WriteFile(pidFile, nil, 0o600))
-				_, err := c.Run(t.Context(), transport.Command{
-					Script: `sh -c 'echo $$ >"$0"; sleep 600; true' "$1"`, Argv: []string{pidFile}, Timeout: 300 * time.Millisecond, Own: own, Mutates: true,
+				err := runUntilTimeout(t, c, transport.Command{
+					Script: `sh -c 'echo $$ >"$0"; sleep 600; true' "$1"`, Argv: []string{pidFile}, Timeout: 300 * time.Millisecond, Own: own,
 				})
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				require.ErrorContains(t, err, "killed after 300ms")

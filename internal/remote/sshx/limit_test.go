@@ -85,3 +85,12 @@ func TestOnlyAChangeGetsItsFullTimeAfterAWait(t *testing.T) {
 		}
 	})
 }
+
+// runUntilTimeout runs a change whose short time limit starts only when it is sent. Run would also apply that limit to
+// the wait for a session, which takes long on a busy machine.
+func runUntilTimeout(t *testing.T, c *conn, command transport.Command) error {
+	t.Helper()
+	command.Mutates = true
+	_, err := c.link.run(t.Context(), t.Context(), []transport.Command{command})
+	return err
+}
