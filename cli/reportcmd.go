@@ -154,6 +154,8 @@ func (a *app) page(word string) (*report.Page, error) {
 		Run: record.ID, Command: record.Command, Runbook: record.Runbook, Cluster: record.Cluster, By: record.By(), Version: record.Version, Lab: record.Lab,
 		Running: record.State == journal.Running, Damaged: record.Damaged, Released: released, Location: time.Local, Flags: a.stateFlag(),
 		Site:          controller.SiteFlags(record.Meta),
+		Limit:         record.Limit,
+		Arguments:     record.Arguments,
 		OutputRemoved: record.OutputRemoved,
 		Rollbacks:     record.Rollbacks,
 	}, record.Events), nil

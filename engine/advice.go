@@ -43,7 +43,7 @@ var nextStepLine = lazy.Compile(`(?m)^ +next: .*`)
 func (n *node) rewriteAdvice(err error) error {
 	all := refusals(err)
 	n.addWebChoices(all)
-	if _, done := errors.AsType[*advisedError](err); done || !n.rewritesAdvice() || err == nil {
+	if _, done := errors.AsType[*advisedError](err); done || err == nil {
 		return err
 	}
 	text := err.Error()
@@ -56,7 +56,9 @@ func (n *node) rewriteAdvice(err error) error {
 			oldAndNew = append(oldAndNew, before, after)
 		}
 	}
-	oldAndNew = append(oldAndNew, n.rewriteNextSteps(err, text)...)
+	if n.rewritesAdvice() {
+		oldAndNew = append(oldAndNew, n.rewriteNextSteps(err, text)...)
+	}
 	if oldAndNew == nil {
 		return err
 	}
@@ -78,8 +80,13 @@ func (n *node) rewritesAdvice() bool { return n.task.Advise != nil || n.task.Adv
 func (n *node) rewriteRefusal(r *module.Refusal) {
 	if n.task.AdviseFix != nil {
 		r.Fix = n.task.AdviseFix(r)
-	} else if r.Fix != "" {
+	} else if r.Fix != "" && n.task.Advise != nil {
 		r.Fix = n.task.Advise(r.Fix)
+	}
+	if n.keepRestrictions != nil {
+		if fix := n.keepRestrictions(r.Fix); fix != r.Fix { // hosts may share a refusal
+			r.Fix = fix
+		}
 	}
 	if n.task.AdviseOverride != nil {
 		r.Override = n.task.AdviseOverride(r)

@@ -29,6 +29,7 @@ type book struct {
 	byTask map[*Task]*node
 	byName map[string]*inventory.Host
 	hosts  []string // every host that a task may run on, as far as that is known before the run
+	limit  []string // Config.Limit, for suggested commands
 	before int      // tasks that came before those of this book: see Series
 	// scripted says that the tasks come from a script, which is resumed from its beginning.
 	scripted bool
@@ -93,6 +94,8 @@ type node struct {
 	}
 	encoded *encoded // the outputs that were last made a value
 	told    []string // warnings given, each with its host
+	// keepRestrictions completes the commands in the task's refusals. It is nil for a task outside a runbook's steps.
+	keepRestrictions func(advice string) string
 }
 
 // warned reports whether the task has given a warning before, and notes it.
@@ -110,7 +113,7 @@ func (n *node) warned(text string) bool {
 func (n *node) yields() bool { return n.spec.Serves || n.task.Aside }
 
 func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
-	b := &book{rb: rb, byTask: map[*Task]*node{}, byName: make(map[string]*inventory.Host, len(rb.Site.Hosts)), hosts: []string{}}
+	b := &book{rb: rb, limit: e.cfg.Limit, byTask: map[*Task]*node{}, byName: make(map[string]*inventory.Host, len(rb.Site.Hosts)), hosts: []string{}}
 	for i := range rb.Site.Hosts {
 		b.byName[rb.Site.Hosts[i].Name] = &rb.Site.Hosts[i]
 	}
@@ -124,6 +127,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 			n.left = n.reasonNotCompared()
 		}
 		b.applySelection(n)
+		n.keepRestrictions = (&target{e: e, b: b, n: n}).keepRestrictions
 		if seen[n.task.Path] {
 			problems = append(problems, diag.Error("Duplicate task", fmt.Sprintf("The runbook has more than one task %q.", n.task.Path), n.task.Range)...)
 		}
@@ -265,7 +269,7 @@ func (e *Engine) selectHosts(b *book, n *node, s Scope) ([]string, *Unknown, dia
 				fmt.Sprintf("Task %q is set to run on %q, which is not a host of this site.", n.task.Path, name), n.task.Range)...)
 			continue
 		}
-		if !slices.Contains(hosts, name) && e.limitAllows(name) && !b.leavesOut(name) {
+		if !slices.Contains(hosts, name) && e.selects(n, name) && !b.leavesOut(name) {
 			hosts = append(hosts, name)
 		}
 	}

@@ -132,5 +132,7 @@ func (b *book) rollingHosts(block *Rolling, s Scope) ([]string, *Unknown, diag.L
 			s = b.withChanges(s, due.changesForHostSelection(n))
 		}
 	}
-	return block.Over(s)
+	hosts, unknown, problems := block.Over(s)
+	hosts, contradiction := b.withoutExcluded(block, hosts)
+	return hosts, unknown, slices.Concat(problems, contradiction)
 }

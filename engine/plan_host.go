@@ -156,7 +156,7 @@ func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan)
 		}
 	}
 	for _, delegate := range n.task.DelegatesOf(changing...) {
-		if len(changing) > 0 && !p.e.limitAllows(delegate) {
+		if len(changing) > 0 && !p.e.selects(n, delegate) {
 			p.warnAboutTask(ctx, n, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
 		}
 	}

@@ -173,6 +173,7 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 	p.tell(ctx, path, "", event.StepStarted{
 		Index: p.b.before + n.index + 1, Module: n.spec.Name, Hosts: hosts, Planning: true, Reserved: n.task.LoopItem != nil,
 	})
+	p.warnOfExcludedNodes(ctx, n)
 	switch {
 	case tp.Skipped != "":
 		p.putSkipped(n, hosts)

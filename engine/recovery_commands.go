@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
@@ -65,7 +66,7 @@ func groupRecoveryChoices(choices []module.Choice, refusal *module.Refusal) (opt
 // replace them.
 func (b *book) rerunCommand(settings ...string) string {
 	kept := lists.Filter(b.rb.Given, func(given string) bool { return !setsSameArgument(settings, given) })
-	return "pxrun apply " + b.rb.Name + b.commandFlags(slices.Concat(kept, settings))
+	return "pxrun apply " + b.rb.Name + remedy.Flags("--limit", b.limit) + b.commandFlags(slices.Concat(kept, settings))
 }
 
 // commandFlags formats NAME=VALUE pairs as flags, and names the cluster if the site has several.

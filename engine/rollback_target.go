@@ -42,12 +42,13 @@ func (t *target) RollsItselfBack() bool { return t.b.isRollback() }
 // isRollback reports whether the runbook is the automatic rollback of a failed upgrade.
 func (b *book) isRollback() bool { return b.rb.rescue }
 
-// InRun reports whether the user's --limit includes a host.
+// InRun reports whether the user's --limit, and the hosts of a calling runbook, include a host.
 func (t *target) InRun(host string) bool {
 	// An automatic rollback saves the user's limit, and then replaces Config.Limit with a narrower one.
 	limit := t.e.rollbacks.userLimit
 	if limit == nil {
 		limit = &t.e.cfg.Limit
 	}
-	return len(*limit) == 0 || slices.Contains(*limit, host)
+	withinLimit := len(*limit) == 0 || slices.Contains(*limit, host)
+	return withinLimit && !t.n.excludes(host)
 }

@@ -180,6 +180,8 @@ type Task struct {
 	KnownArgs func(Scope) any
 	// Values are the arguments as they are written, with unknown values for what only a run knows. May be nil.
 	Values func(Scope) cty.Value
+
+	excluded []string // the nodes that Runbook.LimitBuiltIns has left out
 }
 
 func (*Task) step()     {}

@@ -85,7 +85,7 @@ func (t *target) Run() string                 { return t.e.cfg.RunID }
 func (t *target) Block() *module.Block        { return t.block }
 
 func (t *target) Selected(host string) bool {
-	return t.e.limitAllows(host) && !t.b.leavesOut(host)
+	return t.e.selects(t.n, host) && !t.b.leavesOut(host)
 }
 
 func (t *target) link(ctx context.Context, host string) (*link, error) {
@@ -177,7 +177,7 @@ func (t *target) Warn(host, text string) {
 	if t.n.warned(host + "\n" + text) {
 		return
 	}
-	t.e.tell(context.Background(), t.n.task.Path, host, event.Warning{Text: text})
+	t.e.tell(context.Background(), t.n.task.Path, host, event.Warning{Text: t.keepRestrictions(text)})
 }
 
 func (t *target) Record(host string, r module.Record) {

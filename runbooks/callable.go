@@ -197,6 +197,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	inner.passed = bu.passedBy(b)
 	inner.chooseHosts(bu, content, p)
+	limit := bu.limitForBuiltIns(p)
+	if inner.procedure != "" && limit != nil {
+		inner.hosts, inner.hostsOwner = nil, nil // as under --limit, its tasks are for the cluster's nodes
+	}
 	values, missing := bu.givenTo(b, declared, p)
 	call := callSite{values: values, at: b.DefRange}
 	defer l.relocateDiagnostics(len(l.diags), call)
@@ -220,6 +224,10 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	start := p.insideCall(b)
 	start.inherited = inherits
 	steps, made := inner.steps(content.Blocks, start)
+	if limit != nil {
+		cluster, _ := l.site.Cluster(bu.cluster.name)
+		(&engine.Runbook{Cluster: cluster, Steps: steps}).LimitBuiltIns(limit)
+	}
 	bu.env.tasks[label] = runbookCallShape(inner.env.tasks)
 	bu.env.tasks[label].env = inner.env
 	bu.env.tasks[label].returns = inner.declareOutputs(content, start.with(made))

@@ -12,7 +12,7 @@ import (
 
 // A task that calls a runbook acts like a block around the runbook's tasks: they inherit its `when`, `hosts` and `tags`
 // (see inherited.go). This file has the two differences. The task's other attributes are arguments of the runbook, and a
-// built-in runbook must not be restricted to some hosts.
+// built-in runbook is limited only as a whole, by the hosts of the calling runbook.
 
 // inheritFromCall is inherit for a task that calls a runbook. It also returns the task without when, hosts and tags, so
 // that only the runbook's arguments remain. An attribute that the runbook declares as an argument is not inherited.
@@ -44,7 +44,7 @@ func (bu *builder) forBuiltIn(inherited inheritedSettings, call *hcl.Block) inhe
 	if inherited.hosts != nil || conditionDependsOnHost {
 		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
 			"Do not restrict the runbook with \"hosts\", or with a \"when\" condition that uses \"self\". "+
-			"Select nodes with the runbook's arguments, or with --limit.", call.Labels[0]), call.DefRange))
+			"Select nodes with the \"hosts\" of the calling runbook, or with --limit.", call.Labels[0]), call.DefRange))
 	}
 	if evaluate := inherited.when.evaluate; evaluate != nil {
 		inherited.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
@@ -52,4 +52,16 @@ func (bu *builder) forBuiltIn(inherited inheritedSettings, call *hcl.Block) inhe
 		}
 	}
 	return inherited
+}
+
+// limitForBuiltIns returns the runbook's hosts, if they limit the built-in runbooks that it calls at pos. They do not if they include
+// no node of the cluster, or if a rolling block selects the hosts.
+func (bu *builder) limitForBuiltIns(pos position) []string {
+	if bu.cluster == nil || bu.procedure != "" || pos.rolling != nil {
+		return nil
+	}
+	if nodes := sharedHosts(bu.knownHosts(), bu.cluster.nodeNames()); len(nodes) > 0 {
+		return nodes
+	}
+	return nil
 }

@@ -176,6 +176,7 @@ var languageDocs = map[string]string{
 	"schedule.cron":        "When the run starts: a cron line (minute, hour, day, month, weekday), or a calendar event such as sat 02:00.",
 	"schedule.timezone":    "The time zone for the argument `cron`, such as Europe/Berlin.",
 	"schedule.window":      "Length of the maintenance window. Work on a node starts only if it is expected to finish within the window.",
+	"schedule.limit":       "The hosts that the run may change, as with --limit: hosts, groups or patterns such as \"!pve3\". Default: all hosts.",
 	"schedule.arguments":   "The arguments of the runbook: { name = value }.",
 	"schedule.missed": "The action if a run misses its time window. With `skip` (the default), pxrun reports the missed run. " +
 		"With `run`, pxrun starts the run as soon as possible.",

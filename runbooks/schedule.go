@@ -32,7 +32,7 @@ var (
 		Attributes: []hcl.AttributeSchema{
 			{Name: "runbook", Required: true}, {Name: "cluster"}, {Name: "cron", Required: true}, {Name: "timezone"}, {Name: "window"},
 			{Name: "arguments"}, {Name: "missed"}, {Name: "enabled"}, {Name: "ping"}, {Name: "action"}, {Name: "undeclared"},
-			{Name: "clusters"}, {Name: "later_waves"},
+			{Name: "clusters"}, {Name: "later_waves"}, {Name: "limit"},
 		},
 		Blocks: []hcl.BlockHeaderSchema{{Type: "blackout"}, {Type: "approval"}, {Type: "after"}},
 	}
@@ -95,6 +95,7 @@ func (l scheduleLoader) clusters(s Schedule, content *hcl.BodyContent) (clusters
 func (l scheduleLoader) evaluate(s Schedule, content *hcl.BodyContent) Schedule {
 	a := l.attributes(content, scope{cluster: l.skeleton.clusterBy[s.Cluster]})
 	s.Arguments = l.arguments(s, a)
+	s.Limit = l.limit(s, a)
 	l.timing(&s, a)
 	l.action(&s, a)
 	if _, ok := content.Attributes["ping"]; ok {
@@ -115,6 +116,24 @@ func (l scheduleLoader) evaluate(s Schedule, content *hcl.BodyContent) Schedule 
 		}
 	}
 	return s
+}
+
+// limit returns the hosts to which a schedule is limited, or nil. An empty selection is an error, because it would mean all hosts.
+func (l scheduleLoader) limit(s Schedule, a attributes) []string {
+	v, at, _ := a.value("limit")
+	if v.IsNull() {
+		return nil
+	}
+	hosts, diags := selectHosts(l.site, v, placesIn(a.from["limit"].Expr))
+	l.report(diags)
+	usable, wanted := hosts, "host"
+	if c := l.skeleton.clusterBy[s.Cluster]; c != nil && (IsBuiltIn(s.Runbook) || l.installsUpdates(s.Runbook)) {
+		usable, wanted = sharedHosts(hosts, c.nodeNames()), "node of the cluster "+c.name
+	}
+	if len(usable) == 0 && !diags.HasErrors() {
+		l.report(diag.Error("Invalid schedule", `The argument "limit" selects no `+wanted+`. To run on all hosts, remove "limit".`, at))
+	}
+	return slices.Sorted(slices.Values(hosts))
 }
 
 func (l scheduleLoader) timing(s *Schedule, a attributes) {

@@ -59,6 +59,10 @@ func (l scheduleLoader) schedulesPerCluster(block Schedule, content *hcl.BodyCon
 			block.Range))
 	}
 	for _, s := range all {
+		if s.Limit != nil {
+			l.report(diag.Error("Invalid schedule", fmt.Sprintf("An upgrade in waves always runs on whole clusters. "+
+				"Remove \"limit\", or give the cluster %q its own schedule.", s.Cluster), content.Attributes["limit"].Range))
+		}
 		if schedule.WaveOf(l.waves, s.Cluster) == nil {
 			l.report(diag.Error("Cluster in no wave", fmt.Sprintf(
 				"This schedule upgrades the cluster %q, which is not in any wave. Add the cluster to a wave.", s.Cluster), block.Range))

@@ -3,6 +3,7 @@ package machine
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // planUpgrade takes every candidate whose dependencies can be had, unless that would remove a package on hold.
@@ -12,6 +13,12 @@ func (a *apt) planUpgrade(c *change, full bool) int {
 	m.packages.mu.Lock()
 	held := maps.Clone(m.packages.held)
 	m.packages.mu.Unlock()
+	status, _ := m.FS.ReadFile(a.dirs["dir::state::status"]) // of another status file, the lab reads only the holds
+	for stanza := range strings.SplitSeq(string(status), "\n\n") {
+		if f := stanzaFields(stanza); slices.Contains(f["status"], "hold") {
+			held[strings.Join(f["package"], "")] = true
+		}
+	}
 	frozen := maps.Clone(held)
 	for {
 		*c = change{repair: c.repair}

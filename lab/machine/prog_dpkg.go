@@ -208,9 +208,13 @@ func (p *Proc) dpkgSelect(names []string, show func(known)) int {
 }
 
 func (p *Proc) dpkgStatus(names []string) int {
+	all := p.Machine.database()
+	if len(names) == 0 {
+		names = lists.Map(all, func(k known) string { return k.Name })
+	}
 	status := 0
 	for _, name := range names {
-		k, ok := lists.Find(p.Machine.database(), func(k known) bool { return k.Name == withoutArch(name) })
+		k, ok := lists.Find(all, func(k known) bool { return k.Name == withoutArch(name) })
 		if !ok {
 			status = p.quit(1, "dpkg-query: package '%s' is not installed and no information is available\nUse dpkg --info (= dpkg-deb --info) to examine archive files.", name)
 			continue

@@ -145,7 +145,7 @@ func judgePoint(all []hosted, release string, unasked bool) *checks.Diagnosis {
 			return &checks.Diagnosis{
 				Saw:  fmt.Sprintf("%s has Ceph %s, and %s has %s", all[0].host, all[0].installed, d.host, d.installed),
 				Want: "the same version on all nodes with daemons", Look: look,
-				Fix: "remove any apt hold on the Ceph packages, then upgrade all nodes: pxrun apply rolling_upgrade",
+				Fix: "remove any apt hold on the Ceph packages, then upgrade all nodes, without --limit: pxrun apply rolling_upgrade",
 			}
 		case d.old && !d.selected:
 			return &checks.Diagnosis{

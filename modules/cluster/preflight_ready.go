@@ -23,6 +23,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -233,7 +234,7 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 	for _, fs := range all {
 		cure := "remove old kernels (apt-get autoremove), packages (apt-get clean) and logs"
 		if fs.Mount == "/boot" {
-			cure = "remove old kernels: pxrun apply rolling_upgrade --arg remove_old_kernels=true"
+			cure = "free up space there; if the node has old kernels, remove them: " + packages.HowToRemoveKernels
 		}
 		if fs.Free < needs[fs.Mount] {
 			found = append(found, problem{

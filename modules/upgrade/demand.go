@@ -28,8 +28,8 @@ import (
 
 // demand returns the demand of an upgrade. allPackagesKnown is the result of installsOnlyShownPackages.
 func (a upgradeArgs) demand(ctx context.Context, t module.Target, s packages.State, allPackagesKnown bool) packages.Demand {
-	withoutHeld := s.Upgrade
-	withoutHeld.Installs = lists.Filter(s.Upgrade.Installs, func(c packages.Change) bool { return !slices.Contains(a.Hold, c.Name) })
+	withoutHeld := s.Upgrade // versions that the run has pinned before a hold still include the held packages
+	withoutHeld.Installs = lists.Filter(s.Upgrade.Installs, func(c packages.Change) bool { return !slices.Contains(s.Held, c.Name) })
 	d := demandOf(ctx, t, s, withoutHeld)
 	d.Unsure = !allPackagesKnown
 

@@ -25,6 +25,7 @@ import (
 // does this before its own work, whichever runs first.
 type housekeeping struct {
 	allow         []string // the blocked packages that the user allows again
+	hold          []string // the argument hold
 	removeKernels bool
 }
 
@@ -33,7 +34,7 @@ func (h housekeeping) planBefore(
 	ctx context.Context, t module.Target, planTask func(packages.State) ([]module.Change, error),
 ) ([]module.Change, error) {
 	host := t.Host().Name
-	state, err := readUnbound(ctx, t, host) // LimitToRunVersions later applies the run's pinned and tested versions
+	state, err := readUnbound(ctx, t, host, h.hold...) // LimitToRunVersions later applies the run's pinned and tested versions
 	if err != nil {
 		return nil, err
 	}
@@ -125,12 +126,13 @@ func afterHousekeeping(t module.Target, host string, s packages.State) packages.
 }
 
 // downloadPlanned reports whether an earlier task downloads packages for the task's host. All changes of the module
-// packages_download are marked as Downloads, even pin updates and kernel removals. Those two download nothing, and do not
+// packages_download are marked as Downloads, even holds, pin updates and kernel removals. These download nothing, and do not
 // count.
 func downloadPlanned(t module.Target) bool {
 	return forecast.Of(t).On(t.Host().Name).Some(func(c forecast.Change) bool {
 		_, updatesAptPins := forecast.Value[rejected.PinUpdate](c)
 		_, removesKernels := forecast.Value[packages.OldKernels](c)
-		return c.Does(forecast.Downloads) && !updatesAptPins && !removesKernels
+		_, holds := forecast.Value[plannedHolds](c)
+		return c.Does(forecast.Downloads) && !updatesAptPins && !removesKernels && !holds
 	})
 }

@@ -14,14 +14,14 @@ import (
 
 // readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that
 // must be blocked, so it also updates apt's pins.
-func readRefreshed(ctx context.Context, t module.Target, host string) (packages.State, error) {
+func readRefreshed(ctx context.Context, t module.Target, host string, hold ...string) (packages.State, error) {
 	const rounds = 20 // apt shows only one such version at a time
-	s, err := readPackagesOf(ctx, t, host)
+	s, err := readPackagesOf(ctx, t, host, hold...)
 	for round := 0; err == nil && s.AptPinsOutdated() && round < rounds; round++ {
 		if err := rejected.MergeAndUpdatePins(ctx, t, host, s.Boot.Rejected); err != nil {
 			return s, err
 		}
-		s, err = readPackagesOf(ctx, t, host)
+		s, err = readPackagesOf(ctx, t, host, hold...)
 	}
 	return s, err
 }

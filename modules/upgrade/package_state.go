@@ -40,17 +40,20 @@ func readPackages(ctx context.Context, t module.Target) (packages.State, error) 
 	return readPackagesOf(ctx, t, t.Host().Name)
 }
 
-func readPackagesOf(ctx context.Context, t module.Target, host string) (packages.State, error) {
-	s, err := readUnbound(ctx, t, host)
+func readPackagesOf(ctx context.Context, t module.Target, host string, hold ...string) (packages.State, error) {
+	s, err := readUnbound(ctx, t, host, hold...)
 	return minorUpgrade.LimitToRunVersions(t, host, s), err
 }
 
-func readUnbound(ctx context.Context, t module.Target, host string) (packages.State, error) {
+func readUnbound(ctx context.Context, t module.Target, host string, hold ...string) (packages.State, error) {
 	r, err := members.Try(ctx, t, host, packages.Probe())
 	if err != nil {
 		return packages.State{}, err
 	}
 	s, err := packages.Read(r)
+	if err == nil {
+		s, err = simulateHolds(ctx, t, host, s, hold)
+	}
 	return afterHousekeeping(t, host, s), gates.RefuseUnread(host, err)
 }
 

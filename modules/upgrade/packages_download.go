@@ -23,7 +23,7 @@ type downloadArgs struct {
 	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. If the repositories have changed since the last refresh, pxrun always refreshes the lists."`
 	Repos       []string      `hcl:"allow_repositories,optional" doc:"pxrun checks the suite, origin and subscription of each repository. List here the addresses of the repositories to skip." example:"[\"http://mirror.example.com/pve\"]"`
 	Other       []string      `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if the planned or tested version is no longer available." example:"[\"libc6\"]"`
-	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. If a schedule installs the versions that were tested on a staging cluster (see the schedule's \"after\" argument), the listed packages may differ from those versions."`
+	Hold        []string      `hcl:"hold,optional" doc:"Packages to keep at their installed version. If an upgrade task follows, they are put on hold, so give that task the same list. If a schedule installs the versions that were tested on a staging cluster (see the schedule's \"after\" argument), the listed packages may differ from those versions."`
 	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must stay free on / after the download."`
 
 	Rejected   []string `hcl:"allow_rejected,optional" doc:"A rollback blocks the package versions that it removes. List here the versions to allow again. See the upgrade module."`
@@ -49,9 +49,9 @@ func packagesDownload() module.Module {
 	}, module.Funcs[downloadArgs, downloadOut]{
 		Probes: func(t module.Target, _ downloadArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planDownload,
-		Read: func(ctx context.Context, t module.Target, _ downloadArgs) (downloadOut, error) {
+		Read: func(ctx context.Context, t module.Target, a downloadArgs) (downloadOut, error) {
 			out := downloadOut{Pending: map[string]string{}}
-			s, err := readPackages(ctx, t)
+			s, err := readPackagesOf(ctx, t, t.Host().Name, a.Hold...)
 			if err != nil {
 				return out, err
 			}
@@ -69,8 +69,11 @@ func (a downloadArgs) limits() packages.Limits {
 }
 
 func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]module.Change, error) {
-	first := housekeeping{allow: args.Rejected, removeKernels: args.OldKernels}
-	return first.planBefore(ctx, t, func(s packages.State) ([]module.Change, error) { return planDownloadOf(ctx, t, args, s) })
+	first := housekeeping{hold: args.Hold, allow: args.Rejected, removeKernels: args.OldKernels}
+	return first.planBefore(ctx, t, func(s packages.State) ([]module.Change, error) {
+		changes, err := planDownloadOf(ctx, t, args, s)
+		return append(planHoldsBeforeUpgrade(t, s), changes...), err
+	})
 }
 
 func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s packages.State) ([]module.Change, error) {
@@ -135,7 +138,7 @@ func anotherRelease(s packages.State) packages.Objections {
 
 // download fetches the lists when they are old, and then what an upgrade needs. Nothing is installed.
 func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate string) error {
-	s, err := readRefreshed(ctx, t, host)
+	s, err := readRefreshed(ctx, t, host, a.Hold...)
 	if err != nil {
 		return err
 	}
@@ -143,7 +146,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 		if err := refreshLists(ctx, t, host, gate); err != nil {
 			return err
 		}
-		if s, err = readRefreshed(ctx, t, host); err != nil {
+		if s, err = readRefreshed(ctx, t, host, a.Hold...); err != nil {
 			return err
 		}
 	}
@@ -161,7 +164,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 	switch {
 	case open || s.Terms.Pinned:
 	case s.Terms.Tested != nil:
-		warnOfNotOffered(t, host, s, a.Hold)
+		warnOfNotOffered(t, host, s)
 	default:
 		s = minorUpgrade.LimitToClusterVersions(t, host, s)
 	}
@@ -186,10 +189,10 @@ func upgradeIsNext(t module.Target, host string) bool {
 }
 
 // warnOfNotOffered names packages that stay older than the tested ones, because the host's lists have no update at all.
-func warnOfNotOffered(t module.Target, host string, s packages.State, hold []string) {
+func warnOfNotOffered(t module.Target, host string, s packages.State) {
 	names := slices.DeleteFunc(s.NotOffered(), func(name string) bool {
 		_, offered := s.Offer.Find(name)
-		return offered || slices.Contains(hold, name)
+		return offered
 	})
 	if len(names) > 0 {
 		t.Warn(host, fmt.Sprintf("these packages are older than on %s, but apt offers no update: %s", s.Terms.Tested.By, strings.Join(names, ", ")))

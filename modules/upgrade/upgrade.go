@@ -18,10 +18,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed upgrade.md
@@ -29,7 +27,7 @@ var upgradeDoc string
 
 type upgradeArgs struct {
 	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Maximum age of the package lists before they are refreshed. If the repositories have changed since the last refresh, pxrun always refreshes the lists."`
-	Hold        []string           `hcl:"hold,optional" doc:"Packages to keep at their installed version. They are put on hold, and stay on hold after the run." example:"[\"pve-qemu-kvm\"]"`
+	Hold        []string           `hcl:"hold,optional" doc:"Packages to keep at their installed version. The keyword \"kernel\" stands for the packages that bring new kernels. The packages are put on hold, and stay on hold after the run." example:"[\"pve-qemu-kvm\"]"`
 	Removals    []string           `hcl:"allow_removals,optional" doc:"The exact names of the packages that the upgrade may remove. Core Proxmox VE packages are never removed." example:"[\"libfoo1\"]"`
 	Repos       []string           `hcl:"allow_repositories,optional" doc:"pxrun checks the suite, origin and subscription of each repository. List here the addresses of the repositories to skip." example:"[\"http://mirror.example.com/pve\"]"`
 	Other       []string           `hcl:"allow_other_versions,optional" doc:"pxrun installs exactly the versions that were planned, or tested on a staging cluster. List here the packages that may get another version if the planned or tested version is no longer available." example:"[\"libc6\"]"`
@@ -112,7 +110,7 @@ const (
 )
 
 func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
-	first := housekeeping{allow: args.Rejected, removeKernels: args.OldKernels}
+	first := housekeeping{hold: args.Hold, allow: args.Rejected, removeKernels: args.OldKernels}
 	return first.planBefore(ctx, t, func(s packages.State) ([]module.Change, error) { return planUpgradeOf(ctx, t, args, s) })
 }
 
@@ -129,11 +127,8 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	if len(s.Unfinished) > 0 || s.Interrupted {
 		changes = append(changes, configureChange(host, s))
 	}
-	hold, err := holdChange(ctx, t, args, s)
-	if err != nil {
-		return nil, err
-	}
-	changes = append(changes, hold...)
+	changes = append(changes, planHolds(t, s)...)
+	warnOfUnmatchedHolds(t, s, args.Hold)
 	c := upgradeChange(t, args, s)
 	if c.Predicted != "" || !s.Upgrade.Nothing() {
 		forecast.Add(&c, args.demand(ctx, t, s, installsOnlyShownPackages(c, s)))
@@ -284,40 +279,6 @@ func configureChange(host string, s packages.State) module.Change {
 		ID: host + "/configure", Host: host, Summary: "complete the interrupted installation with dpkg --configure -a (" + what + ")", Action: module.Update, Risk: module.RiskDisruptive,
 		Before: names, After: after, Varies: true, Intent: completed, Apply: configure,
 	}
-}
-
-// holdChange puts installed packages on hold that are not.
-func holdChange(ctx context.Context, t module.Target, args upgradeArgs, s packages.State) ([]module.Change, error) {
-	var names []string
-	for _, name := range args.Hold {
-		if !slices.Contains(s.Held, name) {
-			names = append(names, name)
-		}
-	}
-	if len(names) == 0 {
-		return nil, nil
-	}
-	host := t.Host().Name
-	// A package that is not installed cannot be on hold, and makes dpkg-query fail.
-	r, err := members.Try(ctx, t, host, transport.Command{Argv: append([]string{"dpkg-query", "-W", "-f", `${Package} ${Version} ${db:Status-Status}\n`}, names...)})
-	if err != nil {
-		return nil, err
-	}
-	var there []string
-	for line := range strings.Lines(string(r.Stdout)) {
-		if f := strings.Fields(line); len(f) == 3 && slices.Contains(names, f[0]) {
-			there = append(there, f[0])
-		}
-	}
-	if len(there) == 0 {
-		return nil, nil
-	}
-	return []module.Change{{
-		ID: host + "/hold", Host: host, Summary: "put on hold: " + strings.Join(there, ", "), Action: module.Update, Before: []string{}, After: there,
-		Apply: func(ctx context.Context, t module.Target) error {
-			return members.Do(ctx, t, host, transport.Command{Argv: append([]string{"apt-mark", "hold"}, there...), Mutates: true})
-		},
-	}}, nil
 }
 
 func readUpgrade(ctx context.Context, t module.Target, _ upgradeArgs) (upgradeOut, error) {

@@ -91,7 +91,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 		a.compareInstalled(ctx, t)
 		return nil, nil
 	}
-	nodes, err := readNodePackages(ctx, t)
+	nodes, err := a.readNodePackages(ctx, t)
 	if err != nil {
 		return nil, err
 	}
@@ -113,14 +113,14 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 var checkProbes = []transport.Command{packages.Probe(), gates.PreviewProbe}
 
 // readNodePackages reads all hosts of the task in parallel.
-func readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, error) {
+func (a upgradeCheckArgs) readNodePackages(ctx context.Context, t module.Target) ([]packages.Node, error) {
 	return iter.Mapper[inventory.Host, packages.Node]{MaxGoroutines: 64}.MapErr(t.Hosts(), func(h *inventory.Host) (packages.Node, error) {
-		return readNodeForCheck(ctx, t, h.Name)
+		return a.readNodeForCheck(ctx, t, h.Name)
 	})
 }
 
 // readNodeForCheck returns a node's packages as its upgrade will find them, and warns of the node's existing problems.
-func readNodeForCheck(ctx context.Context, t module.Target, host string) (packages.Node, error) {
+func (a upgradeCheckArgs) readNodeForCheck(ctx context.Context, t module.Target, host string) (packages.Node, error) {
 	n := packages.Node{Name: host}
 	conn, err := t.Conn(ctx, host)
 	if err != nil {
@@ -132,6 +132,9 @@ func readNodeForCheck(ctx context.Context, t module.Target, host string) (packag
 	}
 	if n.State, err = packages.Read(results[0]); err != nil {
 		return n, gates.RefuseUnread(host, fmt.Errorf("%s: %w", host, err))
+	}
+	if n.State, err = simulateHolds(ctx, t, host, n.State, a.Hold); err != nil {
+		return n, err
 	}
 	n.State = afterHousekeeping(t, host, n.State)               // as if the planned cleanup had run
 	n.State = minorUpgrade.LimitToRunVersions(t, host, n.State) // with any versions that this run has already recorded

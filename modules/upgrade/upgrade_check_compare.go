@@ -44,7 +44,7 @@ func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) 
 // cannot simulate the upgrade.
 func (a upgradeCheckArgs) laggingPackages(nodes []packages.Node) []packages.Lag {
 	known := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !n.IsNode() || n.Unknown != "" })
-	return packages.Lags(known, slices.Concat(a.Different, a.Hold))
+	return packages.Lags(known, a.Different)
 }
 
 // lagRefusals returns one refusal that lists all vital lags of a node, or nothing.

@@ -122,7 +122,7 @@ func (a upgradeCheckArgs) refreshAndDownload(ctx context.Context, t module.Targe
 // recheck compares the nodes again after a refresh. The node that had the newest lists may now be behind, and is then
 // refreshed too.
 func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
-	nodes, err := readNodePackages(ctx, t)
+	nodes, err := a.readNodePackages(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (a upgradeCheckArgs) recheck(ctx context.Context, t module.Target) error {
 				return err
 			}
 		}
-		if nodes, err = readNodePackages(ctx, t); err != nil {
+		if nodes, err = a.readNodePackages(ctx, t); err != nil {
 			return err
 		}
 	}

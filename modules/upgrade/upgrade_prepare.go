@@ -90,7 +90,7 @@ func (a upgradeArgs) refreshBeforeDownload(
 	if err := refreshLists(ctx, t, host, heading); err != nil {
 		return s, err
 	}
-	return readRefreshed(ctx, t, host)
+	return readRefreshed(ctx, t, host, a.Hold...)
 }
 
 // downloadForLaterHosts runs on the first host of a rolling block. It fetches the packages that packages_download has
@@ -106,7 +106,7 @@ func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target)
 		if !slices.Contains(hosts, *host) {
 			return none, nil
 		}
-		s, err := readPackagesOf(ctx, t, *host)
+		s, err := readPackagesOf(ctx, t, *host, a.Hold...)
 		if err != nil || !a.canDownloadEarly(s) {
 			return none, nil //nolint:nilerr // the host's own upgrade reports the error
 		}

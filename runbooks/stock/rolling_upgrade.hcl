@@ -78,7 +78,7 @@ runbook "rolling_upgrade" {
   argument "hold" { # @remedy
     type        = list(string)
     default     = []
-    description = "Packages to keep at their current version"
+    description = "Packages to keep at their current version; kernel keeps all new kernels out"
     group       = "Packages"
   }
   argument "allow_removals" { # @remedy

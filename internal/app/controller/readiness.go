@@ -47,6 +47,7 @@ func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
 	for _, sch := range UpgradeSchedules(doc, r.Cluster) {
 		r.Runbook, r.Arguments = sch.Runbook, sch.Arguments
 		r.ArgumentsSchedule = sch.Name
+		r.Limit = sch.Limit
 		all = append(all, r)
 	}
 	if len(all) == 0 {
@@ -136,5 +137,8 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 	}
 	called := s.requestOfCall(calledName(call), call)
 	called.ArgumentsSchedule = "" // the arguments are now the script's, not the schedule's
-	return c.loadUpgrade(ctx, called)
+	if s, err = c.loadUpgrade(ctx, called); err == nil {
+		s.book.LimitBuiltIns(doc.ScriptOf(r.Runbook).Hosts)
+	}
+	return s, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 )
 
 // A resume continues a failed or interrupted run under the same ID. This file has its first half: choosing the run,
@@ -140,7 +141,7 @@ func (c *Controller) refuseRolledBack(run journal.Info) error {
 func DescribeRollbacks(run journal.Info, flags string) string {
 	lines := []string{run.Rollbacks.Text(run.ID) + "."}
 	for _, way := range run.Rollbacks.Ways(run.ID, run.Runbook, run.Cluster, run.Upgraded(), SiteFlags(run.Meta)+flags) {
-		lines = append(lines, way.Lead+" "+way.Command)
+		lines = append(lines, way.Lead+" "+suggest.Restrict(way.Command, run.Limit, run.Arguments))
 	}
 	return strings.Join(lines, "\n")
 }

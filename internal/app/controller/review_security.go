@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -75,7 +76,7 @@ func (v review) overdueFixes(missing []health.MissingFix, heldPackages []string,
 	accepted := v.c.AcceptedProblems(v.doc, v.req)
 	schedules := UpgradeSchedules(v.doc, v.req.Cluster)
 	for _, fix := range missing {
-		fix.HeldByArgument = slices.Contains(heldPackages, fix.Package)
+		fix.HeldByArgument = packages.Holds(heldPackages, fix.Package, fix.Installed)
 		missedBefore := v.previous[missingPrefix+fix.Key()]
 		if missedBefore.Holds && isOverdue(fix, missedBefore.Since, now, schedules) && !accepted.Allows(heldBackProblem(fix)) {
 			overdue = append(overdue, fix)

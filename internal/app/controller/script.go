@@ -40,9 +40,10 @@ type scriptRun struct {
 	current *runbooks.Script
 
 	// These fields are set only if another script has called the current one.
-	prefix   string   // starts the names of its steps and tasks, such as "backup/"
-	callers  []string // the chain of called runbooks, for detecting recursion
-	calledIn []string // the callers' Lua steps that enclose the call
+	prefix      string     // starts the names of its steps and tasks, such as "backup/"
+	callers     []string   // the chain of called runbooks, for detecting recursion
+	calledIn    []string   // the callers' Lua steps that enclose the call
+	callerHosts [][]string // the hosts of each caller, which limit built-in runbooks
 }
 
 // scriptPass is the state of one pass.

@@ -47,6 +47,10 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 			if script := doc.ScriptOf(name); script != nil {
 				return s.callScript(ctx, name, script)
 			}
+			book.LimitBuiltIns(s.current.Hosts)
+			for _, hosts := range s.callerHosts {
+				book.LimitBuiltIns(hosts)
+			}
 			rename(book.Steps, name+"/", s.path(ctx, name)+"/")
 			if err := s.bindBlocks(ctx, engine.RollingBlocks(book.Steps)); err != nil {
 				return nil, err
@@ -65,6 +69,7 @@ func (s *scriptRun) callScript(ctx context.Context, name string, script *runbook
 	}
 	inner := *s
 	inner.current = script
+	inner.callerHosts = append(slices.Clone(s.callerHosts), s.current.Hosts)
 	inner.callers = append(slices.Clone(s.callers), name)
 	inner.prefix = strings.TrimPrefix(s.path(ctx, name), s.book.Name+"/") + "/"
 	if step := lua.StepOf(ctx); step != "" {

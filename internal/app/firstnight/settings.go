@@ -33,7 +33,8 @@ func (s Settings) HCL() string {
 		b.WriteString("\n# Remove this setting when the cluster has a QDevice or a third node.\n" + quorumLoss + " = true\n")
 	}
 	if len(s.guests) > 0 {
-		b.WriteString("\n# Policies for the guests that cannot migrate live.\n")
+		b.WriteString("\n# Policies for the guests that cannot migrate live. A new guest of this kind stops the upgrade until it is listed.\n" +
+			"# To cover all containers, also future ones, set containers = \"restart_container\".\n")
 		b.WriteString("guests = {\n")
 		for _, id := range slices.Sorted(maps.Keys(s.guests)) {
 			fmt.Fprintf(&b, "# %s\n\"%d\" = %q\n", strings.Join(strings.Fields(s.guests[id].comment), " "), id, s.guests[id].policy)

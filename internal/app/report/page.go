@@ -32,6 +32,8 @@ type PageOf struct {
 	Location *time.Location
 	// Flags follow the commands that the report suggests. Site precedes them where one names no run.
 	Flags, Site string
+	// Limit and Arguments are those of the run. A suggested new upgrade repeats them.
+	Limit, Arguments []string
 }
 
 // Page is the report of one run: everything that its events tell, in the order in which people ask. Its JSON form is what
@@ -80,20 +82,21 @@ type Page struct {
 	Nodes     nodestate.Nodes `json:"node_states,omitempty"`
 	Rollbacks rollbacks.Fate  `json:"rollbacks,omitempty"`
 
-	overall     summary.Run
-	update      rollbacks.History
-	superseded  bool            // see WithoutAdvice
-	showsRemedy bool            // the server puts the remedy beside the report
-	changed     map[string]bool // hosts on which something was changed
-	location    *time.Location
-	touched     bool // a change has failed after it may have changed something
-	raw         rawChanges
-	elapsed     time.Duration // 0 while the run has no end
-	flags, site string
-	refused     module.Refusals // those that ended the last attempt
-	rollback    *rollbacks.Report
-	recovery    *salvage.Report
-	hurried     bool // see event.RunStarted.Urgent
+	overall          summary.Run
+	update           rollbacks.History
+	superseded       bool            // see WithoutAdvice
+	showsRemedy      bool            // the server puts the remedy beside the report
+	changed          map[string]bool // hosts on which something was changed
+	location         *time.Location
+	touched          bool // a change has failed after it may have changed something
+	raw              rawChanges
+	elapsed          time.Duration // 0 while the run has no end
+	flags, site      string
+	limit, arguments []string
+	refused          module.Refusals // those that ended the last attempt
+	rollback         *rollbacks.Report
+	recovery         *salvage.Report
+	hurried          bool // see event.RunStarted.Urgent
 }
 
 type (

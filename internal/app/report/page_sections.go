@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 )
 
 // pageSection is a chapter of a page, the same in HTML and in Markdown.
@@ -201,6 +202,7 @@ func (p *Page) errorsSection() pageSection {
 		s.always = true
 		s.Notes = []string{pageClean("Afterwards, " + p.Rollbacks.Text(p.Run) + ".")}
 		for _, way := range p.Rollbacks.Ways(p.Run, p.Runbook, p.Cluster, p.update.Ahead(), p.site+p.flags) {
+			way.Command = suggest.Restrict(way.Command, p.limit, p.arguments)
 			s.Commands = append(s.Commands, "# "+way.Lead, way.Command)
 		}
 	case p.rollback != nil:

@@ -9,12 +9,15 @@ import (
 	"time"
 )
 
-// Terms describes a scheduled run by its runbook, cluster and arguments. An approval covers this text and the
+// Terms describes a scheduled run by its runbook, cluster, limit and arguments. An approval covers this text and the
 // Settings.
 func (s Schedule) Terms() string {
 	text := s.describeWork()
 	if s.Cluster != "" {
 		text += " on " + s.Cluster
+	}
+	if len(s.Limit) > 0 {
+		text += " (only " + strings.Join(s.Limit, ", ") + ")"
 	}
 	if len(s.Arguments) > 0 {
 		text += " with " + strings.Join(slices.Sorted(slices.Values(s.Arguments)), ", ")

@@ -12,6 +12,7 @@ type Schedule struct {
 	Name, Runbook string
 	Cluster       string   // "" if the runbook works on hosts alone
 	Arguments     []string // NAME=VALUE
+	Limit         []string // the hosts that a run may change; nil for all
 	Enabled       bool
 	// Drift compares instead of applying. Undeclared makes that include the objects that no task declares.
 	Drift, Undeclared bool

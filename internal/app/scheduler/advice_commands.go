@@ -18,6 +18,9 @@ import (
 // applyCommand is the command that runs a schedule's runbook on some clusters, with the values that are in effect here.
 func (s *Scheduler) applyCommand(sch schedule.Schedule, clusters ...string) string {
 	words := []string{"apply", sch.Runbook, "--cluster", shellescape.Quote(strings.Join(clusters, ","))}
+	if len(sch.Limit) > 0 {
+		words = append(words, "--limit", shellescape.Quote(strings.Join(sch.Limit, ",")))
+	}
 	for _, a := range s.Request(sch).Arguments {
 		name, _, _ := strings.Cut(a, "=")
 		if s.doc.SensitiveArgument(sch.Runbook, name) {

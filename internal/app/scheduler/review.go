@@ -67,7 +67,7 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 		return nil
 	}
 	for _, sch := range controller.UpgradeSchedules(s.doc, cluster) {
-		words = append(append(words, sch.Name, sch.Window.String()), sch.Arguments...)
+		words = slices.Concat(words, []string{sch.Name, sch.Window.String()}, sch.Arguments, sch.Limit)
 	}
 	return words
 }

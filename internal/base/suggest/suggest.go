@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
@@ -36,8 +37,34 @@ type command struct{ verb, operand, flags string }
 // Complete gives each command in a text those of some flags that it takes and lacks. Each flag begins with a space, and is
 // quoted for a shell. It is not for the texts of changes, or for what a program has printed.
 func Complete(text, flags string) string {
+	if flags == "" {
+		return text
+	}
+	return replaceFlags(text, func(c command) string { return c.flagsWith(flags) })
+}
+
+// Restrict keeps the commands in a text from doing more than the user has allowed. Those that work node by node get limit, unless the
+// text already says what to do about --limit. An upgrade also gets the NAME=VALUE arguments that it lacks.
+func Restrict(text string, limit, upgradeArguments []string) string {
+	return replaceFlags(text, func(c command) string {
+		nodeByNode := strings.HasPrefix(c.operand, " rolling_") || c.operand == " major_upgrade" || c.operand == " recover"
+		if nodeByNode && len(limit) > 0 && !strings.Contains(text, "--limit") {
+			c.flags += " --limit " + shellescape.Quote(strings.Join(limit, ","))
+		}
+		for _, argument := range slices.Backward(upgradeArguments) { // the last value of an argument counts
+			name, _, _ := strings.Cut(argument, "=")
+			present := strings.Contains(strings.ReplaceAll(c.flags, "'", ""), "--arg "+name+"=")
+			if c.operand == " rolling_upgrade" && !present {
+				c.flags += " --arg " + shellescape.Quote(argument)
+			}
+		}
+		return c.flags
+	})
+}
+
+func replaceFlags(text string, flagsOf func(command) string) string {
 	var out strings.Builder
-	for flags != "" {
+	for {
 		at := start.Compiled().FindStringSubmatchIndex(text)
 		if at == nil {
 			break
@@ -51,7 +78,7 @@ func Complete(text, flags string) string {
 		c.operand = leadingOperand(text)
 		c.flags = flagList.FindString(text[len(c.operand):])
 		text = text[len(c.operand)+len(c.flags):]
-		out.WriteString(c.operand + c.flagsWith(flags))
+		out.WriteString(c.operand + flagsOf(c))
 	}
 	return out.String() + text
 }

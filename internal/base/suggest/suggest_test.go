@@ -28,3 +28,18 @@ func TestCommandsGetTheFlagsThatTheyTake(t *testing.T) {
 		assert.Equal(t, text, Complete(text, all))
 	}
 }
+
+func TestCommandsKeepRestrictions(t *testing.T) {
+	for text, added := range map[string]string{
+		"pxrun apply rolling_upgrade":                  " --limit a,b --arg 'hold=x y'",
+		"pxrun apply rolling_upgrade --arg 'hold=[]'":  " --limit a,b",
+		"To reboot: pxrun apply rolling_reboot":        " --limit a,b",
+		"pxrun apply rolling_reboot --limit a":         "",
+		"without --limit: pxrun apply rolling_restart": "",
+		"pxrun apply cluster_start":                    "",
+	} {
+		restrict := func(text string) string { return Restrict(text, []string{"a", "b"}, []string{"hold=old", "hold=x y"}) }
+		assert.Equal(t, text+added+".", restrict(text+"."))
+		assert.Equal(t, text+added, restrict(restrict(text)))
+	}
+}

@@ -35,7 +35,7 @@ func (s State) surveyKernel() (f findings) {
 		if e.Free >= 0 && e.Free < need {
 			f.add(major.Blocker, "esp:space:"+e.UUID,
 				fmt.Sprintf("the EFI system partition %s has %s free, and the new kernel needs about %s", e.UUID, packages.Bytes(e.Free), packages.Bytes(need)),
-				"pxrun apply rolling_upgrade --arg remove_old_kernels=true")
+				packages.HowToRemoveKernels)
 		}
 	}
 	if s.PinBlocksNewKernels() {

@@ -263,7 +263,7 @@ func (s State) holds(l Limits) Objections {
 		if strings.HasSuffix(strings.TrimSuffix(name, "-signed"), "-pve") {
 			continue // one kernel or its headers: the next has another name
 		}
-		if (slices.Contains(nodePackages, name) || strings.HasPrefix(name, "pve-") || strings.HasPrefix(name, "proxmox-")) && !slices.Contains(l.Holds, name) {
+		if (slices.Contains(nodePackages, name) || strings.HasPrefix(name, "pve-") || strings.HasPrefix(name, "proxmox-")) && !Holds(l.Holds, name, s.Versions[name]) {
 			wrong = append(wrong, name)
 		}
 	}
@@ -331,7 +331,7 @@ func (s State) Warnings(l Limits) []string {
 	}
 	var held []string
 	for _, name := range s.Held {
-		if !slices.Contains(l.Holds, name) {
+		if !Holds(l.Holds, name, s.Versions[name]) {
 			held = append(held, name)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
-// HowToRemoveKernels is a whole command, since tasks that lack the argument advise it too.
+// HowToRemoveKernels is a whole command, since tasks that lack the argument advise it too. The engine adds the user's restrictions.
 const HowToRemoveKernels = "pxrun apply rolling_upgrade --arg remove_old_kernels=true"
 
 // Needs says why a kernel must stay, as the rest of a sentence about it; "" if it may go.
@@ -148,6 +148,6 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 			o.Fix += kernel + " is the previous kernel, "
 		}
 	}
-	o.Fix += "and no other kernel can be removed by " + HowToRemoveKernels
+	o.Fix += "and no other kernel can be removed"
 	return o
 }

@@ -50,6 +50,8 @@ type State struct {
 	Unfinished  []Broken
 	Interrupted bool
 	Held        []string
+	// NewHolds are the packages in Held that the run has yet to put on hold.
+	NewHolds []string
 	// Free are the bytes that are free at /, /boot and the cache of archives, by file system: paths on one share an entry's value.
 	Free map[string]Space
 	// ESPs are the EFI system partitions that kernels are copied to.

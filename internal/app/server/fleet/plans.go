@@ -103,6 +103,7 @@ func (f *Fleet) planRequest(wanted PlanRequest) (r controller.Request, err error
 		_, state, err := f.findSchedule(wanted.Site, wanted.Schedule)
 		r.Runbook, r.Cluster, r.Arguments, r.ArgumentsInFile = state.Runbook, state.Cluster, slices.Concat(state.Arguments, r.Arguments), true
 		r.ArgumentsSchedule = wanted.Schedule
+		r.Limit = state.Limit
 		return r, err
 	case r.Runbook == "" && r.Cluster != "":
 		return r, fail(ErrInvalid, "specify the runbook to plan on cluster %q", r.Cluster)
