@@ -18,7 +18,7 @@ const (
 )
 
 func caller(name, hosts, body string) string {
-	return "runbook \"" + name + "\" {\nhosts = \"" + hosts + "\"\n" + body + "\n}\n"
+	return "runbook \"" + name + "\" {\ncluster = cluster.lab\nhosts = \"" + hosts + "\"\n" + body + "\n}\n"
 }
 
 func byRunbook(site, words string) restriction {
@@ -35,13 +35,13 @@ var restrictions = map[string]restriction{
 	"caller":          byRunbook(caller("mine", "pve1,pve2", callsUpgrade), "mine"),
 	"caller and flag": byRunbook(caller("mine", "!pve3", callsUpgrade), "mine --limit !pve4"),
 	"nested callers":  byRunbook(caller("mine", "!pve3", `task "inner" "i" {}`)+caller("inner", "!pve4", callsUpgrade), "mine"),
-	"script":          byRunbook(caller("mine", "pve1,pve2", "cluster = cluster.lab\nscript = \"up.lua\""), "mine"),
+	"script":          byRunbook(caller("mine", "pve1,pve2", `script = "up.lua"`), "mine"),
 	"nested scripts": byRunbook(
-		caller("mine", "!pve3", "cluster = cluster.lab\nscript = \"outer.lua\"")+caller("inner", "!pve4", `script = "up.lua"`), "mine"),
+		caller("mine", "!pve3", `script = "outer.lua"`)+caller("inner", "!pve4", `script = "up.lua"`), "mine"),
 	"schedule": {limitedSchedule(`[cluster.lab.pve1, "pve2"]`), "schedule plan night", "schedule run night"},
 }
 
-func (c *controller) onSite(code int, words string) string {
+func (c *controller) expectLine(code int, words string) string {
 	c.w.t.Helper()
 	return c.expect(code, append(strings.Fields(words), "-i", c.w.path("site.hcl"))...)
 }
@@ -70,7 +70,7 @@ func TestScenarioRestrictionsAreKept(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r.play(t, stoppingHook("rolling_upgrade", "after_upgrade", "false"), func(w *world, c *controller) {
 				before := w.restrictedState()
-				c.onSite(partly, r.apply+" --auto-approve")
+				c.expectLine(partly, r.apply+" --auto-approve")
 				require.Equal(w.t, before, w.restrictedState())
 
 				for _, node := range w.shape.names() {
@@ -81,7 +81,7 @@ func TestScenarioRestrictionsAreKept(t *testing.T) {
 				require.Equal(w.t, nineNext, w.version("pve1", "pve-manager"))
 				require.Equal(w.t, nineNext, w.version("pve2", "pve-manager"))
 
-				c.onSite(done, r.apply+" --auto-approve")
+				c.expectLine(done, r.apply+" --auto-approve")
 				require.Equal(w.t, before, w.restrictedState())
 			})
 		})
@@ -94,7 +94,7 @@ func TestScenarioAdviceKeepsRestrictions(t *testing.T) {
 			r.play(t, "", func(w *world, c *controller) {
 				_, err := w.lab.AddFault(lab.Fault{Kind: "boot-full", Target: "pve2"})
 				require.NoError(w.t, err)
-				commands := slices.DeleteFunc(strings.Split(c.onSite(refused, r.plan), "\n"), func(line string) bool {
+				commands := slices.DeleteFunc(strings.Split(c.expectLine(refused, r.plan), "\n"), func(line string) bool {
 					return !strings.Contains(line, "pxrun apply rolling_upgrade")
 				})
 				require.NotEmpty(w.t, commands)
@@ -123,14 +123,14 @@ func TestRestrictionsThatCannotBeKeptAreRefused(t *testing.T) {
 	}
 }
 
-func TestThePlanAppliesANewHold(t *testing.T) {
+func TestScenarioThePlanAppliesANewHold(t *testing.T) {
 	onSmallSite(t, shape{nodes: 3, pve: nine}, func(w *world, c *controller) {
 		for _, node := range w.shape.names() {
 			w.must(node, "apt-get update")
 		}
 		const newKernel = `proxmox-kernel-\S+-pve`
-		require.Regexp(w.t, newKernel, c.onSite(done, "plan rolling_upgrade -v"))
-		out := c.onSite(done, "plan rolling_upgrade -v --arg hold=kernel,nosuch")
+		require.Regexp(w.t, newKernel, c.expectLine(done, "plan rolling_upgrade -v"))
+		out := c.expectLine(done, "plan rolling_upgrade -v --arg hold=kernel,nosuch")
 		require.NotRegexp(w.t, newKernel, out)
 		require.Contains(w.t, out, "matches nosuch")
 		require.Empty(w.t, w.must("pve1", "apt-mark showhold; ls /tmp"))
