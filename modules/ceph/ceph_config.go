@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -137,7 +138,7 @@ exec ` + ceph.Concurrent + ` "$@" -f json`
 	if out == "elsewhere" {
 		return fmt.Errorf("%s has no connection to a monitor: %w", s.Node, existing.ErrElsewhere)
 	}
-	return json.Unmarshal([]byte(out), answer)
+	return json.Unmarshal([]byte(unread.FiniteJSON(out)), answer)
 }
 
 // defineKind makes a module of a kind whose objects the monitors keep. kind gets the world of one plan; nil in an import.

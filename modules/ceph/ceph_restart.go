@@ -110,6 +110,9 @@ func (a restartArgs) glance(ctx context.Context, t module.Target, host string) g
 	}
 	notes := string(answers.Get("ceph_notes").Text)
 	old, err := oldcode.Of(answers)
+	if why := answers.Missing("ceph_notes"); why != "" {
+		err = errors.New(why)
+	}
 	g := glance{host: host, err: err, noted: strings.Contains(notes, `"`+ceph.NotePrefix)}
 	for _, p := range old.Needing(oldcode.Ceph) {
 		if p.Program || a.Libraries {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -57,7 +58,7 @@ func askMonitors(ctx context.Context, t module.Target, host, what string, into a
 	argv := []string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10", "mon", what, "-f", "json"}
 	r, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Timeout: statusTimeout})
 	if err == nil {
-		err = json.Unmarshal(r.Stdout, into)
+		err = json.Unmarshal([]byte(unread.FiniteJSON(r.Out())), into)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: ceph mon %s: %s", host, what, said(err))

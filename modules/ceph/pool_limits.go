@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -227,7 +228,7 @@ func (w *world) readLimit(ctx context.Context, t module.Target) (int, error) {
 		printed, err := answer(ctx, t, w.actor(), "tell", leader, "config", "get", limitSetting)
 		var values map[string]string
 		if err == nil {
-			err = json.Unmarshal([]byte(printed), &values)
+			err = json.Unmarshal([]byte(unread.FiniteJSON(printed)), &values)
 		}
 		if err != nil {
 			return 0, fmt.Errorf("%s: ceph tell %s config get %s: %s", w.actor(), leader, limitSetting, said(err))

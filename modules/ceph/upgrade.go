@@ -242,6 +242,9 @@ func (u *upgrade) okToStop(ctx context.Context, t module.Target, batch []ceph.Pr
 	if _, reason, ok := strings.Cut(r.Out(), "Error "); ok {
 		why, _, _ = strings.Cut(reason, "\n")
 	}
+	if !ceph.RefusesStop(why) {
+		return fmt.Errorf("no answer from ceph %s: %s", strings.Join(question, " "), why)
+	}
 	return fmt.Errorf("%w: ceph %s: %s", errNeeded, strings.Join(question, " "), why)
 }
 

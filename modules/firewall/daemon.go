@@ -46,7 +46,7 @@ func readNode(ctx context.Context, t module.Target, host string) (node, error) {
 	if err != nil {
 		return node{}, err
 	}
-	answers, err := frame.Ask(ctx, conn, nodeProbe())
+	answers, err := frame.InTime(frame.Ask(ctx, conn, nodeProbe()))
 	if err != nil {
 		return node{}, err
 	}

@@ -109,7 +109,7 @@ func watchdogOn(ctx context.Context, t module.Target, host string) (watchState, 
 	if err != nil {
 		return w, err
 	}
-	answers, err := frame.Ask(ctx, conn, watchdogProbe)
+	answers, err := frame.InTime(frame.Ask(ctx, conn, watchdogProbe))
 	if err != nil {
 		return w, fmt.Errorf("%s: %w", host, err)
 	}

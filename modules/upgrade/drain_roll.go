@@ -87,6 +87,12 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if !provesAll {
 		blocks = standing(p, len(r.Away) > 0)
 	}
+	if unread := w.refuseUnreadNodes(s, blocks); len(unread) > 0 {
+		return withReason(module.Course{Order: c.Order, Refusals: unread, Why: unread.Error()}, r, p), nil
+	}
+	if provesAll && len(w.Unread) > 0 { // each unread file is an obstacle, and those of the guests may only follow from it
+		blocks = lists.Filter(blocks, func(b rolling.Block) bool { return b.Guest == "" })
+	}
 	c.Refusals = w.successors.refuse(blocks)
 	if provesAll {
 		p = withoutOptionalDrains(p, s.Nodes)

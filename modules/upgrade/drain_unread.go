@@ -7,9 +7,12 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -36,6 +39,33 @@ func (w *world) refuseUnparsed(block module.Roll) module.Refusals {
 			if ofRecord, found := errors.AsType[*module.Refusal](n.Err); found {
 				refusals = append(refusals, ofRecord)
 			}
+		}
+	}
+	return refusals
+}
+
+// refuseUnreadNodes returns a refusal for each online node that could not be read, to replace the obstacles of a simulation.
+// No guest can migrate to such a node, so the obstacles would advise policies that no guest needs.
+func (w *world) refuseUnreadNodes(s rolling.Situation, obstacles []rolling.Block) (refusals module.Refusals) {
+	excused := slices.Concat(s.Away, s.Failed)
+	if !slices.ContainsFunc(obstacles, rolling.Block.LacksFacts) {
+		excused = append(excused, s.Tolerated...)
+	}
+	for _, name := range without(w.Names(), excused) {
+		refuse := func(check, saw, fix string) {
+			refusals = append(refusals, &module.Refusal{
+				Host: name, Gate: "the cluster state is unknown", Saw: saw, Want: "a node that pxrun can read", Fix: fix,
+				Problem: checks.Problem{Check: check, Node: name}.Name(),
+			})
+		}
+		switch n := w.Nodes[name]; {
+		case len(obstacles) == 0 || !w.Online(name):
+		case n == nil:
+			refuse("inventory", name+" is a cluster member but is not in the site", "add the node to the site. To leave it out of a run, use --limit")
+		case n.NotUnderstood.Err() != nil:
+			refusals = append(refusals, refuseOutput(name, n.NotUnderstood)...)
+		case n.Err != nil:
+			refuse("reachable", transport.Explain(n.Err), "try again when the node responds")
 		}
 	}
 	return refusals

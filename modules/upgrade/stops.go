@@ -193,6 +193,7 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 		if questions == 2 && answer.OK {
 			answer = answers[i][1] // the one that says no, if there is one
 		}
+		answer.Unanswered = !answer.OK && !ceph.RefusesStop(answer.Said)
 		c.Stop = append(c.Stop, answer)
 	}
 	if !ended {

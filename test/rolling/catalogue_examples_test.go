@@ -57,7 +57,7 @@ var examples = []example{
 	{name: "esp:pve#:3C2A-91F4", story: mustBeFixed, cause: byFault("esp-full", "")},
 	{name: "locked:vm103", story: mustBeFixed, cause: byFault("guest-lock", "103:snapshot")},
 	{name: "sshd:pve#", story: mustBeFixed, cause: byFault("no-forwarding", "")},
-	{name: "reachable:pve#", story: mustBeFixed, cause: byFault("sshd-refuse", ""), shape: withoutGuests, alsoNamed: "votes:pve1 votes:pve3"},
+	{name: "reachable:pve#", story: mustBeFixed, cause: byFault("sshd-refuse", ""), shape: withoutGuests},
 
 	{name: "unique:pve#:machine-id", story: onlyWarnsInThePlan, cause: copyMachineID, planOnly: true},
 	{name: "certificate:pve#+expired", story: onlyInforms, cause: expireCertificate},

@@ -24,11 +24,11 @@ runbook "own" {
 
 		w.must("pve1", `printf '#!/bin/sh\ncase "$*" in *update) echo "E: no mirror" >&2; exit 100;; esac\nexec /usr/bin/apt-get "$@"\n' \
 			>/usr/local/bin/apt-get; chmod +x /usr/local/bin/apt-get`)
-		out := ann.expect(done, "apply", "own", "-i", site, "--auto-approve")
-		require.Contains(t, out, "updates of the last hour may be missing: no mirror")
-		require.Contains(t, out, aged)
+		code, out := ann.run("apply", "own", "-i", site, "--auto-approve")
+		require.NotEqual(t, done, code, out)
+		require.Contains(t, out, "no mirror")
 
-		w.must("pve1", "rm /usr/local/bin/apt-get")
+		w.must("pve1", "rm /usr/local/bin/apt-get; touch /var/lib/apt/lists")
 		ann.expect(done, "apply", "own", "-i", site, "--auto-approve")
 		require.Equal(t, "9.2.50", w.version("pve1", "pve-manager"))
 	})

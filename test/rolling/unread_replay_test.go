@@ -40,13 +40,18 @@ var replayedReads = strings.Fields("boot_packages users ha_manager joining subsc
 var replayedCommands = regexp.MustCompile(`^GET /nodes/pve1/qemu(/100/migrate)? |^# (locate the servers|the record of)|` +
 	`(?s:^ .*(/var/lib/pxrun/(reboot|rolling.json)|ok-to-stop))`)
 
-func TestScenarioUnreadAnswersBecomeNoOtherProblem(t *testing.T) {
+func recordReport(t *testing.T) doctor.Report {
+	t.Helper()
 	file := t.TempDir() + "/report.json"
 	onSmallSite(t, three(withEveryStorage), func(w *world, c *controller) {
 		w.must("pve1", useBootTool+" && apt-get update")
 		c.expect(0, "doctor", w.path("site.hcl"), "--report", file)
 	})
-	report := reportkit.Load(t, file)
+	return reportkit.Load(t, file)
+}
+
+func TestScenarioUnreadAnswersBecomeNoOtherProblem(t *testing.T) {
+	report := recordReport(t)
 	isNew := func(name string) bool { return !slices.Contains(report.Problems, name) }
 	var replayed []string
 	for i, read := range report.Reads {

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
 // Plan shows all that a run would do: one paragraph a task, changes that are alike on several hosts once.
@@ -152,7 +153,14 @@ func planHosts(p *engine.Plan) []string {
 func problemsOf(plan *engine.Plan, merge bool) (problems []Problem) {
 	add := func(host, text string, r *module.Refusal) {
 		// A host that cannot be reached fails every task in the same way.
-		if !slices.ContainsFunc(problems, func(p Problem) bool { return p.Host == host && p.Text == text }) {
+		if r != nil && remedy.IsUnreadNode(r) {
+			problems = slices.DeleteFunc(problems, func(p Problem) bool { return p.Host == host && p.refusal == nil })
+		}
+		repeats := func(p Problem) bool {
+			isUnread := p.refusal != nil && remedy.IsUnreadNode(p.refusal)
+			return p.Host == host && (p.Text == text || isUnread)
+		}
+		if !slices.ContainsFunc(problems, repeats) {
 			problems = append(problems, Problem{host, text, r})
 		}
 	}

@@ -28,7 +28,7 @@ func Readiness(w io.Writer, r health.Report, l Look) error {
 	for _, a := range readinessBelowFindings(r) {
 		lines = append(lines, "")
 		lines = append(lines, l.beside(l.paint(strong, "Readiness:")+" ", readinessRoles[a.State], a.Summary())...)
-		lines = append(lines, l.findings(obstacleFindings(a))[1:]...)
+		lines = append(lines, l.findings(withoutReportedNodes(obstacleFindings(a), r))[1:]...)
 		for line := range strings.Lines(l.Advice(a.SiteRemedy())) {
 			lines = append(lines, Clean(strings.TrimSuffix(line, "\n")))
 		}
@@ -37,6 +37,15 @@ func Readiness(w io.Writer, r health.Report, l Look) error {
 		return nil
 	}
 	return writeLines(w, lines)
+}
+
+// withoutReportedNodes removes the obstacles about unread nodes that the health report has shown.
+func withoutReportedNodes(obstacles []pve.Finding, r health.Report) []pve.Finding {
+	return slices.DeleteFunc(obstacles, func(o pve.Finding) bool {
+		return slices.ContainsFunc(r.Findings, func(f pve.Finding) bool {
+			return f.Name == o.Name && (f.Check == "reachable" || f.Check == "inventory")
+		})
+	})
 }
 
 // readinessBelowFindings does not repeat the fix of an incident that the health report has shown.

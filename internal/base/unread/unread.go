@@ -16,12 +16,14 @@ const ReportCommand = "pxrun doctor --report FILE"
 // maxLine is the number of characters that a message quotes.
 const maxLine = 120
 
-// Error says that a program has answered, or a file was read, and that the content has an unknown form.
+// Error says that the output of a program or the content of a file has an unknown form, or could not be read.
 type Error struct {
 	// Program is the command without its variable arguments, or the path of the file.
 	Program string
 	// Line is the first line that was not understood. It is empty if expected output is missing.
 	Line string
+	// Failed says that the program has reported an error or timed out. Line is then the reason.
+	Failed bool
 }
 
 var (
@@ -38,9 +40,24 @@ func Output(program, text string) *Error {
 	return &Error{Program: program, Line: strings.TrimSpace(line)}
 }
 
+var stringOrNonFinite = lazy.Compile(`"(?:[^"\\\n]|\\.)*"|-?\b(?:inf|nan)\b`)
+
+// FiniteJSON replaces the bare words inf and nan with null. Ceph prints them after a division by zero.
+func FiniteJSON(text string) string {
+	if json.Valid([]byte(text)) {
+		return text
+	}
+	return stringOrNonFinite.ReplaceAllStringFunc(text, func(token string) string {
+		if token[0] == '"' {
+			return token
+		}
+		return "null"
+	})
+}
+
 // DecodeJSON decodes the output of a program, or returns an *Error.
 func DecodeJSON(program string, text []byte, into any) error {
-	if json.Unmarshal(text, into) != nil {
+	if json.Unmarshal(text, into) != nil && json.Unmarshal([]byte(FiniteJSON(string(text))), into) != nil {
 		return Output(program, string(text))
 	}
 	return nil
@@ -48,6 +65,9 @@ func DecodeJSON(program string, text []byte, into any) error {
 
 // Summary is the message without the advice.
 func (e *Error) Summary() string {
+	if e.Failed {
+		return fmt.Sprintf("%s gave no complete answer: %.*q", e.Program, maxLine, e.Line)
+	}
 	source := "the output of "
 	if strings.HasPrefix(e.Program, "/") {
 		source = "the content of "
@@ -55,4 +75,9 @@ func (e *Error) Summary() string {
 	return fmt.Sprintf("pxrun does not understand %s%s: %.*q", source, e.Program, maxLine, e.Line)
 }
 
-func (e *Error) Error() string { return e.Summary() + " (to report this, run " + ReportCommand + ")" }
+func (e *Error) Error() string {
+	if e.Failed {
+		return e.Summary()
+	}
+	return e.Summary() + " (to report this, run " + ReportCommand + ")"
+}

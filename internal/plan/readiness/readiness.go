@@ -77,7 +77,8 @@ type Warning struct {
 // the others may be consequences. Otherwise it returns all that do not end by themselves.
 func Lasting(refused module.Refusals) module.Refusals {
 	if unread := lists.Filter(refused, remedy.IsUnreadNode); len(unread) > 0 {
-		return unread
+		slices.SortStableFunc(unread, func(a, b *module.Refusal) int { return cmp.Compare(a.Problem, b.Problem) })
+		return slices.CompactFunc(unread, func(a, b *module.Refusal) bool { return a.Problem == b.Problem })
 	}
 	return lists.Filter(refused, func(r *module.Refusal) bool { return !checks.EntryFor(r.Problem).Transient })
 }

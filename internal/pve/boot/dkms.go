@@ -98,6 +98,12 @@ func MissingDrivers(answers frame.Answers, running, other string) ([]major.Findi
 	s, err := parse(answers, DriverReads())
 	s.Running = running
 	s.Pin = other
+	if s.unread.Has("boot_dkms") {
+		return []major.Finding{{
+			Name: unreadPrefix + "dkms", Kind: major.Decision, Text: "cannot read the DKMS modules of kernel " + other,
+			Advice: "fix the errors of dkms status",
+		}}, err
+	}
 	return lists.Filter(s.proveDrivers(), func(f major.Finding) bool { return f.Kind != major.Note }), err
 }
 

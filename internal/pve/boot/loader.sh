@@ -1,7 +1,8 @@
 if [ -d /sys/firmware/efi ]; then
 echo uefi
 echo "machine $(uname -m)"
-efibootmgr -v 2>/dev/null | sed 's/^/firmware /'
+# The status 2 means that the firmware offers no EFI variables.
+{ efibootmgr -v 2>/dev/null || case $? in 2 | 127) ;; *) echo "error: cannot list the boot entries" ;; esac; } | sed 's/^/firmware /'
 echo "started $(cat /sys/firmware/efi/efivars/LoaderInfo-* 2>/dev/null | tr -cd 'A-Za-z0-9 .-')"
 fi
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then

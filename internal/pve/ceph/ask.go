@@ -1,19 +1,32 @@
 package ceph
 
-import "github.com/pxrun/pxrun/internal/pve/frame"
+import (
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+)
 
 // AskFunctions defines two shell functions. q asks Ceph one question, with a time limit. settled does the same, and asks again for
 // half a minute while Ceph answers EAGAIN: a manager that has just taken over knows no placement group yet.
+// It also repeats a first question that times out, as on a busy node.
 const AskFunctions = `q() { timeout -k 2 15 ceph --connect-timeout 10 "$@" 2>&1 </dev/null; }
 settled() {
 	for pause in 1 2 4 8 15 0; do
 		said=$(q "$@"); status=$?
-		[ "$status" = 11 ] || break
+		case $status,$pause in 11,* | 124,1 | 137,1) ;; *) break ;; esac
 		sleep "$pause"
 	done
+	case $status in 124 | 137) said="no response within 15 s" ;; esac
 	printf '%s\n' "$said"; return "$status"
 }
 `
+
+// RefusesStop reports whether the reason of a failed ok-to-stop is Ceph's "no". Any other failure is no answer.
+func RefusesStop(reason string) bool { return stopRefusal.MatchString(reason) }
+
+var stopRefusal = lazy.Compile(`EBUSY|EAGAIN|\bexit 16\b|"ok_to_stop":false`)
+
+// UnansweredRemedy is the advice for an ok-to-stop without an answer.
+const UnansweredRemedy = "check the load of the nodes and that a Ceph manager is active, then try again"
 
 // Concurrent starts a question that runs beside others. Each starts an interpreter that needs most of a second of processor time, so
 // on a busy node they delay each other. The limit allows for that; silent monitors are still noticed after that of the connection.

@@ -113,7 +113,7 @@ func (a *answerReader) decode(name string, into any) {
 	default:
 		// Some answers span lines whatever the format.
 		start := max(0, strings.Index(body, "\n"+string(JSONOf(body))))
-		if err := json.NewDecoder(strings.NewReader(body[start:])).Decode(into); err != nil {
+		if err := json.NewDecoder(strings.NewReader(unread.FiniteJSON(body[start:]))).Decode(into); err != nil {
 			a.err = fmt.Errorf("query %q: %w", name, unread.Output("ceph", body[start:]))
 		}
 	}

@@ -48,6 +48,8 @@ type form struct {
 	exit int
 	// partial says that the rest of the answer remains usable.
 	partial bool
+	// optional says that a failure is only a warning, because other checks cover the same risk.
+	optional bool
 }
 
 type entry struct {
@@ -82,7 +84,7 @@ func (s Script) uses(e entry) bool {
 func (s Script) Knows(read string) bool { return slices.ContainsFunc(byRead()[read], s.uses) }
 
 // Judge returns an answer without the warnings that would disturb its parser, and the output in it that is not understood.
-// It leaves the answer of a failed command alone.
+// It leaves the answer of a failed command to Failure.
 func (s Script) Judge(read string, exit int, answer []byte) (clean []byte, found List) {
 	for _, e := range byRead()[read] {
 		answered := exit == 0 || exit == e.exit
@@ -91,7 +93,7 @@ func (s Script) Judge(read string, exit int, answer []byte) (clean []byte, found
 		}
 		text, unknown := e.shape(string(answer))
 		if unknown != "" {
-			found = append(found, Unread{Error: unread.Output(e.program, unknown), Read: read, Weight: e.weight, Partial: e.partial, hides: e.hides})
+			found = append(found, e.unread(read, unknown))
 		} else if len(text) != len(answer) {
 			answer = []byte(text)
 		}
@@ -124,6 +126,9 @@ func (u Unread) Saw() string { return "unread output: " + u.Summary() }
 
 // Remedy tells the user what to do. For essential output, it also says why pxrun cannot go on.
 func (u Unread) Remedy() string {
+	if u.Failed {
+		return "run this command on the node, and fix the cause if it fails or hangs: " + u.Look()
+	}
 	if u.Weight == Essential {
 		return remedy + ". This problem cannot be accepted, because pxrun would have to guess the facts that it acts on"
 	}

@@ -3,6 +3,7 @@ package forms
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -116,4 +117,42 @@ func TestOnlyEssentialOutputExplainsWhyItCannotBeAccepted(t *testing.T) {
 	err := CephStops("changed")
 	assert.Contains(t, EssentialUnreadIn(err)[0].Remedy(), "guess")
 	assert.Equal(t, remedy, AcceptableUnreadIn(err)[0].Remedy())
+}
+
+func TestAFailedReadIsUnread(t *testing.T) {
+	for read := range byRead() {
+		if slices.Contains(reportedByReader, read) {
+			continue
+		}
+		assert.Len(t, anyScript.Failure(read, 124, nil), 1, read)
+		assert.Len(t, anyScript.Failure(read, 137, []byte("cat: a: No such file or directory\n")), 1, read)
+		assert.Len(t, anyScript.Failure(read, 5, []byte("cat: a: Input/output error\n")), 1, read)
+	}
+	for _, read := range slices.Concat(reportedByReader, answeredByStatus) {
+		assert.True(t, anyScript.Knows(read), read)
+	}
+}
+
+func TestAbsenceIsAnAnswer(t *testing.T) {
+	for text, isAnswer := range map[string]bool{
+		"cat: /proc/mdstat: No such file or directory":                                  true,
+		"timeout: failed to run command 'chronyc': No such file or directory":           true,
+		"sh: 4: chronyc: not found":                                                     true,
+		"506 Cannot talk to daemon":                                                     true,
+		"Failed to connect to bus: No such file or directory":                           false,
+		"systemctl: error while loading shared libraries: a: No such file or directory": false,
+		"": false,
+	} {
+		assert.Equal(t, isAnswer, anyScript.Failure("h_failed", 1, []byte(text)) == nil, text)
+	}
+}
+
+func TestAnErrorOfDKMSCutsItsListShort(t *testing.T) {
+	const listed = "a/1, 6.8, x86_64: installed\n"
+	assert.Empty(t, unreadIn("boot_dkms", "Deprecated feature: REMAKE_INITRD (/a/dkms.conf)\n"+listed))
+	for _, rest := range []string{"", listed} {
+		found := unreadIn("boot_dkms", "Error! Could not locate dkms.conf file.\n"+rest)
+		require.Len(t, found, 1)
+		assert.True(t, found[0].Failed)
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
 // document is one JSON value that has the required members. Lines around the value are removed.
@@ -14,7 +16,7 @@ import (
 // member. "=a|b" after the path lists the known words, and "=#" requires a number.
 func document(requirements ...string) shape {
 	return func(text string) (string, string) {
-		root, source := findJSON(text)
+		root, source := findJSON(unread.FiniteJSON(text))
 		if source == "" {
 			return text, firstContent(text)
 		}

@@ -69,13 +69,14 @@ func packageForms() []form {
 func bootForms() []form {
 	menu := sections("file @loader the EFI", "file ", before("|firmware ", prefixed("|", some(`^\s*(menuentry|set|default|timeout)\s`))))
 	const driver = `^[^\s/,]+[/,] ?\S.*: (added|built|installed|broken)`
-	drivers := all(some(driver+`|^Error! `), where(`^[^\s/,]+/\S+, .*: `, driver))
+	// dkms 3.0.10 stops at a module without a valid dkms.conf, prints the modules before it, and exits with 0.
+	drivers := all(where(`^Error! `, `^$`), some(driver), where(`^[^\s/,]+/\S+, .*: `, driver))
 	unit := prefixed("unit ", some(`^(enabled|linked|alias|masked|static|indirect|disabled|generated|transient|bad|not-found)`))
 	return []form{
 		{reads: "boot_kernel", program: "uname -r", weight: Essential, shape: all(some(`^\d+\.\d`), rows(`^(\d+\.\d|\S+$)`)), hides: "reboot:"},
 		{reads: "boot_since", program: "/proc/stat", weight: Essential, shape: some(`^btime \d+`), hides: "reboot:unread"},
 		{reads: "boot_files kernel_sizes", program: "ls /boot", weight: Essential, shape: rows(`^(\d+ )?/boot/`), hides: "reboot:unread"},
-		{reads: "boot_needrestart", program: "needrestart -b -r l", weight: Essential, shape: some(`^NEEDRESTART-`)},
+		{reads: "boot_needrestart", program: "needrestart -b -r l", weight: Essential, shape: some(`^NEEDRESTART-`), optional: true},
 		{reads: "boot_choice", program: "grub-fstest", shape: menu, partial: true},
 		{reads: "boot_staged", program: "systemctl is-enabled networking", shape: unit, partial: true, hides: "next_boot:network:service"},
 		{reads: "boot_cards", program: "udevadm test-builtin", shape: reported("udevadm"), partial: true, hides: "next_boot:nic:"},

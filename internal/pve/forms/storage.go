@@ -57,7 +57,7 @@ func storageForms() []form {
 		{reads: "h_ceph", program: "ceph -s -f json", weight: Essential, shape: before("#", document(cephHealth, "health.checks?.*")), hides: ofCeph},
 		{reads: "h_ceph", program: "ceph versions", shape: sections("#versions", "#", some(`"ceph version \d`)), partial: true},
 		{reads: "h_ceph", program: "ceph osd dump -f json", weight: Minor, shape: sections("#osdmap", "#", osds), partial: true},
-		{reads: "boot_ceph", program: "ceph versions", shape: some(`"ceph version \d`)},
+		{reads: "boot_ceph", program: "ceph versions", shape: some(`"ceph version \d`), optional: true},
 		{reads: "osds+well_failed", program: "ceph osd dump -f json", weight: Essential, shape: osds},
 		{reads: "ceph+keyring", program: "ceph -s -f json", weight: Essential, shape: some(`^#`), hides: ofCeph},
 		question("status", "ceph -s -f json", status),

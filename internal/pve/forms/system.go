@@ -1,8 +1,8 @@
 package forms
 
 const (
-	activeState = `^ActiveState=(active|inactive|failed|activating|deactivating|reloading|refreshing|maintenance)$`
-	journal     = "h_journal i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
+	activeState     = `^ActiveState=(active|inactive|failed|activating|deactivating|reloading|refreshing|maintenance)$`
+	journalSearches = "i_boots i_units i_containers i_ends i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
 )
 
 // systemForms are those of the kernel, systemd and Debian's tools.
@@ -47,7 +47,7 @@ func systemForms() []form {
 			reads: "time+id time+well_failed", program: "chronyc -c tracking",
 			shape: value(`^([^,]*,){4}[-+]?[\d.]+,([^,]*,){8}(Normal|Insert second|Delete second|Not synchronised)(,|$)`),
 		},
-		{reads: journal, program: "journalctl -n 1 -o json", shape: entries},
+		{reads: "h_journal " + journalSearches, program: "journalctl -n 1 -o json", shape: entries},
 		{reads: "i_boot_errors", program: "journalctl -n 1 -o json", weight: Minor, shape: entries, partial: true},
 		{reads: "h_sshd", program: "sshd -T", shape: sections("@ ", "@ ", some(`(?i)^(port|permit\w+|\w+forwarding) \S`))},
 		{reads: "h_cert", program: "openssl x509 -enddate", shape: value(`^notAfter=\w{3} +\d+ [\d:]+ \d+ GMT$`), hides: "certificate:unread"},

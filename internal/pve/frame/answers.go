@@ -21,7 +21,7 @@ const absent = -1
 const longestReason = 2 << 10
 
 // Hung reports whether the read was ended by its time limit: a process that waits for a wedged pmxcfs, mostly.
-func (a Answer) Hung() bool { return a.RC == 124 || a.RC == 137 }
+func (a Answer) Hung() bool { return forms.TimedOut(a.RC) }
 
 // Found is the text of a read of something that may be missing: nil without a reason if it is. why says that it is there, or
 // may be, and could not be read: what rests on it is not known.

@@ -21,10 +21,13 @@ func judge(raw map[string]Answer) Answers {
 			a.corrected[name] = Answer{Text: clean, RC: answer.RC}
 		}
 		a.unknown = append(a.unknown, found...)
+		if raw["pmxcfs"].RC == 0 { // a broken pmxcfs fails many reads, and is reported once
+			a.unknown = append(a.unknown, forms.Script(a.Has).Failure(name, answer.RC, answer.Text)...)
+		}
 	}
 	slices.SortStableFunc(a.unknown, func(x, y forms.Unread) int { return cmp.Compare(x.Read, y.Read) })
 	return a
 }
 
-// NotUnderstood lists the output that has an unknown form.
+// NotUnderstood lists the output that has an unknown form, and the reads that have failed.
 func (a Answers) NotUnderstood() forms.List { return a.unknown }

@@ -63,7 +63,7 @@ func (r rereading) removeWarnings(ctx context.Context, c transport.Command, resu
 	replacements := map[string]Answer{}
 	for _, u := range unknown {
 		answer, made := second[u.Read]
-		if !made || answer.RC != first[u.Read].RC {
+		if !made || u.Failed || answer.RC != first[u.Read].RC {
 			continue
 		}
 		// Some scripts ignore the status of a program. Its error must not turn into an empty, healthy answer.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,6 +32,16 @@ func Split(r transport.Result) (Answers, error) {
 		return Answers{}, err
 	}
 	return judge(all), nil
+}
+
+// InTime wraps Ask or Split, and fails if a read has timed out. It is for callers that take an exit status for a yes or no.
+func InTime(answers Answers, err error) (Answers, error) {
+	for _, name := range slices.Sorted(maps.Keys(answers.byName)) {
+		if answers.Get(name).Hung() {
+			return Answers{}, errors.New(answers.Missing(name))
+		}
+	}
+	return answers, err
 }
 
 // Stored splits a file into which an Unbuffered script has printed. If the script was killed, the reads that it had

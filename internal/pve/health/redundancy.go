@@ -19,7 +19,7 @@ systemctl -q is-active multipathd || exit 0
 exec multipathd show paths raw format "%w|%t|%T"`)
 	bondsRead = script("h_bonds", `set -- /proc/net/bonding/*
 [ ! -e "$1" ] || grep -hsE "^[[:space:]]*(iface|(bond[-_])?slaves)[[:space:]]" /etc/network/interfaces /etc/network/interfaces.d/*
-[ ! -e /run/openvswitch/ovs-vswitchd.pid ] || ovs-appctl -T 3 bond/show
+[ ! -e /run/openvswitch/ovs-vswitchd.pid ] || ovs-appctl -T 3 bond/show || exit
 for f in "$@"; do [ ! -e "$f" ] || { echo "@ $f"; cat "$f"; }; done
 exit 0`)
 

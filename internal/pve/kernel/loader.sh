@@ -3,8 +3,14 @@ show() { echo "file @$1"; sed 's/^/|/'; echo; }
 # grub-fstest reads an EFI system partition without mounting it, and so without writing to it.
 # The device of a mounted partition lags behind its files.
 on_esp() {
-	if [ -n "$mounted" ]; then "$1" "$mounted$2"; else grub-fstest "/dev/disk/by-uuid/$u" "$@"; fi 2>/dev/null
+	if [ -n "$mounted" ]; then "$1" "$mounted$2"; else grub-fstest "/dev/disk/by-uuid/$u" "$@" || report_failure "$@"; fi 2>/dev/null
 	echo
+}
+# A menu that cannot be read must not look like an empty one. Other checks report a missing menu or file system.
+report_failure() {
+	case $2 in */grub.cfg | */loader.conf) ;; *) return ;; esac
+	why=$(grub-fstest "/dev/disk/by-uuid/$u" "$@" 2>&1 >/dev/null)
+	case $why in *"not found"* | *"No such file"* | *"unknown filesystem"*) ;; *) echo "error: cannot read $2 $why" ;; esac
 }
 on_boot() { if [ -f "/boot$2" ]; then sed 's/^/|/' "/boot$2" 2>/dev/null; echo; fi; }
 # $1 prints a file, and $2 is the prefix that it gives to each line.

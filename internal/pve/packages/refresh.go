@@ -13,7 +13,7 @@ import (
 const FreshLists = time.Hour
 
 // refreshCommand refreshes lists that count as fresh. Older lists are left to the run, which checks the repositories
-// first. After a failure the lists keep their age.
+// first. After a failure the lists count as old, so that the run tries again and does not report a node as up to date.
 var refreshCommand = transport.Command{
 	Argv: []string{strconv.Itoa(int(FreshLists.Seconds()))}, Mutates: true, Timeout: 3 * time.Minute,
 	Script: `# refresh the package lists
@@ -23,7 +23,7 @@ fetched=$(stat -c %Y ` + listsDir + `)
 if LC_ALL=C timeout -s KILL 120 apt-get -q -o APT::Update::Error-Mode=any update >/dev/null; then
 	exec touch -c ` + listsDir + `
 fi
-touch -c -d "@$fetched" ` + listsDir + `
+touch -c -d "@$((fetched - $1 - 1))" ` + listsDir + `
 exit 1
 `,
 }
@@ -58,7 +58,7 @@ func (r *Refresher) refreshOnce(ctx context.Context, host string, conn transport
 func (r *Refresher) refreshLists(ctx context.Context, host string, conn transport.Conn) error {
 	result, err := conn.Run(ctx, refreshCommand)
 	if err == nil && result.Exit != 0 {
-		r.Warn(host + ": apt-get update failed, so updates of the last hour may be missing: " + Complaint(result.Stderr))
+		r.Warn(host + ": apt-get update failed, so the package lists count as outdated: " + Complaint(result.Stderr))
 	}
 	return err
 }

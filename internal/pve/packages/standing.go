@@ -15,7 +15,8 @@ import (
 // selectionsRead lists the held packages and pve-manager, in lines "SELECTION NAME VERSION".
 var selectionsRead = frame.Read{
 	Name: "selections", Seconds: querySeconds,
-	Command: `sh -c 'dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" | grep -E "^hold |^install pve-manager "; true'`,
+	Command: `sh -c '{ dpkg-query -W -f "\${db:Status-Want} \${Package} \${Version}\n" || echo "error: exit $?"; } |
+grep -E "^error: |^hold |^install pve-manager "; true'`,
 }
 
 func standingReads() []frame.Read {

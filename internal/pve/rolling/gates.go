@@ -187,6 +187,12 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		if a.OK {
 			return said + ", may stop", nil
 		}
+		if a.Unanswered {
+			return "", &Block{
+				Gate: UnknownGate, Problem: ceph.UnavailableProblem().Name(), Saw: "no answer from " + a.Said,
+				Want: "a response from Ceph", Look: "ceph -s", Fix: ceph.UnansweredRemedy,
+			}
+		}
 		no = a.Said
 	}
 	look := "ceph osd ok-to-stop " + m.osdsOf(parts)

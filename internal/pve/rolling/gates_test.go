@@ -70,9 +70,9 @@ func TestCephWhileANodeIsAway(t *testing.T) {
 			c.Unhealthy = []Block{{Gate: CephGate, Saw: "1 pool full", Want: "health", Look: "ceph -s"}}
 		}, "2 of 3 monitors left, may stop", []string{"1 pool full"}},
 		"a monitor is silent":   {func(c *Ceph) { c.Quorum = []string{"pve1", "pve2"} }, "without pve1, only 1 of 3 monitors would be left, 1 short", []string{"pve1: without pve1, only 1 of 3 monitors would be left, 1 short", "pve2: without pve2, only 1 of 3 monitors would be left, 1 short"}},
-		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{[]string{"pve1"}, false, "12 PGs would become offline"} }, "Ceph cannot tolerate stopping pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot tolerate stopping pve1: 12 PGs would become offline"}},
+		"it may not stop":       {func(c *Ceph) { c.Stop[0] = StopAnswer{Nodes: []string{"pve1"}, Said: "12 PGs would become offline"} }, "Ceph cannot tolerate stopping pve1: 12 PGs would become offline", []string{"pve1: Ceph cannot tolerate stopping pve1: 12 PGs would become offline"}},
 		"it was not asked":      {func(c *Ceph) { c.Stop = c.Stop[1:] }, "Ceph cannot tolerate stopping pve1: cannot query Ceph to check that the node can stop", []string{"pve1: Ceph cannot tolerate stopping pve1: cannot query Ceph to check that the node can stop"}},
-		"one answer for all":    {func(c *Ceph) { c.Stop = []StopAnswer{{[]string{"pve1", "pve2", "pve3"}, true, ""}} }, "2 of 3 monitors left, may stop", nil},
+		"one answer for all":    {func(c *Ceph) { c.Stop = []StopAnswer{{Nodes: []string{"pve1", "pve2", "pve3"}, OK: true}} }, "2 of 3 monitors left, may stop", nil},
 		"only pools warn of it": {func(c *Ceph) { c.Warnings = []string{"pool vm has two replicas"} }, "2 of 3 monitors left, may stop", nil},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -28,6 +28,9 @@ func (b Block) weight() weight {
 	case guest.StateUnknown, guest.MoveRefused, guest.JobRemoved:
 		return needsFix
 	default:
+		if b.unreadTarget {
+			return needsFix
+		}
 		return needsStop
 	}
 }
@@ -37,6 +40,9 @@ func (b Block) isCertain() bool {
 	doubts := []guest.Code{guest.UnknownOption, guest.StateUnknown, guest.MoveRefused}
 	return !b.unreadTarget && !slices.Contains(doubts, b.Code)
 }
+
+// LacksFacts reports whether an obstacle may only follow from something that could not be read.
+func (b Block) LacksFacts() bool { return b.unreadTarget || b.Gate == UnknownGate }
 
 // isUnreadTarget reports whether only a failed read keeps guests from a node.
 func (p *place) isUnreadTarget() bool { return p.readFailed && !p.out && !p.drained && !p.maintained }

@@ -53,7 +53,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 		"Ceph lets two go": {5, func(w *world) {
 			w.s.Max.Count = 2
 			w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}, "pve2": {1}, "pve3": {2}}, Stop: []StopAnswer{
-				{[]string{"pve1", "pve2"}, false, "unsafe to stop osd(s)"}, {[]string{"pve1", "pve3"}, true, ""}, {[]string{"pve2"}, true, ""},
+				{Nodes: []string{"pve1", "pve2"}, Said: "unsafe to stop osd(s)"}, {Nodes: []string{"pve1", "pve3"}, OK: true}, {Nodes: []string{"pve2"}, OK: true},
 			}}
 		}, [][]string{{"pve1", "pve3"}, {"pve2", "pve4"}, {"pve5"}}, "the batch size is limited to 2"},
 		"memory": {5, func(w *world) {

@@ -126,6 +126,7 @@ func (m *sim) place(name string) place {
 		p.unfit = name + " failed, and its state is not known"
 	case asked == nil:
 		p.unfit = name + " was not queried"
+		p.readFailed = !slices.Contains(m.s.Away, name)
 	case asked.Err != nil:
 		p.unfit = asked.Err.Error()
 		p.readFailed = true

@@ -161,6 +161,9 @@ type Ceph struct {
 
 // StopAnswer is what Ceph says of stopping all daemons of some nodes at once.
 type StopAnswer struct {
+	// Unanswered says that the question has failed or timed out.
+	Unanswered bool
+
 	Nodes []string
 	OK    bool
 	Said  string

@@ -62,7 +62,7 @@ func TestWhatMakesAStepLonger(t *testing.T) {
 	})["upgrade"], 0.001)
 	require.InDelta(t, plain["drain"]+25, step(func(w *world) { w.managed(100) })["drain"], 0.001, "rounds of the HA manager")
 	require.InDelta(t, plain["verify"]+60, step(func(w *world) {
-		w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}}, Stop: []StopAnswer{{[]string{"pve1"}, true, ""}}}
+		w.s.Ceph = &Ceph{OSDs: map[string][]int{"pve1": {0}}, Stop: []StopAnswer{{Nodes: []string{"pve1"}, OK: true}}}
 	})["verify"], 0.001)
 	require.InDelta(t, 60, step(func(w *world) { w.s.Policies.Guests = map[int]Policy{100: Shutdown} })["drain"], 0.001)
 }

@@ -39,6 +39,9 @@ func (r Request) guard(ctx context.Context, t module.Target, host, gate string, 
 	if err != nil {
 		return err
 	}
+	if why := answers.Missing("held"); why != "" {
+		return fmt.Errorf("cannot inspect the packages: %s", why)
+	}
 	objections := r.objections(e, boot, strings.Fields(string(answers.Text("held"))))
 	if len(objections) == 0 {
 		return nil

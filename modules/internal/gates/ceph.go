@@ -88,6 +88,9 @@ func (f Facts) cephStop(o Options) Verdict {
 	if c.MonRefusal != "" {
 		no = append(no, "ceph mon ok-to-stop "+strings.Join(c.AskedMons, " ")+": "+c.MonRefusal)
 	}
+	if len(no) > 0 && !slices.ContainsFunc(no, ceph.RefusesStop) {
+		return closed(CephStop, "no answer from "+strings.Join(no, "; "), want, look, ceph.UnansweredRemedy).about(ceph.UnavailableProblem())
+	}
 	if len(no) > 0 {
 		return closed(CephStop, strings.Join(no, "; "), want, look, "restore full Ceph redundancy first (size 3 and min_size 2 across three hosts)").
 			about(rolling.CephStopProblem(f.Node))

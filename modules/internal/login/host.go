@@ -73,7 +73,7 @@ func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := frame.Ask(ctx, conn, g.factsProbe())
+	a, err := frame.InTime(frame.Ask(ctx, conn, g.factsProbe()))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the logins to %s: %w", g.host(), err)
 	}
