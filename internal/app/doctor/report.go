@@ -86,7 +86,7 @@ func Collect(ctx context.Context, c *controller.Controller, r controller.Request
 	report.Problems = append([]string{}, problems.Names()...)
 	found := summarize(report, problems)
 	if !complete {
-		found = append(found, warning("secrets", "some secrets of the site or of /etc/pve/priv could not be read, so pxrun could not search for them",
+		found = append(found, warning("secrets", "some secrets of the site or of /etc/pve/priv could not be read, so the report was not searched for them",
 			"search the report for your passwords before you share it"))
 	}
 	return report, found, nil

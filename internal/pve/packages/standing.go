@@ -81,12 +81,15 @@ func StandingObjections(s State, l Limits) Objections {
 	return append(found, s.dpkg()...)
 }
 
-// SpaceForKernel returns the objections about free space against an update that brings a new kernel.
+// SpaceForKernel returns the objections about free space against an update that brings a new kernel, unless kernels are held.
 func SpaceForKernel(s State, l Limits) Objections {
 	if len(s.Free) == 0 || l.RemovesKernels { // only apt knows which kernels can be removed
 		return nil
 	}
-	s.Upgrade.Installs = []Change{{Name: "proxmox-kernel-0.0.0-0-pve"}}
+	holdsKernel := Holds(l.Holds, "proxmox-default-kernel", "") || slices.ContainsFunc(l.Holds, kernelMeta.MatchString)
+	if !holdsKernel {
+		s.Upgrade.Installs = []Change{{Name: "proxmox-kernel-0.0.0-0-pve"}}
+	}
 	found := append(s.space(l), s.espSpace(l)...)
 	for i, o := range found {
 		if o.Disk.Mount != "/" {

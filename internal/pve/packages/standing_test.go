@@ -18,4 +18,5 @@ func TestAnAssumedKernelNeedsSpace(t *testing.T) {
 	require.Len(t, SpaceForKernel(s, Limits{FreeRoot: 2 << 30}), 1)
 	require.Len(t, SpaceForKernel(s, Limits{FreeBoot: defaultFreeBoot}), 1)
 	require.Empty(t, SpaceForKernel(s, Limits{FreeBoot: defaultFreeBoot, RemovesKernels: true}))
+	require.Empty(t, SpaceForKernel(s, Limits{FreeBoot: defaultFreeBoot, Holds: []string{"kernel"}}))
 }
