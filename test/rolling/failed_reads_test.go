@@ -71,12 +71,14 @@ func TestScenarioFailuresInsideScriptsAreUnread(t *testing.T) {
 		install("pve1", "dkms", `echo "Error! Bad conf file." >&2; echo "a/1: added"`)
 		install("pve1", "grub-fstest", "exit 1")
 		install("pve1", "efibootmgr", "exit 1")
+		install("pve2", "udevadm", `case "$*" in *test-builtin*) exit 1 ;; esac; exec /usr/bin/udevadm "$@"`)
 		for _, host := range []string{"pve1", "pve2", "pve3"} {
 			install(host, "ceph", `case "$*" in *ok-to-stop*) exit 124 ;; esac; exec /usr/bin/ceph "$@"`)
 		}
 		code, names := w.controller().problems()
 		assert.Equal(w.t, refused, code)
-		assert.ElementsMatch(w.t, append(usual, "read:pve1:dkms", "read:pve1:grub-fstest", "read:pve1:efibootmgr", "ceph_unavailable"), names)
+		unread := []string{"read:pve1:dkms", "read:pve1:grub-fstest", "read:pve1:efibootmgr", "read:pve2:udevadm", "ceph_unavailable"}
+		assert.ElementsMatch(w.t, append(usual, unread...), names)
 	})
 }
 

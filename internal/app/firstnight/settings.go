@@ -34,7 +34,7 @@ func (s Settings) HCL() string {
 	}
 	if len(s.guests) > 0 {
 		b.WriteString("\n# Policies for the guests that cannot migrate live. A new guest of this kind stops the upgrade until it is listed.\n" +
-			"# To cover all containers, also future ones, set containers = \"restart_container\".\n")
+			"# To cover all containers, also future ones, set the argument containers.\n")
 		b.WriteString("guests = {\n")
 		for _, id := range slices.Sorted(maps.Keys(s.guests)) {
 			fmt.Fprintf(&b, "# %s\n\"%d\" = %q\n", strings.Join(strings.Fields(s.guests[id].comment), " "), id, s.guests[id].policy)

@@ -16,6 +16,10 @@ link_files() {
 expect() {
 	case $2 in ''|*$1*) ;; *) printf '%s\n' "$2" | sed 's/^/unread udevadm /';; esac
 }
+# failed STATUS reports an error of udevadm for the card $d. A host need not have udev, and a card that is down does not matter.
+failed() {
+	[ "$1" = 127 ] || grep -qsx down "$d/operstate" || echo "unread udevadm error: exit $1"
+}
 for d in /sys/class/net/*; do
 	[ -e "$d/device" ] || continue
 	echo "card ${d##*/}"
@@ -29,10 +33,10 @@ for d in /sys/class/net/*; do
 		link_files
 	fi
 	udevadm info -q property "$d" 2>/dev/null | sed 's/^ID_NET_NAME_FROM_DATABASE=/ID_NET_NAME_FROM_DATABASE /; s/^[^ ]*=/property &/'
-	said=$(udevadm test-builtin net_id "$d" 2>/dev/null)
+	said=$(udevadm test-builtin net_id "$d" 2>/dev/null) || failed $?
 	expect 'ID_NET_*=' "$said"
 	printf '%s\n' "$said" | sed 's/=/ /'
-	said=$(udevadm test-builtin --action=$a net_setup_link "$d" 2>/dev/null)
+	said=$(udevadm test-builtin --action=$a net_setup_link "$d" 2>/dev/null) || failed $?
 	case $said in *.link*) expect ID_NET_LINK_FILE=/ "$said";; *) expect 'ID_NET_*=' "$said";; esac
 	l=$(printf '%s\n' "$said" | sed -n 's/^.*ID_NET_LINK_FILE=//p')
 	[ -f "$l" ] || continue

@@ -3,6 +3,7 @@ package login
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -68,12 +69,18 @@ func (g *Guard) factsProbe() transport.Command {
 	)}
 }
 
+// decisiveReads are those of factsProbe whose time-out would look like a "no" or an empty list.
+var decisiveReads = strings.Fields("uid systemd socket options connection groups root-groups root-key")
+
 func (g *Guard) readFacts(ctx context.Context) (*facts, error) {
 	conn, err := g.t.Conn(ctx, g.host())
 	if err != nil {
 		return nil, err
 	}
-	a, err := frame.InTime(frame.Ask(ctx, conn, g.factsProbe()))
+	a, err := frame.Ask(ctx, conn, g.factsProbe())
+	if err == nil && slices.ContainsFunc(decisiveReads, func(name string) bool { return a.Get(name).Hung() }) {
+		err = errors.New("no response within the time limit")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the logins to %s: %w", g.host(), err)
 	}

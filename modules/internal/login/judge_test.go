@@ -159,3 +159,12 @@ func TestAUserKeepsTheGroupThatLetsItIn(t *testing.T) {
 		testkit.Refused(t, n.guard().Account(t.Context(), &module.Change{}, c.user, []string{c.group}, nil), c.why)
 	}
 }
+
+func TestATimeOutIsNotAnEmptyListOfGroups(t *testing.T) {
+	for hangs, passes := range map[string]bool{"": true, "groups": false} {
+		n := newNode(t)
+		n.hangs = hangs
+		_, err := n.write(sshd.Main, "denygroups guests")
+		require.Equal(t, passes, err == nil, err)
+	}
+}
