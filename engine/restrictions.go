@@ -13,13 +13,13 @@ import (
 )
 
 // LimitBuiltIns restricts the built-in runbooks among the steps to the nodes in hosts, which are those of a calling runbook.
-// It does nothing if hosts has no node of the runbook's cluster.
+// It does nothing if hosts is nil, or has only hosts outside the runbook's cluster. An empty list excludes all nodes.
 func (rb *Runbook) LimitBuiltIns(hosts []string) {
-	if rb.Cluster == nil {
+	if rb.Cluster == nil || hosts == nil {
 		return
 	}
 	others := lists.Filter(rb.Cluster.Nodes, func(name string) bool { return !slices.Contains(hosts, name) })
-	if len(others) == len(rb.Cluster.Nodes) {
+	if len(hosts) > 0 && len(others) == len(rb.Cluster.Nodes) {
 		return
 	}
 	all := Runbook{Steps: rb.Steps}

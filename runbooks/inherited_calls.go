@@ -55,12 +55,13 @@ func (bu *builder) forBuiltIn(inherited inheritedSettings, call *hcl.Block) inhe
 }
 
 // limitForBuiltIns returns the runbook's hosts, if they limit the built-in runbooks that it calls at pos. They do not if they include
-// no node of the cluster, or if a rolling block selects the hosts.
+// only hosts outside the cluster, or if a rolling block selects the hosts.
 func (bu *builder) limitForBuiltIns(pos position) []string {
 	if bu.cluster == nil || bu.procedure != "" || pos.rolling != nil {
 		return nil
 	}
-	if nodes := sharedHosts(bu.knownHosts(), bu.cluster.nodeNames()); len(nodes) > 0 {
+	hosts := bu.knownHosts()
+	if nodes := sharedHosts(hosts, bu.cluster.nodeNames()); len(nodes) > 0 || len(hosts) == 0 {
 		return nodes
 	}
 	return nil

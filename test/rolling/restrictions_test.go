@@ -108,10 +108,11 @@ func TestScenarioAdviceKeepsRestrictions(t *testing.T) {
 
 func TestRestrictionsThatCannotBeKeptAreRefused(t *testing.T) {
 	for says, r := range map[string]restriction{
-		"No node selected": byRunbook(caller("mine", "pve1", `task "maintenance" "m" { node = "pve2" }`), "mine"),
-		"pve2, pve3, pve4": byRunbook(caller("mine", "pve1", `task "cluster_stop" "off" {}`), "mine"),
-		"selects no node":  {site: limitedSchedule("[]"), plan: "validate"},
-		"pve9":             {site: limitedSchedule(`"!pve9"`), plan: "validate"},
+		"No node selected":  byRunbook(caller("mine", "pve1", `task "maintenance" "m" { node = "pve2" }`), "mine"),
+		"pve2, pve3, pve4":  byRunbook(caller("mine", "pve1", `task "cluster_stop" "off" {}`), "mine"),
+		"is for pve1, pve2": byRunbook(strings.Replace(caller("mine", "", callsUpgrade), `""`, "[]", 1), "mine"),
+		"selects no node":   {site: limitedSchedule("[]"), plan: "validate"},
+		"pve9":              {site: limitedSchedule(`"!pve9"`), plan: "validate"},
 	} {
 		t.Run(says, func(t *testing.T) {
 			r.play(t, "", func(w *world, c *controller) {
