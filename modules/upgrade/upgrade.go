@@ -150,6 +150,9 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		}
 	}
 	if len(changes) == 0 {
+		if kept := s.Upgrade.KeptBack; len(kept) > 0 && len(args.Hold) == 0 {
+			t.Warn(host, "apt keeps back the updates of "+strings.Join(kept, ", ")+" (check: apt-mark showhold)")
+		}
 		reportListAge(t, s)
 		pin()
 		t.Record(host, module.RebootCheck{Reasons: packages.Texts(s.Boot.Reasons())})

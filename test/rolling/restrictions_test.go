@@ -94,7 +94,13 @@ func TestScenarioAdviceKeepsRestrictions(t *testing.T) {
 			r.play(t, "", func(w *world, c *controller) {
 				_, err := w.lab.AddFault(lab.Fault{Kind: "boot-full", Target: "pve2"})
 				require.NoError(w.t, err)
-				commands := slices.DeleteFunc(strings.Split(c.expectLine(refused, r.plan), "\n"), func(line string) bool {
+				out := c.expectLine(refused, r.plan)
+				if name == "schedule" {
+					_, status := c.run("status", "-i", w.path("site.hcl"))
+					require.Contains(w.t, status, "remove_old_kernels")
+					out += status
+				}
+				commands := slices.DeleteFunc(strings.Split(out, "\n"), func(line string) bool {
 					return !strings.Contains(line, "pxrun apply rolling_upgrade")
 				})
 				require.NotEmpty(w.t, commands)
@@ -135,5 +141,8 @@ func TestScenarioThePlanAppliesANewHold(t *testing.T) {
 		require.NotRegexp(w.t, newKernel, out)
 		require.Contains(w.t, out, "matches nosuch")
 		require.Empty(w.t, w.must("pve1", "apt-mark showhold; ls /tmp"))
+
+		c.expectLine(done, "apply rolling_upgrade --auto-approve --limit pve1 --arg hold=kernel")
+		require.Contains(w.t, c.expectLine(done, "plan rolling_upgrade --limit pve1"), "apt-mark showhold")
 	})
 }

@@ -33,6 +33,7 @@ type upgradeRewriter struct {
 	// Planning fills in these fields, for several hosts in parallel.
 	mu           sync.Mutex
 	heldPackages []string // the packages that the upgrade holds back
+	limit        []string // the nodes of the upgrade, if it leaves some out
 	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
 	refused map[string]module.Refusals
 }
@@ -163,5 +164,10 @@ func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]
 	defer m.rewriter.mu.Unlock()
 	m.rewriter.refused[t.Host().Name] = refused
 	m.rewriter.heldPackages = lists.AppendNew(m.rewriter.heldPackages, assumer.HeldPackages()...)
+	if c := t.Cluster(); c != nil {
+		if selected := lists.Filter(c.Nodes, t.Selected); len(selected) < len(c.Nodes) {
+			m.rewriter.limit = selected
+		}
+	}
 	return assumer.AssumeKernelUpdate(t.Host().Name), nil
 }
