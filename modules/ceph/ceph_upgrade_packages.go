@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -212,7 +211,7 @@ func (in installer) judgeOffer(s packages.State) *checks.Diagnosis {
 				return o
 			}
 		}
-		if o := ceph.JudgeLibrary(s.Versions, c.To); o != nil && len(in.storagesOf("rbd")) > 0 {
+		if o := packages.JudgeLibrary(s.Versions, c.To); o != nil && len(in.storagesOf("rbd")) > 0 {
 			return o
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -172,7 +173,7 @@ func (w *world) usesRBD() bool {
 // checkClient refuses a version of Ceph's client with which a node cannot use RBD storages. Proxmox VE adds such a
 // storage without an error.
 func (w *world) checkClient(host, gate, version string) {
-	o := ceph.JudgeLibrary(w.states[host].Packages, version)
+	o := packages.JudgeLibrary(w.states[host].Packages, version)
 	if o == nil {
 		return
 	}

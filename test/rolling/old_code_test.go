@@ -98,7 +98,9 @@ func TestScenarioCephsNewCipherStopsNoUpdate(t *testing.T) {
 		t.Run("reboot "+reboot, func(t *testing.T) {
 			onSmallSite(t, shape{nodes: 3, current: 3, pve: nine, ceph: true, out: 1}, func(w *world, c *controller) {
 				w.publishAll("ceph=19.2.6-pve1")
-				require.Contains(w.t, w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --arg reboot="+reboot), "ceph_keys")
+				out := w.onSite(c, "apply rolling_upgrade --auto-approve --arg soak=0s --arg reboot="+reboot)
+				advice := strings.Fields(regexp.MustCompile(`modules [a-z ]*ceph_keys`).FindString(out))
+				require.Contains(w.t, c.expect(done, advice...), "rotate_ceph_keys")
 				require.NotContains(w.t, w.must("pve1", "ceph versions"), "19.2.3")
 				require.Contains(w.t, w.must("pve1", "ceph health"), "HEALTH_ERR")
 
@@ -107,4 +109,20 @@ func TestScenarioCephsNewCipherStopsNoUpdate(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScenarioTentaclesUpdateNeedsANewStorageLibrary(t *testing.T) {
+	t.Parallel()
+	onSmallSite(t, shape{nodes: 3, current: 3, pve: nine, ceph: true, out: 1}, func(w *world, c *controller) {
+		const upgrade = "apply rolling_upgrade --auto-approve --arg soak=0s"
+		byFault("ceph-version", "20.2.1-pve1")(w, "1")
+		w.must("pve1", "pvesm add rbd disks --pool vm --content images")
+		w.publishAll("ceph=20.2.4-pve1")
+		c.expectLine(refused, upgrade)
+		require.Equal(w.t, "20.2.1-pve1", w.version("pve1", "ceph-common"))
+
+		w.publishAll("libpve-storage-perl=9.1.10")
+		c.expectLine(done, upgrade)
+		require.NotContains(w.t, w.must("pve1", "ceph versions"), "20.2.1")
+	})
 }

@@ -94,21 +94,6 @@ func (s Step) JudgeNode(installed map[string]string) *checks.Diagnosis {
 	return nil
 }
 
-// JudgeLibrary says why a node with these packages could not use RBD storages with the client in the repository. 20.2.4 has dropped
-// the option auth_supported, which libpve-storage-perl 9.1.7 still sets for each of them.
-func JudgeLibrary(installed map[string]string, offered string) *checks.Diagnosis {
-	const lastBroken = "9.1.7"
-	library := installed["libpve-storage-perl"]
-	if library == "" || pve.CompareVersions(library, lastBroken) > 0 || pve.CompareVersions(offered, "20.2.4") < 0 {
-		return nil
-	}
-	return &checks.Diagnosis{
-		Saw:  fmt.Sprintf("libpve-storage-perl %s cannot use RBD storages with the client of Ceph %s", library, offered),
-		Want: "a libpve-storage-perl newer than " + lastBroken,
-		Look: "apt-cache policy libpve-storage-perl", Fix: "pxrun release; check that the Proxmox VE repository is up to date; then pxrun apply rolling_upgrade",
-	}
-}
-
 // JudgeOffer says why the version in the repository cannot follow one that the cluster has.
 func (s Step) JudgeOffer(have, offered string) *checks.Diagnosis {
 	if HasNewCipher(have) && !HasNewCipher(offered) {

@@ -82,7 +82,7 @@ func packageScriptForms() []form {
 		{reads: "busy+installed busy+selections", program: "ps -e", weight: Minor, shape: rows(`^\s*\d+ `)},
 		{reads: "unattended+installed", program: "apt-config dump", weight: Minor, shape: rows(`^(?i:APT::)|^` + packageStates + `$`)},
 		{reads: "offered+installed", program: "find /etc", weight: Minor, shape: rows(`^/etc/`)},
-		{reads: "exposure", program: "/proc/*/maps", weight: Minor, shape: keywords("corosync pmxcfs nftables no-ha")},
+		{reads: "exposure", program: "/proc/*/maps", weight: Minor, shape: keywords("corosync pmxcfs nftables rbd no-ha")},
 		{reads: "wayback+installed wayback+selections", program: "df -PB1 " + wayBackDir, weight: Minor, shape: keywords("df size current")},
 		{reads: "files+summary_at", program: "stat " + wayBackDir, weight: Essential, shape: some(`^\d+ /`)},
 		{reads: "records+summary_at", program: wayBackDir, weight: Essential, shape: some(`^/\S+:`)},

@@ -90,7 +90,7 @@ func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCause
 		}
 		f.Follows, f.Brief = why.of(name, s)
 		if slices.Contains(ceph.ServiceKeyChecks, name) {
-			f.Saw += "; storage keeps working. To rotate the keys, see: pxrun modules ceph_keys"
+			f.Saw += "; storage keeps working. To rotate the keys, see: pxrun modules show ceph_keys"
 		}
 		found = append(found, forEach(f, s.Problems(name, m, mons))...)
 	}

@@ -35,6 +35,8 @@ type Exposure struct {
 	HA bool
 	// nftables says that the node has chosen proxmox-firewall, or that this is not known.
 	nftables bool
+	// rbd says that the cluster has an RBD storage, or that this is not known.
+	rbd bool
 }
 
 // standalone reports whether pmxcfs was seen to run without corosync and HA, as it does on a node in no cluster.
@@ -53,7 +55,7 @@ var exposureRead = frame.Read{
 }
 
 func parseExposure(a frame.Answer) Exposure {
-	e := Exposure{Loaded: map[string][]string{}, HA: true, nftables: a.RC != 0}
+	e := Exposure{Loaded: map[string][]string{}, HA: true, nftables: a.RC != 0, rbd: a.RC != 0}
 	text := string(a.Text)
 	if a.RC != 0 {
 		text = strings.Join(staleDaemons, "\n")
@@ -62,6 +64,9 @@ func parseExposure(a frame.Answer) Exposure {
 		daemon, files, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if daemon == "no-ha" {
 			e.HA = false
+		}
+		if daemon == "rbd" {
+			e.rbd = true
 		}
 		if daemon == "nftables" {
 			e.nftables = true

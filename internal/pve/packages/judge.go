@@ -64,7 +64,8 @@ const simulate = "apt-get -s -o Debug::NoLocking=1 dist-upgrade"
 
 // Objections are all reasons against an upgrade with the present lists (reference §7.2, §7.3). None means that it may begin.
 func (s State) Objections(l Limits) Objections {
-	return slices.Concat(s.sources(l), s.dpkg(), s.jumps(), s.debianJump(), s.removals(l), s.holds(l), s.space(l), s.espSpace(l), s.kernel())
+	return slices.Concat(s.sources(l), s.dpkg(), s.jumps(), s.debianJump(), s.rbdClient(),
+		s.removals(l), s.holds(l), s.space(l), s.espSpace(l), s.kernel())
 }
 
 func (l Limits) accepts(e pve.Source) bool { return slices.ContainsFunc(l.Repositories, e.At) }
