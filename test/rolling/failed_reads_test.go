@@ -39,7 +39,7 @@ func withFailedRead(report doctor.Report, name string, exit int, output string) 
 
 func TestScenarioFailedReadsAreReported(t *testing.T) {
 	report := recordReport(t)
-	names := strings.Fields("cpu h_failed boot_choice boot_dkms ha_manager")
+	names := strings.Fields("cpu h_failed boot_choice boot_dkms ha_manager held")
 	exempt := strings.Fields(strings.Join(slices.Collect(maps.Values(formless)), " "))
 	for _, read := range report.Reads {
 		ofStatusOrPlan := len(strings.Fields(read.Name)) == 1 && !strings.HasPrefix(read.Name, "i_")
@@ -72,12 +72,13 @@ func TestScenarioFailuresInsideScriptsAreUnread(t *testing.T) {
 		install("pve1", "grub-fstest", "exit 1")
 		install("pve1", "efibootmgr", "exit 1")
 		install("pve2", "udevadm", `case "$*" in *test-builtin*) exit 1 ;; esac; exec /usr/bin/udevadm "$@"`)
+		install("pve3", "systemctl", `[ "$*" != "is-enabled networking.service" ] || exit 124; exec /usr/bin/systemctl "$@"`)
 		for _, host := range []string{"pve1", "pve2", "pve3"} {
 			install(host, "ceph", `case "$*" in *ok-to-stop*) exit 124 ;; esac; exec /usr/bin/ceph "$@"`)
 		}
 		code, names := w.controller().problems()
 		assert.Equal(w.t, refused, code)
-		unread := []string{"read:pve1:dkms", "read:pve1:grub-fstest", "read:pve1:efibootmgr", "read:pve2:udevadm", "ceph_unavailable"}
+		unread := strings.Fields("read:pve1:dkms read:pve1:grub-fstest read:pve1:efibootmgr read:pve2:udevadm read:pve3:systemctl ceph_unavailable")
 		assert.ElementsMatch(w.t, append(usual, unread...), names)
 	})
 }

@@ -1,4 +1,9 @@
 unit=$(systemctl is-enabled networking.service 2>/dev/null)
+# Older versions of systemd report a missing unit only as an error.
+[ -n "$unit" ] || case $(systemctl is-enabled networking.service 2>&1) in
+	*"No such file"* | *"not found"*) ;;
+	*) unit="error: no state" ;;
+esac
 echo "unit $unit"
 [ "$unit" = enabled ] || for u in systemd-networkd NetworkManager; do
 	if [ "$(systemctl is-enabled $u.service 2>/dev/null)" = enabled ]; then echo "manager $u"; fi
