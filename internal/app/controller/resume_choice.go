@@ -89,12 +89,12 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	if err != nil {
 		return "", err
 	}
+	if current := lists.Filter(runs, func(r journal.Info) bool { return !c.inStoppedLab(r.Meta) }); len(current) > 0 {
+		runs = current
+	}
 	unfinished := slices.DeleteFunc(unfinishedRuns(runs), func(r journal.Info) bool { return ReplacedBy(store, r.Meta) != "" })
 	if len(unfinished) == 0 {
 		return "", c.explainNoUnfinishedRun(store, runs)
-	}
-	if resumable := lists.Filter(unfinished, func(r journal.Info) bool { return !c.inStoppedLab(r.Meta) }); len(resumable) > 0 {
-		unfinished = resumable
 	}
 	newest := unfinished[0]
 	if err := c.refuseBesideNewerRun(newest, runs); err != nil {
