@@ -16,7 +16,7 @@ import (
 // This file keeps one task from removing what the rest of the site declares.
 
 // keepOneTask is a claim's Fix, so a removal never passes as a deliberate sequence.
-const keepOneTask = `delete the task with ensure = "absent". If the removal is intended, delete the declaration instead`
+const keepOneTask = "delete the task that makes the removal. If the removal is intended, delete the declaration instead"
 
 // claimDaemons claims that daemons exist, or do not. names are nodes, or the IDs of OSDs.
 func claimDaemons(t module.Target, kind, ensure string, names ...string) {
