@@ -58,6 +58,7 @@ type abilities interface {
 
 	// Output.
 	module.Teller            // results for the user
+	ability.Adviser          // the user's restrictions in suggested commands
 	module.Echoer            // the output of read-only commands
 	traits.OutputKeeper      // the output of a command, for later tasks
 	traits.UnchangedReporter // that a command has changed nothing

@@ -127,7 +127,7 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 			n.left = n.reasonNotCompared()
 		}
 		b.applySelection(n)
-		n.keepRestrictions = (&target{e: e, b: b, n: n}).keepRestrictions
+		n.keepRestrictions = (&target{e: e, b: b, n: n}).KeepRestrictions
 		if seen[n.task.Path] {
 			problems = append(problems, diag.Error("Duplicate task", fmt.Sprintf("The runbook has more than one task %q.", n.task.Path), n.task.Range)...)
 		}

@@ -97,7 +97,7 @@ func (t *target) emitFinding(f finding.Finding, listed bool) finding.Finding {
 	if t.n.task.Sensitive {
 		f.Text, f.Fix = fmt.Sprintf("%s is %s (details withheld: the task is sensitive)", f.Subject, f.State), ""
 	}
-	f.Text, f.Fix = t.keepRestrictions(f.Text), t.keepRestrictions(f.Fix)
+	f.Text, f.Fix = t.KeepRestrictions(f.Text), t.KeepRestrictions(f.Fix)
 	f.Task, f.Item = t.n.task.Path, t.key.item
 	if t.b.rb.Cluster != nil {
 		f.Cluster = t.b.rb.Cluster.Name

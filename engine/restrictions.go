@@ -63,8 +63,8 @@ func (p *planner) warnOfExcludedNodes(ctx context.Context, n *node) {
 	}
 }
 
-// keepRestrictions gives the commands in a module's advice the nodes and arguments to which the user has restricted the task.
-func (t *target) keepRestrictions(advice string) string {
+// KeepRestrictions gives the commands in a module's advice the nodes and arguments to which the user has restricted the task.
+func (t *target) KeepRestrictions(advice string) string {
 	rb := t.b.rb
 	if rb.Cluster == nil || !strings.Contains(advice, "pxrun ") {
 		return advice

@@ -177,7 +177,7 @@ func (t *target) Warn(host, text string) {
 	if t.n.warned(host + "\n" + text) {
 		return
 	}
-	t.e.tell(context.Background(), t.n.task.Path, host, event.Warning{Text: t.keepRestrictions(text)})
+	t.e.tell(context.Background(), t.n.task.Path, host, event.Warning{Text: t.KeepRestrictions(text)})
 }
 
 func (t *target) Record(host string, r module.Record) {

@@ -112,7 +112,6 @@ func TestScenarioCephsNewCipherStopsNoUpdate(t *testing.T) {
 }
 
 func TestScenarioTentaclesUpdateNeedsANewStorageLibrary(t *testing.T) {
-	t.Parallel()
 	onSmallSite(t, shape{nodes: 3, current: 3, pve: nine, ceph: true, out: 1}, func(w *world, c *controller) {
 		const upgrade = "apply rolling_upgrade --auto-approve --arg soak=0s"
 		byFault("ceph-version", "20.2.1-pve1")(w, "1")

@@ -47,15 +47,11 @@ func (s *session) planAssumedUpdate(ctx context.Context, connect engine.Connect,
 // fillReadiness derives the answer from the plan, and from what the rewriter has collected during planning.
 func (s *session) fillReadiness(answer *readiness.Readiness, plan *engine.Plan, rewriter *upgradeRewriter) {
 	answer.HeldPackages = rewriter.heldPackages
-	answer.Limit = rewriter.limit
 	addPolicyReview(answer, plan)
 
 	// The problems of the cluster, with one remedy for all of them.
 	answer.Problems, answer.Reason = obstaclesOf(plan)
-	for _, r := range rewriter.packageRefusals() {
-		r.Fix = answer.KeepRestrictions(r.Fix)
-		answer.Problems = append(answer.Problems, r)
-	}
+	answer.Problems = append(answer.Problems, rewriter.packageRefusals()...)
 	s.req.beforeApply = true // makes describeInvocation suggest `pxrun apply` instead of `pxrun plan`
 	answer.Remedy = remedy.Merge(answer.Problems, nil, s.describeInvocation("plan"))
 	answer.Unchecked = uncheckedParts(s.doc, s.book)

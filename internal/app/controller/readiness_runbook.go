@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/runbooks"
@@ -33,7 +34,6 @@ type upgradeRewriter struct {
 	// Planning fills in these fields, for several hosts in parallel.
 	mu           sync.Mutex
 	heldPackages []string // the packages that the upgrade holds back
-	limit        []string // the nodes of the upgrade, if it leaves some out
 	// refused are the package faults by host. They stay out of the plan, where they would hide the drain and the reboot.
 	refused map[string]module.Refusals
 }
@@ -155,19 +155,17 @@ func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]
 	if err != nil {
 		return nil, err
 	}
-	if m.choices != nil {
-		for _, r := range refused {
+	for _, r := range refused {
+		if m.choices != nil {
 			r.Choices = new(m.choices(r))
+		}
+		if adviser, ok := t.(ability.Adviser); ok {
+			r.Fix = adviser.KeepRestrictions(r.Fix)
 		}
 	}
 	m.rewriter.mu.Lock()
 	defer m.rewriter.mu.Unlock()
 	m.rewriter.refused[t.Host().Name] = refused
 	m.rewriter.heldPackages = lists.AppendNew(m.rewriter.heldPackages, assumer.HeldPackages()...)
-	if c := t.Cluster(); c != nil {
-		if selected := lists.Filter(c.Nodes, t.Selected); len(selected) < len(c.Nodes) {
-			m.rewriter.limit = selected
-		}
-	}
 	return assumer.AssumeKernelUpdate(t.Host().Name), nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/inventory"
@@ -54,6 +56,9 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
 	report.FitRemedies(maintenance.Findings)
 	report.Maintenance = maintenance
+	upgrades := upgradeRequests(s.doc, Request{Cluster: cluster.Name})
+	restrictRemedies(report.Findings, upgrades)
+	restrictRemedies(maintenance.Findings, upgrades)
 
 	// Remember the results for staleAcceptances, the readiness check and the forecast.
 	board := peekedBoard(s, cluster, &lookout)
@@ -66,6 +71,20 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 	status.Report.Declared = m.latestFindings(s, cluster, board)
 	return status
+}
+
+// restrictRemedies gives the commands in each finding the limit and the holds of the scheduled upgrade that covers its node.
+// The commands for a node that no upgrade covers get only that node.
+func restrictRemedies(findings []pve.Finding, upgrades []Request) {
+	for i, f := range findings {
+		covers := func(r Request) bool { return f.Node == "" || r.Limit == nil || slices.Contains(r.Limit, f.Node) }
+		upgrade, found := lists.Find(upgrades, covers)
+		if !found {
+			upgrade.Limit = []string{f.Node}
+		}
+		holds := lists.Filter(upgrade.Arguments, func(argument string) bool { return strings.HasPrefix(argument, "hold=") })
+		findings[i].Remedy = suggest.Restrict(f.Remedy, upgrade.Limit, holds)
+	}
 }
 
 // readNodesWithLookout is readHealth with three further reads: the schedule board (see peekedBoard), the problems of guest

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
@@ -147,25 +146,10 @@ func (c slowStatusChecks) forecastIfRequested(ctx context.Context) failure.Forec
 }
 
 // withFreshObstacles adds the reasons against an upgrade that need no plan, such as a paused schedule. They are never cached.
-// It also gives the commands in the findings the upgrades' restrictions.
 func (m *Monitor) withFreshObstacles(s *monitoredSite, cluster *inventory.Cluster, status ClusterStatus) ClusterStatus {
 	stored, _ := s.boards.Load(cluster.Name)
 	board, _ := stored.(*schedule.Board)
 	next := nextRun{doc: s.doc, report: status.Report, board: board, policy: m.acceptedProblems(s, cluster.Name), now: m.c.Now()}
 	status.Report.Readiness = lists.Map(status.Report.Readiness, next.addObstacles)
-	status.Report.Findings = slices.Clone(status.Report.Findings)
-	for i, f := range status.Report.Findings {
-		status.Report.Findings[i].Remedy = upgradeOfNode(status.Report.Readiness, f.Node).KeepRestrictions(f.Remedy)
-	}
 	return status
-}
-
-// upgradeOfNode returns the first upgrade that includes a node, or else the last of all.
-func upgradeOfNode(all []readiness.Readiness, node string) (upgrade readiness.Readiness) {
-	for _, upgrade = range all {
-		if upgrade.Limit == nil || slices.Contains(upgrade.Limit, node) {
-			break
-		}
-	}
-	return upgrade
 }

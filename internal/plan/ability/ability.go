@@ -35,3 +35,9 @@ type Resumed interface {
 	// change with this ID.
 	RepeatsWork(changeID string) bool
 }
+
+// Adviser is a target that completes advice which does not pass through the engine.
+type Adviser interface {
+	// KeepRestrictions gives the commands in a text the run's limit and holds.
+	KeepRestrictions(text string) string
+}

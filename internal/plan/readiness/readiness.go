@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
@@ -57,8 +56,6 @@ type Readiness struct {
 	Remedy   *remedy.Remedy  `json:"remedy,omitempty"`
 	// HeldPackages are the packages that the upgrade's arguments hold.
 	HeldPackages []string `json:"-"`
-	// Limit are the nodes of an upgrade that leaves some out.
-	Limit []string `json:"-"`
 	// Warnings do not stop the upgrade.
 	Warnings []Warning `json:"warnings,omitempty"`
 	// NeedNoPolicy names the Problems that are temporary, so that no guest policy should be added to the site for them.
@@ -157,13 +154,4 @@ func (r Readiness) Text() string {
 		lines = lists.AppendNew(lines, line)
 	}
 	return strings.TrimSpace(strings.Join(append(lines, r.SiteRemedy()), "\n"))
-}
-
-// KeepRestrictions adds the upgrade's limit and holds to the commands in a text.
-func (r Readiness) KeepRestrictions(text string) string {
-	var arguments []string
-	if len(r.HeldPackages) > 0 {
-		arguments = []string{"hold=" + strings.Join(r.HeldPackages, ",")}
-	}
-	return suggest.Restrict(text, r.Limit, arguments)
 }
