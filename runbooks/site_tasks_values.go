@@ -67,9 +67,26 @@ func withValues(t rights.Task, args cty.Value) rights.Task {
 		}
 		if v.IsKnown() && !v.IsNull() {
 			t.Values[name] = knownTexts(v)
+			addBlockValues(t.Values, name, v)
 		}
 	}
 	return t
+}
+
+// addBlockValues lists the arguments of repeated blocks under names such as "disk.device".
+func addBlockValues(values map[string][]string, name string, blocks cty.Value) {
+	if !blocks.CanIterateElements() {
+		return
+	}
+	for _, block := range blocks.AsValueSlice() {
+		if !block.IsKnown() || block.IsNull() || !block.Type().IsObjectType() {
+			continue
+		}
+		for argument, v := range block.AsValueMap() {
+			key := name + "." + argument
+			values[key] = append(values[key], knownTexts(v)...)
+		}
+	}
 }
 
 func knownTexts(v cty.Value) (texts []string) {

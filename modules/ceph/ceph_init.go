@@ -95,7 +95,7 @@ func cephInit() module.Module {
 		claimDaemons(t, "mds", "present", args.MDS...)
 		w.claimDisks(t, args.Disks)
 		for _, p := range args.Pools {
-			w.claimPool(t, p.Name, "present", p.poolSettings)
+			claimPool(t, p.Name, "present", p.poolSettings)
 		}
 		return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
 	}))

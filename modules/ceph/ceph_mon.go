@@ -48,7 +48,11 @@ func cephMon() module.Module {
 		hosts := inRun(t, args.Nodes)
 		claimDaemons(t, "mon", args.Ensure, hosts...)
 		if args.Ensure == "absent" {
-			return w.done(t, w.withoutMonitors(args.Nodes, hosts))
+			changes := w.withoutMonitors(args.Nodes, hosts)
+			for _, c := range changes {
+				w.guardMonitor(t, c.Host)
+			}
+			return w.done(t, changes)
 		}
 		return w.doneIfOpen(ctx, t, w.monitors(hosts, args.Addresses, nil), nil)
 	}))

@@ -117,7 +117,7 @@ func cephOSD() module.Module {
 		if args.Ensure == "absent" {
 			changes := w.withoutOSDs(args)
 			for _, id := range args.IDs {
-				w.guardRemoval(ctx, t, id)
+				w.guardOSD(ctx, t, id)
 			}
 			return w.done(t, changes)
 		}

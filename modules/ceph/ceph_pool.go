@@ -153,9 +153,13 @@ func cephPool() module.Module {
 		if err != nil {
 			return nil, err
 		}
-		w.claimPool(t, name, args.Ensure, args.poolSettings)
+		claimPool(t, name, args.Ensure, args.poolSettings)
 		if args.Ensure == "absent" {
-			return w.done(t, w.withoutPool(name, args))
+			changes := w.withoutPool(name, args)
+			if len(changes) > 0 {
+				w.guardPool(t, name)
+			}
+			return w.done(t, changes)
 		}
 		return w.done(t, w.pool(name, args.poolSettings))
 	}))

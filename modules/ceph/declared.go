@@ -9,11 +9,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// This file keeps one task from removing what the rest of the site declares.
+// This file keeps one task from removing what the rest of the site declares. Claims compare the tasks of one plan.
+// A removal also checks the declarations that its plan may lack: the inventory, other runbooks and unselected tasks.
 
 // keepOneTask is a claim's Fix, so a removal never passes as a deliberate sequence.
 const keepOneTask = "delete the task that makes the removal. If the removal is intended, delete the declaration instead"
@@ -27,19 +29,15 @@ func claimDaemons(t module.Target, kind, ensure string, names ...string) {
 	}
 }
 
-// claimPool claims that a pool exists, or does not. A runbook may still create a pool, use it and destroy it.
-func (w *world) claimPool(t module.Target, name, ensure string, s poolSettings) {
+// claimPool claims that a pool exists, or does not.
+func claimPool(t module.Target, name, ensure string, s poolSettings) {
 	parts := []string{name}
 	if s.Erasure != nil {
 		parts = append(parts, name+"-data", name+"-metadata")
 	}
 	for _, part := range parts {
 		o := poolObject(t, part)
-		o.SingleTask = true
-		o.Advice = keepOneTask
-		if _, exists := w.Map.Pool(part); exists {
-			o.Fix = keepOneTask
-		}
+		o.Fix = keepOneTask
 		o.Ensure(ensure)
 	}
 }
@@ -66,6 +64,34 @@ func (w *world) osdOn(host, device string) (id int, found bool) {
 	return m.OSD, m.Found == ceph.HasOSD
 }
 
+// refuseDeclared refuses a removal if a task of ceph_init or of the object's own module declares the object.
+func (w *world) refuseDeclared(t module.Target, object, ownModule string, declares func(rights.Task) bool) {
+	site, ok := t.(rights.Informed)
+	if !ok || site.SiteTasks() == nil {
+		return
+	}
+	for _, task := range site.SiteTasks()(w.nodes, "ceph_init", ownModule) {
+		if !task.Off && !task.Absent() && declares(task) {
+			w.refuse("", "remove "+object, fmt.Sprintf("task %s/%s declares %s", task.Runbook, task.Label, object),
+				"an object that the site does not declare", "", keepOneTask)
+			return
+		}
+	}
+}
+
+// guardPool refuses to destroy a pool that the site declares.
+func (w *world) guardPool(t module.Target, name string) {
+	w.refuseDeclared(t, "pool "+name, "ceph_pool", func(task rights.Task) bool {
+		byLabel := task.Module == "ceph_pool" && !task.Gives("name") && task.Label == name
+		return byLabel || task.Has("name", name) || task.Has("pool.name", name)
+	})
+}
+
+// guardMonitor refuses to remove a monitor whose node the site lists for one.
+func (w *world) guardMonitor(t module.Target, host string) {
+	w.refuseDeclared(t, "mon."+host, "ceph_mon", func(task rights.Task) bool { return task.Has("mons", host) || task.Has("nodes", host) })
+}
+
 // removedKeys begins the keys in Ceph's store that record the IDs which a task has freed. Ceph gives such an ID to its next OSD.
 const removedKeys = "pxrun/removed/osd."
 
@@ -74,8 +100,8 @@ func recordRemoval(ctx context.Context, t module.Target, actor string, id int) e
 	return tell(ctx, t, actor, "config-key", "set", fmt.Sprint(removedKeys, id), "1")
 }
 
-// guardRemoval refuses to remove an OSD that the inventory declares, or that has taken over the ID of a removed one.
-func (w *world) guardRemoval(ctx context.Context, t module.Target, id int) {
+// guardOSD refuses to remove an OSD that the site declares, or that has taken over the ID of a removed one.
+func (w *world) guardOSD(ctx context.Context, t module.Target, id int) {
 	o, exists := w.Map.OSD(id)
 	if !exists {
 		return
@@ -83,11 +109,14 @@ func (w *world) guardRemoval(ctx context.Context, t module.Target, id int) {
 	claimDaemons(t, "osd", "absent", strconv.Itoa(id))
 	gate := fmt.Sprintf("remove osd.%d", id)
 	host, _ := t.Site().Host(w.hostOf(o))
-	isItsDisk := func(d inventory.OSD) bool {
-		other, found := w.osdOn(host.Name, d.Device)
+	isItsDisk := func(device string) bool {
+		other, found := w.osdOn(host.Name, device)
 		return found && other == id
 	}
-	if host.Node != nil && slices.ContainsFunc(host.Node.OSDs, isItsDisk) {
+	w.refuseDeclared(t, fmt.Sprint("osd.", id), "ceph_osd", func(task rights.Task) bool {
+		return task.Has("disk.node", host.Name) && slices.ContainsFunc(task.Values["disk.device"], isItsDisk)
+	})
+	if host.Node != nil && slices.ContainsFunc(host.Node.OSDs, func(d inventory.OSD) bool { return isItsDisk(d.Device) }) {
 		w.refuse(host.Name, gate, `the node's "osds" declare the disk of this OSD`, "an OSD that the site does not declare",
 			"ceph-volume lvm list", keepOneTask)
 		return
