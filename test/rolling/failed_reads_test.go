@@ -71,14 +71,14 @@ func TestScenarioFailuresInsideScriptsAreUnread(t *testing.T) {
 		install("pve1", "dkms", `echo "Error! Bad conf file." >&2; echo "a/1: added"`)
 		install("pve1", "grub-fstest", "exit 1")
 		install("pve1", "efibootmgr", "exit 1")
-		install("pve2", "udevadm", `case "$*" in *test-builtin*) exit 1 ;; esac; exec /usr/bin/udevadm "$@"`)
+		install("pve1", "udevadm", `case "$*" in *test-builtin*) exit 1 ;; esac; exec /usr/bin/udevadm "$@"`)
 		install("pve3", "systemctl", `[ "$*" != "is-enabled networking.service" ] || exit 124; exec /usr/bin/systemctl "$@"`)
 		for _, host := range []string{"pve1", "pve2", "pve3"} {
 			install(host, "ceph", `case "$*" in *ok-to-stop*) exit 124 ;; esac; exec /usr/bin/ceph "$@"`)
 		}
 		code, names := w.controller().problems()
 		assert.Equal(w.t, refused, code)
-		unread := strings.Fields("read:pve1:dkms read:pve1:grub-fstest read:pve1:efibootmgr read:pve2:udevadm read:pve3:systemctl ceph_unavailable")
+		unread := strings.Fields("read:pve1:dkms read:pve1:grub-fstest read:pve1:efibootmgr read:pve1:udevadm read:pve3:systemctl ceph_unavailable")
 		assert.ElementsMatch(w.t, append(usual, unread...), names)
 	})
 }

@@ -121,6 +121,9 @@ func TestScenarioTentaclesUpdateNeedsANewStorageLibrary(t *testing.T) {
 		require.Equal(w.t, "20.2.1-pve1", w.version("pve1", "ceph-common"))
 
 		w.publishAll("libpve-storage-perl=9.1.10")
+		for _, node := range w.shape.names() {
+			w.must(node, "apt-get update")
+		}
 		c.expectLine(done, upgrade)
 		require.NotContains(w.t, w.must("pve1", "ceph versions"), "20.2.1")
 	})

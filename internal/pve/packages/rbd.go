@@ -34,6 +34,6 @@ func (s State) rbdClient() Objections {
 	if broken == nil || !s.Exposure.rbd {
 		return nil
 	}
-	broken.Fix = "check that the Proxmox VE repository is up to date, and do not hold " + storageLibrary
+	broken.Fix = "check that the Proxmox VE repository is up to date, run apt-get update, and do not hold " + storageLibrary
 	return Objections{{About: "release", Diagnosis: *broken}}
 }
