@@ -181,8 +181,15 @@ func checkCommand(root *cobra.Command, words []string) error {
 		}
 		return fmt.Errorf("there is no command %q", words[0])
 	}
-	if len(rest) > 0 && regexp.MustCompile(`^[a-z]+_[a-z_]+$`).MatchString(rest[0]) && !slices.Contains(stock.Names(), rest[0]) {
-		return fmt.Errorf("there is no built-in runbook %q", rest[0])
+	names := stock.Names()
+	if cmd.CommandPath() == "pxrun modules show" {
+		names = nil
+		for _, m := range modules.All() {
+			names = append(names, m.Spec().Name)
+		}
+	}
+	if len(rest) > 0 && regexp.MustCompile(`^[a-z]+_[a-z_]+$`).MatchString(rest[0]) && !slices.Contains(names, rest[0]) {
+		return fmt.Errorf("there is no built-in runbook or module %q", rest[0])
 	}
 	for _, word := range rest {
 		word, _, _ = strings.Cut(word, "=")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
@@ -44,7 +45,9 @@ func (s Script) Failure(read string, exit int, answer []byte) List {
 	}
 	e := byRead()[read][i]
 	text := strings.TrimSpace(string(answer))
-	why := cmp.Or(text[strings.LastIndexByte(text, '\n')+1:], fmt.Sprint("exit ", exit))
+	lines := strings.Split(text, "\n")
+	// The first error names the cause, and later ones often only follow from it.
+	why := cmp.Or(lists.First(lines, errorLine.MatchString), lines[len(lines)-1], fmt.Sprint("exit ", exit))
 	noMatch := exit == 1 && text == "" && e.weight == Minor
 	saysNo := exit <= 2 && slices.Contains(answeredByStatus, read)
 	switch {
