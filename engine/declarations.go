@@ -13,7 +13,13 @@ import (
 // ahead of time. Errors are ignored here, and are reported when each task is planned.
 
 // SiteTasks implements rights.Informed. It returns the tasks of all runbooks of the site.
-func (t *target) SiteTasks() rights.Site { return t.e.cfg.SiteTasks }
+// A script's task that revokes undeclared access gets nil, because only a run knows which access the script grants.
+func (t *target) SiteTasks() rights.Site {
+	if _, revokes := t.n.task.Module.NewArgs().(rights.Surveyor); revokes && t.b.scripted {
+		return nil
+	}
+	return t.e.cfg.SiteTasks
+}
 
 // Declarations implements depends.Declarer. It yields the name and the arguments of this runbook's tasks, once for each
 // for_each item. wanted selects the modules by the type of their arguments. If host is set, only the tasks on that host count.

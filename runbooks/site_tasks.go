@@ -84,6 +84,9 @@ func (s taskSearch) findAsLoaded(isRunning bool) (all rights.Tasks) {
 	for _, t := range s.findTasks() {
 		t.Runbook = s.rb.Name
 		t.Running = isRunning && !t.Off // Off means that its condition is always false
+		if t.Running && s.doc.ScriptOf(s.rb.Name) != nil && t.Open("ensure") {
+			continue // it may be the very removal that asks what the site declares
+		}
 		all = append(all, t)
 	}
 	return all

@@ -61,6 +61,11 @@ func withFields(t rights.Task, fields map[string]lua.Value) rights.Task {
 			} else {
 				t.Values[name] = append(t.Values[name], fmt.Sprint(v))
 			}
+			block, _ := v.(map[string]lua.Value)
+			for argument, value := range block { // as in addBlockValues
+				key := name + "." + argument
+				t.Values[key] = append(t.Values[key], fmt.Sprint(value))
+			}
 		}
 	}
 	return t

@@ -83,10 +83,9 @@ func (s *session) trackConnections(cfg *engine.Config) {
 	}
 }
 
-// siteTasks returns the tasks that the site declares. It returns nil for a script, whose tasks are known only at run
-// time.
+// siteTasks returns the tasks that the site declares. A script is bound by them like any other runbook.
 func (s *session) siteTasks() rights.Site {
-	if s.script != nil || s.book == nil {
+	if s.book == nil {
 		return nil
 	}
 	return s.doc.Tasks(s.book.Name)
