@@ -49,7 +49,8 @@ func (b *book) withoutExcluded(block *Rolling, hosts []string) ([]string, diag.L
 		return slices.ContainsFunc(tasks, func(n *node) bool { return !n.excludes(host) })
 	})
 	if len(left) == 0 {
-		return nil, diag.Error("No node selected", fmt.Sprintf("The task %q is for %s, which the \"hosts\" of its calling runbooks exclude.",
+		return nil, diag.Error("No node selected", fmt.Sprintf("The task %q is for %s, which the \"hosts\" of its calling runbooks exclude. "+
+			"Hosts that are not known before the run exclude all nodes.",
 			tasks[0].task.Procedure, strings.Join(hosts, ", ")), b.rb.Range)
 	}
 	return left, nil

@@ -69,6 +69,19 @@ func (bu *builder) knownHosts() (names []string) {
 	return ownerCopy.withinCaller(names)
 }
 
+// certainHosts is knownHosts for a limit. It does not wait for guests that a tag selects, since they are no nodes.
+// Hosts that are unknown even so give an empty list, which excludes all nodes.
+func (bu *builder) certainHosts() []string {
+	if bu.hosts == nil {
+		return nil
+	}
+	pending := bu.l.pending
+	bu.l.pending = nil
+	hosts := bu.knownHosts()
+	bu.l.pending = pending
+	return append([]string{}, hosts...)
+}
+
 // hostsAt is knownHosts for a step that may be in a rolling block.
 func (bu *builder) hostsAt(pos position) []string {
 	if pos.rolling == nil {

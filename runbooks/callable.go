@@ -198,7 +198,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	inner.passed = bu.passedBy(b)
 	inner.chooseHosts(bu, content, p)
 	limit := bu.limitForBuiltIns(p)
-	if inner.procedure != "" && limit != nil {
+	if inner.procedure != "" && len(limit) > 0 { // with an empty limit, TagsToSelect must still see hosts that await guests
 		inner.hosts, inner.hostsOwner = nil, nil // as under --limit, its tasks are for the cluster's nodes
 	}
 	values, missing := bu.givenTo(b, declared, p)

@@ -60,7 +60,7 @@ func (bu *builder) limitForBuiltIns(pos position) []string {
 	if bu.cluster == nil || bu.procedure != "" || pos.rolling != nil {
 		return nil
 	}
-	hosts := bu.knownHosts()
+	hosts := bu.certainHosts()
 	if nodes := sharedHosts(hosts, bu.cluster.nodeNames()); len(nodes) > 0 || len(hosts) == 0 {
 		return nodes
 	}

@@ -30,6 +30,8 @@ type Script struct {
 	Args cty.Value
 	// Hosts are those that the runbook names; nil if it has no such attribute.
 	Hosts []string
+	// Limit is Hosts as a limit for built-in runbooks. It is also set while Hosts is unknown.
+	Limit []string
 	// Installs means that the script names a module or a runbook that installs updates.
 	Installs bool
 
@@ -99,6 +101,7 @@ func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 	a.duration("timeout", &s.Timeout)
 	if bu.hosts != nil {
 		s.Hosts = hostsBeforeRun(bu.hostsFunc(bu.hosts, position{}, ""))
+		s.Limit = bu.certainHosts()
 	} else if bu.cluster == nil && len(l.skeleton.clusters) > 1 && !bu.clusterIsWrong() { // an unknown cluster is already reported
 		l.report(diag.Error("Which cluster?",
 			`The site has several clusters. Add cluster = cluster.<name>, clusters = ["*"] or hosts = … to the runbook.`, runbook.DefRange))

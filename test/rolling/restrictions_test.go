@@ -29,6 +29,13 @@ func limitedSchedule(limit string) string {
 	return "schedule \"night\" {\nrunbook = runbook.rolling_upgrade\ncron = \"0 2 * * *\"\nlimit = " + limit + "\narguments = { " + keptPackages + " }\n}\n"
 }
 
+// taggedGuests makes every host pattern of the site wait for the cluster's guests.
+const taggedGuests = "group \"web\" { guests = tag(\"web\") }\n"
+
+func callerOf(hosts, body string) string {
+	return strings.Replace(caller("mine", "", body), `""`, hosts, 1)
+}
+
 var restrictions = map[string]restriction{
 	"flags":           byRunbook("", "rolling_upgrade --limit pve1,pve2 --arg hold=kernel,pve-qemu-kvm"),
 	"defaults":        byRunbook("defaults \"rolling_upgrade\" { "+keptPackages+" }\n", "rolling_upgrade --limit !pve3,!pve4"),
@@ -145,4 +152,20 @@ func TestScenarioThePlanAppliesANewHold(t *testing.T) {
 		c.expectLine(done, "apply rolling_upgrade --auto-approve --limit pve1 --arg hold=kernel")
 		require.Contains(w.t, c.expectLine(done, "plan rolling_upgrade --limit pve1"), "apt-mark showhold")
 	})
+}
+
+func TestScenarioHostsThatAwaitGuestsLimitABuiltIn(t *testing.T) {
+	for name, site := range map[string]string{
+		"pattern": caller("mine", "!pve3,!pve4", `task "inner" "i" {}`) + caller("inner", "pve1,pve2,pve3,pve4", callsUpgrade),
+		"group":   callerOf(`concat(["pve1", "pve2"], group.web.hosts)`, callsUpgrade),
+	} {
+		t.Run(name, func(t *testing.T) {
+			byRunbook(taggedGuests+site, "mine").play(t, "", func(w *world, c *controller) {
+				before := w.restrictedState()
+				c.expectLine(done, "apply mine --auto-approve")
+				require.Equal(w.t, before, w.restrictedState())
+				require.Equal(w.t, nineNext, w.version("pve2", "pve-manager"))
+			})
+		})
+	}
 }

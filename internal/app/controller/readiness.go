@@ -138,7 +138,7 @@ func (c *Controller) loadUpgrade(ctx context.Context, r Request) (*session, erro
 	called := s.requestOfCall(calledName(call), call)
 	called.ArgumentsSchedule = "" // the arguments are now the script's, not the schedule's
 	if s, err = c.loadUpgrade(ctx, called); err == nil {
-		s.book.LimitBuiltIns(doc.ScriptOf(r.Runbook).Hosts)
+		s.book.LimitBuiltIns(doc.ScriptOf(r.Runbook).Limit)
 	}
 	return s, err
 }

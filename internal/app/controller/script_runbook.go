@@ -47,7 +47,7 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 			if script := doc.ScriptOf(name); script != nil {
 				return s.callScript(ctx, name, script)
 			}
-			book.LimitBuiltIns(s.current.Hosts)
+			book.LimitBuiltIns(s.current.Limit)
 			for _, hosts := range s.callerHosts {
 				book.LimitBuiltIns(hosts)
 			}
@@ -69,7 +69,7 @@ func (s *scriptRun) callScript(ctx context.Context, name string, script *runbook
 	}
 	inner := *s
 	inner.current = script
-	inner.callerHosts = append(slices.Clone(s.callerHosts), s.current.Hosts)
+	inner.callerHosts = append(slices.Clone(s.callerHosts), s.current.Limit)
 	inner.callers = append(slices.Clone(s.callers), name)
 	inner.prefix = strings.TrimPrefix(s.path(ctx, name), s.book.Name+"/") + "/"
 	if step := lua.StepOf(ctx); step != "" {
