@@ -33,6 +33,19 @@ func (rb *Runbook) LimitBuiltIns(hosts []string) {
 	}
 }
 
+// UpgradedNodes returns the nodes whose packages the runbook's rolling blocks upgrade, as far as they are known before a run.
+func (rb *Runbook) UpgradedNodes() (nodes []string) {
+	for _, block := range RollingBlocks(rb.Steps) {
+		over, _, _ := block.Over(Scope{})
+		for _, t := range (&Runbook{Steps: block.Steps}).Tasks() {
+			if t.Module.Spec().PinsPackages {
+				nodes = lists.AppendNew(nodes, lists.Filter(over, func(host string) bool { return !slices.Contains(t.excluded, host) })...)
+			}
+		}
+	}
+	return nodes
+}
+
 // selects reports whether a task may change a host: neither --limit nor the caller of its built-in runbook excludes the host.
 func (e *Engine) selects(n *node, host string) bool { return e.limitAllows(host) && !n.excludes(host) }
 

@@ -169,3 +169,35 @@ func TestScenarioHostsThatAwaitGuestsLimitABuiltIn(t *testing.T) {
 		})
 	}
 }
+
+func TestScenarioStatusKeepsTheRestrictionsOfAScheduledRunbook(t *testing.T) {
+	const (
+		night      = "schedule \"night\" {\nrunbook = runbook.mine\ncron = \"0 2 * * *\"\n}\n"
+		restricted = `pxrun apply rolling_upgrade .*--limit pve1,pve2 .*hold=.*kernel.*pve-qemu-kvm`
+		scheduled  = `pxrun schedule run night`
+	)
+	for name, row := range map[string]struct{ site, want string }{
+		"caller":         {restrictions["caller"].site + night, restricted},
+		"script":         {restrictions["script"].site + night, restricted},
+		"nested scripts": {restrictions["nested scripts"].site + night, restricted},
+		"limit":          {caller("mine", "!pve3", callsUpgrade) + strings.Replace(night, "cron", "limit = \"!pve4\"\ncron", 1), restricted},
+		"tagged guests":  {taggedGuests + caller("mine", "!pve3,!pve4", `script = "up.lua"`) + night, restricted},
+		"unknown hosts":  {taggedGuests + callerOf(`concat(["pve1", "pve2"], group.web.hosts)`, callsUpgrade) + night, scheduled},
+		"unknown holds":  {caller("mine", "pve1,pve2", `script = "computed.lua"`) + night, scheduled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			restriction{site: row.site}.play(t, "", func(w *world, c *controller) {
+				w.write("computed.lua", `task("rolling_upgrade", { hold = { ("KERNEL"):lower() } })`)
+				_, err := w.lab.AddFault(lab.Fault{Kind: "boot-full", Target: "pve2"})
+				require.NoError(w.t, err)
+				_, status := c.run("status", "-i", w.path("site.hcl"))
+				require.Regexp(w.t, row.want, status)
+				for line := range strings.Lines(status) {
+					if strings.Contains(line, "pxrun apply rolling_upgrade") {
+						require.Regexp(w.t, restricted, line, status)
+					}
+				}
+			})
+		})
+	}
+}

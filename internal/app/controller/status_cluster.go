@@ -56,7 +56,9 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
 	report.FitRemedies(maintenance.Findings)
 	report.Maintenance = maintenance
-	upgrades := upgradeRequests(s.doc, Request{Cluster: cluster.Name})
+	request := s.Request
+	request.Cluster = cluster.Name
+	upgrades := lists.Map(upgradeRequests(s.doc, request), func(r Request) Request { return m.c.loadRestrictions(ctx, r, cluster.Nodes) })
 	restrictRemedies(report.Findings, upgrades)
 	restrictRemedies(maintenance.Findings, upgrades)
 
@@ -73,13 +75,56 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	return status
 }
 
+// loadRestrictions turns the request for a site's upgrade runbook into one for the built-in upgrade with the same nodes and holds.
+// It returns r unchanged if only a run knows them.
+func (c *Controller) loadRestrictions(ctx context.Context, r Request, nodes []string) Request {
+	if r.Runbook == defaultUpgradeRunbook {
+		return r
+	}
+	s, err := c.loadUpgrade(ctx, r)
+	if err != nil {
+		return r
+	}
+	limit := lists.Filter(s.book.UpgradedNodes(), func(node string) bool { return r.Limit == nil || slices.Contains(r.Limit, node) })
+	if len(limit) == 0 {
+		return r
+	}
+	var held []string
+	for _, task := range s.siteTasks()(limit, "upgrade") {
+		if !task.Running {
+			continue
+		}
+		if task.Open("hold") {
+			return r
+		}
+		held = lists.AppendNew(held, task.Values["hold"]...)
+	}
+	r.Runbook, r.Arguments = defaultUpgradeRunbook, nil
+	if len(limit) < len(nodes) {
+		r.Limit = limit
+	}
+	if len(held) > 0 {
+		r.Arguments = []string{"hold=" + strings.Join(held, ",")}
+	}
+	return r
+}
+
 // restrictRemedies gives the commands in each finding the limit and the holds of the scheduled upgrade that covers its node.
-// The commands for a node that no upgrade covers get only that node.
+// The commands for a node that no upgrade covers get only that node. If the restrictions are unknown, the schedule is advised.
 func restrictRemedies(findings []pve.Finding, upgrades []Request) {
 	for i, f := range findings {
 		covers := func(r Request) bool { return f.Node == "" || r.Limit == nil || slices.Contains(r.Limit, f.Node) }
 		upgrade, found := lists.Find(upgrades, covers)
 		if !found {
+			upgrade = upgrades[0] // for its holds
+		}
+		unknown := upgrade.Runbook != defaultUpgradeRunbook
+		if unknown {
+			const builtIn = "pxrun apply " + defaultUpgradeRunbook
+			own := "pxrun schedule run " + upgrade.ArgumentsSchedule
+			f.Remedy = strings.NewReplacer(builtIn+" --arg ", own+", after you give its upgrade the argument ", builtIn, own).Replace(f.Remedy)
+		}
+		if f.Node != "" && (unknown || !found) {
 			upgrade.Limit = []string{f.Node}
 		}
 		holds := lists.Filter(upgrade.Arguments, func(argument string) bool { return strings.HasPrefix(argument, "hold=") })

@@ -35,11 +35,22 @@ func isRollingUpgrade(doc *runbooks.Document, name string) bool {
 	return slices.Contains(modules, "drain") && slices.Contains(modules, "upgrade")
 }
 
-// upgradeCall finds the place where a Lua runbook calls an upgrade by name.
+// upgradeCall finds the place where a Lua runbook calls an upgrade by name, or else a script that does so.
 func upgradeCall(doc *runbooks.Document, name string) (lua.Use, bool) {
+	isUpgrade := func(called string) bool { return isRollingUpgrade(doc, called) }
+	if call, found := findCall(doc, name, isUpgrade); found {
+		return call, true
+	}
+	return findCall(doc, name, func(called string) bool {
+		_, found := findCall(doc, called, isUpgrade)
+		return found
+	})
+}
+
+func findCall(doc *runbooks.Document, name string, wanted func(called string) bool) (lua.Use, bool) {
 	script := doc.ScriptOf(name)
 	if script == nil || script.Code == nil {
 		return lua.Use{}, false
 	}
-	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && isRollingUpgrade(doc, calledName(u)) })
+	return lists.Find(script.Code.Uses(), func(u lua.Use) bool { return u.Name == "task" && wanted(calledName(u)) })
 }
