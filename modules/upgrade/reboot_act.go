@@ -59,10 +59,13 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if s.Doubt() != "" { // and decided: the boot loader chooses
 		expect = ""
 	}
-	if run, ok := t.(module.Restartable); ok && d.own {
-		return run.Restart(ctx, host, func() error { return send(ctx, t, host, s, expect, o.Stay, handOverDelay) })
+	order := func(delay string) error {
+		return stopOSDsAndReboot(ctx, t, host, func() error { return send(ctx, t, host, s, expect, o.Stay, delay) })
 	}
-	if err := send(ctx, t, host, s, expect, o.Stay, replyDelay); err != nil {
+	if run, ok := t.(module.Restartable); ok && d.own {
+		return run.Restart(ctx, host, func() error { return order(handOverDelay) })
+	}
+	if err := order(replyDelay); err != nil {
 		return err
 	}
 	allowPowerCycle(ctx, t, breaker, args.Return)
