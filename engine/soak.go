@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -45,13 +46,6 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 	return ok, r.cutShort(block, host)
 }
 
-const (
-	// pollEvery leaves time to confirm a fault and to send its notification within two minutes.
-	pollEvery = 45 * time.Second
-	// rehearsedPolls limits the checks during one soak of a rehearsal, in which days pass in seconds.
-	rehearsedPolls = 20
-)
-
 // soakMonitor runs the checks of one rolling block in the background. Hosts that soak at the same time share one goroutine.
 type soakMonitor struct {
 	run   *run
@@ -69,12 +63,9 @@ type soakMonitor struct {
 }
 
 func newSoakMonitor(r *run, b *Rolling, w *blockWatch) *soakMonitor {
-	m := &soakMonitor{run: r, every: pollEvery}
+	m := &soakMonitor{run: r, every: watch.PollInterval(b.Soak, r.e.cfg.Rehearsal)}
 	if b.Soak > 0 {
 		m.watch = w
-	}
-	if r.e.cfg.Rehearsal {
-		m.every = max(pollEvery, b.Soak/rehearsedPolls)
 	}
 	m.untilIncident, m.reportIncident = context.WithCancelCause(context.Background())
 	return m

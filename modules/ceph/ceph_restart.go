@@ -12,6 +12,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -34,6 +35,7 @@ import (
 var restartDoc string
 
 type restartArgs struct {
+	soakArgs
 	Libraries bool `hcl:"libraries,optional" doc:"Restart a daemon even if an update replaced only a library that the daemon uses."`
 	Optional  bool `hcl:"optional,optional" doc:"Let the run continue if pxrun cannot begin the daemon restarts. pxrun then only reports the problem."`
 
@@ -152,7 +154,7 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 	unsure := slices.ContainsFunc(seen, func(g glance) bool { return g.unsure })
 	if !unread && !slices.ContainsFunc(seen, glance.hasWork) {
 		if unsure {
-			return possibleRestarts(t, "if the update replaces them"), nil
+			return a.possibleRestarts(t, "if the update replaces them"), nil
 		}
 		return nil, nil
 	}
@@ -162,7 +164,7 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 		return changes, err
 	}
 	if ahead(t) && !p.partial {
-		return possibleRestarts(t, "if all nodes have the same version by then and a restart is safe"), nil
+		return a.possibleRestarts(t, "if all nodes have the same version by then and a restart is safe"), nil
 	}
 	reportObstacle(t, err)
 	return nil, nil
@@ -174,9 +176,12 @@ func ahead(t module.Target) bool {
 }
 
 // possibleRestarts stands for restarts that cannot be listed yet.
-func possibleRestarts(t module.Target, condition string) []module.Change {
+func (a restartArgs) possibleRestarts(t module.Target, condition string) []module.Change {
 	if watch.HeldBack(t) != "" {
 		return nil
+	}
+	if a.Soak > 0 && len(t.Cluster().Nodes) > 1 {
+		condition += ", with a soak of " + humanize.Span(a.Soak) + " for each kind of daemon"
 	}
 	return []module.Change{{
 		ID: "ceph-restart", Action: module.Update, Risk: module.RiskDisruptive,

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"fmt"
@@ -23,6 +24,7 @@ var upgradeDaemonsDoc string
 
 type upgradeDaemonsArgs struct {
 	upgradeArgs
+	soakArgs
 	Start time.Duration `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join the cluster. An OSD may need extra time to convert its data to a new format."`
 }
 
@@ -42,7 +44,7 @@ func cephUpgradeDaemons() module.Module {
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, funcs(func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {
-		return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(t, args.Start) })
+		return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(ctx, t, args) })
 	}))
 }
 
@@ -64,16 +66,13 @@ func (u *upgrade) batches() [][]ceph.Process {
 }
 
 // inOrder are the restarts between the settings that they need.
-func (u *upgrade) inOrder(start time.Duration) []module.Change {
-	var core, mds []module.Change
-	for _, batch := range u.batches() {
-		if batch[0].Kind == "mds" {
-			mds = append(mds, u.restart(batch, start))
-		} else {
-			core = append(core, u.restart(batch, start))
-		}
+func (u *upgrade) inOrder(ctx context.Context, t module.Target, start, soak time.Duration) []module.Change {
+	of := func(kind string) []module.Change { return u.restartsOf(ctx, t, kind, start, soak) }
+	changes := slices.Concat(u.underNoout(slices.Concat(of("mon"), of("mgr"), of("osd"))), u.onOneRank(of("mds")))
+	for i := range changes {
+		changes[i].Impact.Takes = cmp.Or(changes[i].Impact.Takes, stepTakes)
 	}
-	return slices.Concat(u.underNoout(core), u.onOneRank(mds))
+	return changes
 }
 
 func (u *upgrade) warnIfSingle() {
@@ -82,8 +81,8 @@ func (u *upgrade) warnIfSingle() {
 	}
 }
 
-func (u *upgrade) restarts(t module.Target, start time.Duration) []module.Change {
-	changes := u.inOrder(start)
+func (u *upgrade) restarts(ctx context.Context, t module.Target, args upgradeDaemonsArgs) []module.Change {
+	changes := u.inOrder(ctx, t, args.Start, args.Soak)
 	if len(u.outdated) == 0 {
 		return changes
 	}

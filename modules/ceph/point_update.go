@@ -51,7 +51,7 @@ func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Chang
 		reportObstacle(t, errors.New(why))
 		p.outdated = nil // settings are still restored
 	}
-	changes := p.inOrder(p.Start)
+	changes := p.inOrder(ctx, t, p.Start, p.Soak)
 	if len(changes) == 0 {
 		return p.done(t, nil)
 	}
@@ -61,9 +61,6 @@ func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Chang
 		p.judgeNow(ctx, t)
 	}
 	p.warnOfCosts()
-	for i := range changes {
-		changes[i].Impact.Takes = stepTakes
-	}
 	p.guard(t, changes)
 	return p.doneIfOpen(ctx, t, changes, nil)
 }

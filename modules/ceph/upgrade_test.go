@@ -61,7 +61,7 @@ func TestScenarioUpgradeContinuesAfterEachChange(t *testing.T) {
 			"set noout", "mon.pve1", "mon.pve2", "mon.pve3", "mgr.pve2", "mgr.pve3", "mgr.pve1", "osd.0", "osd.1", "osd.2", "unset noout",
 			"reduce CephFS files", "mds.pve2", "mds.pve3", "mds.pve1", "restore max_mds 2",
 		} {
-			changes, err := tgt.Plan(cephUpgradeDaemons(), toSquid)
+			changes, err := tgt.Plan(cephUpgradeDaemons(), toSquid+"\nsoak = \"0s\"")
 			require.NoError(t, err)
 			require.Contains(t, changes[0].Summary, want)
 			require.NoError(t, tgt.Apply(changes[:1]))

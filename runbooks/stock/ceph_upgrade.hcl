@@ -44,6 +44,11 @@ runbook "ceph_upgrade" {
     description = "Time limit for Ceph to recover after each restart"
     group       = "Time limits"
   }
+  argument "soak" {
+    type        = string
+    default     = "1m"
+    description = "How long each kind of daemon runs the new release on the first node before it restarts on the others"
+  }
   argument "rotate_ceph_keys" {
     type        = bool
     default     = false
@@ -68,6 +73,7 @@ runbook "ceph_upgrade" {
     ceph_accept    = arg.ceph_accept
     healthy_within = arg.healthy_within
     start_within   = arg.start_within
+    soak           = arg.soak
 
     accept_incidents = arg.accept_incidents
   }

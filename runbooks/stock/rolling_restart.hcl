@@ -25,6 +25,7 @@ runbook "rolling_restart" {
   task "ceph_restart" "ceph" {
     when             = contains(["all", "ceph"], arg.only)
     libraries        = true
+    soak             = arg.soak
     ceph_accept      = arg.ceph_accept
     healthy_within   = arg.healthy_within
     tolerate         = arg.tolerate

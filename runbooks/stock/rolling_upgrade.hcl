@@ -477,6 +477,7 @@ runbook "rolling_upgrade" {
   task "ceph_restart" "ceph" {
     when             = arg.restart_ceph
     optional         = true
+    soak             = arg.soak
     ceph_accept      = concat(arg.ceph_accept, contains(arg.ignore, "ceph_flags") ? ["OSDMAP_FLAGS", "OSD_FLAGS"] : [])
     healthy_within   = arg.healthy_within
     tolerate         = arg.tolerate

@@ -23,7 +23,7 @@ func TestScenarioCephUpgradeSurvivesKills(t *testing.T) {
 		_, err := w.lab.AddFault(lab.Fault{Kind: "ceph-version"})
 		require.NoError(t, err)
 
-		apply := []string{"apply", "--auto-approve", "ceph_upgrade", "-i", w.path("site.hcl"), "--arg", "to=squid"}
+		apply := []string{"apply", "--auto-approve", "ceph_upgrade", "-i", w.path("site.hcl"), "--arg", "to=squid", "--arg", "soak=10s"}
 		c, command, kills := w.controller(), apply, 0
 		for {
 			require.Less(t, kills, 40)

@@ -208,7 +208,7 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 	}
 	switch {
 	case timed:
-	case t.Block != "":
+	case t.Block != "", strings.HasPrefix(t.Module, "ceph_"): // Ceph's daemons restart and soak one node after another
 		o.work += sum
 	default:
 		o.work += longest

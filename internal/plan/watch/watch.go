@@ -7,6 +7,7 @@ package watch
 
 import (
 	"context"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 )
@@ -37,10 +38,25 @@ type Watch interface {
 	Poll(ctx context.Context, t module.Target) error
 	// End is called after the work on the last host, unless the run was interrupted.
 	End(ctx context.Context, t module.Target, how Ending) error
-	// Suspects has the first open incident of each node, as of the latest check.
+	// Suspects has the first open incident of each node, as of the latest check. It omits Ceph's, which no rollback ends.
 	Suspects() map[string]string
 	// Remaining returns refusals for the incidents that are still recorded in the cluster after End.
 	Remaining(ctx context.Context, t module.Target) error
+}
+
+const (
+	// pollEvery leaves time to confirm a fault and to send its notification within two minutes.
+	pollEvery = 45 * time.Second
+	// rehearsedPolls limits the checks during one soak of a rehearsal, in which days pass in seconds.
+	rehearsedPolls = 20
+)
+
+// PollInterval is the pause between the calls of Watch.Poll during a soak.
+func PollInterval(soak time.Duration, rehearsal bool) time.Duration {
+	if rehearsal {
+		return max(pollEvery, soak/rehearsedPolls)
+	}
+	return pollEvery
 }
 
 // Ending is how a block has ended.
