@@ -8,7 +8,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -45,7 +47,8 @@ func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *b
 	installs := r.e.rollbacks.read().Installs
 	for _, host := range r.b.hosts {
 		_, upgraded := installs[host]
-		if upgraded && (slices.Contains(failed, host) || incidents[host] != "") {
+		hasFailed := slices.Contains(failed, host) && !k.hasOnlyCephFailed([]string{host}, nil)
+		if upgraded && (hasFailed || incidents[host] != "") {
 			report.Hosts = append(report.Hosts, host)
 			report.Cause = cmp.Or(report.Cause, k.failureOn(host), incidents[host], reason)
 		}
@@ -60,7 +63,7 @@ func (k *rollback) startForFailedHosts(ctx context.Context, block *Rolling, w *b
 // process was watching.
 func (k *rollback) startForBlockedPlan(ctx context.Context, p *Plan) bool {
 	r := k.run
-	if isTakeover := r.e.cfg.FinishBegun; !isTakeover {
+	if isTakeover := r.e.cfg.FinishBegun; !isTakeover || k.hasOnlyCephFailed(nil, refusals(p.Blocked())) {
 		return false
 	}
 	for _, block := range RollingBlocks(r.b.rb.Steps) {
@@ -82,17 +85,42 @@ func (k *rollback) hasFailedBeforeTakeover(block *Rolling, host string, p *Plan)
 	return saved.Attempt.Failed || (isUnfinished && planFails)
 }
 
+// failure is the error with which a task has failed on a host, or nil.
+func (rec *record) failure(host string) error {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if o := rec.outcomes[host]; o != nil && isFailure(o.status) {
+		return o.err
+	}
+	return nil
+}
+
+// hasOnlyCephFailed reports whether some refusals and the failures on some hosts all concern Ceph, which a rollback leaves as it is.
+// It is false if there are none.
+func (k *rollback) hasOnlyCephFailed(hosts []string, refused module.Refusals) bool {
+	isCephs := func(r *module.Refusal) bool { return checks.OfCeph(r.Problem) }
+	ofCeph := lists.Map(refused, isCephs)
+	for _, rec := range k.run.records {
+		for _, host := range hosts {
+			if err := rec.failure(host); len(refusals(err)) > 0 {
+				ofCeph = append(ofCeph, lists.Map(refusals(err), isCephs)...)
+			} else if err != nil {
+				ofCeph = append(ofCeph, rec.n.spec.Name == rollbacks.CephRestartModule)
+			}
+		}
+	}
+	return len(ofCeph) > 0 && !slices.Contains(ofCeph, false)
+}
+
 // failureOn is the first error of a task on a host; "" if there is none.
 func (k *rollback) failureOn(host string) string {
 	for _, rec := range k.run.records {
-		rec.mu.Lock()
-		o := rec.outcomes[host]
-		rec.mu.Unlock()
-		if o == nil || o.err == nil || !isFailure(o.status) {
+		err := rec.failure(host)
+		if err == nil {
 			continue
 		}
-		text := transport.Explain(o.err)
-		if refused := refusals(o.err); len(refused) > 0 { // after a wait for a gate, these describe the last check
+		text := transport.Explain(err)
+		if refused := refusals(err); len(refused) > 0 { // after a wait for a gate, these describe the last check
 			text = refused.Error()
 		}
 		return fmt.Sprintf("%s on %s: %s", rec.n.task.Path, host, strings.TrimPrefix(text, host+": "))

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -32,6 +33,9 @@ func (k *rollback) completeSummary(s *event.Summary, status event.Status, err er
 	report.Ahead = history.Ahead()
 	report.Flags = e.rollbackFlags()
 	suggestsCommand := isFailure(status) && len(report.Ahead) > 0
+	if k.hasOnlyCephFailed(k.run.b.hosts, slices.Concat(s.Refused, refusals(err))) {
+		report.Ahead = nil // the flags still serve a rollback that the user decides on
+	}
 	if triedRollback || suggestsCommand {
 		s.Rollback = &report
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -144,3 +145,9 @@ func Parse(name, node string) Problem {
 	p.Level, _ = entryOf(p.Check).levelOf(given.level)
 	return p
 }
+
+var cephProblem = lazy.Compile(`^(?:(?:daemon|units):[^:]+:)?ceph`)
+
+// OfCeph reports whether a problem's name is that of a crashed or failed Ceph daemon, or of Ceph's state.
+// A rollback leaves Ceph as it is, so it is no remedy for such a problem.
+func OfCeph(name string) bool { return cephProblem.MatchString(name) }

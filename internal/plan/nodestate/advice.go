@@ -35,7 +35,7 @@ func (n Node) Fits(c Command) bool {
 		unsafe := slices.Contains([]State{Installing, HalfInstalled, Rebooting, Unknown}, n.State)
 		return n.Run != "" && !n.Silent && !unsafe
 	default:
-		return n.Rollback != ""
+		return n.Rollback != "" && !n.OnlyCephFails
 	}
 }
 

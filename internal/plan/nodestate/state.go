@@ -43,6 +43,8 @@ type Node struct {
 	Silent bool `json:"no_answer,omitempty"`
 	// Rollback is the run whose installation can be rolled back on the node.
 	Rollback string `json:"rollback_run,omitempty"`
+	// OnlyCephFails says that the cluster's only faults are Ceph's, for which a rollback is no remedy.
+	OnlyCephFails bool `json:"-"`
 	// WentDown names the guests that were left running on the node, and no longer run there. These guests have no undo.
 	WentDown string `json:"-"`
 	// Restarted has a line for each guest that the drain has shut down, and that runs on the node again.

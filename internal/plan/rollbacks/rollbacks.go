@@ -19,6 +19,8 @@ const (
 	UpgradeRunbook = "rolling_upgrade"
 	// Module installs the older versions.
 	Module = "downgrade"
+	// CephRestartModule activates an update of Ceph, which Module does not revert.
+	CephRestartModule = "ceph_restart"
 )
 
 // Informed is a target that knows whether its task is part of a rollback.
@@ -131,7 +133,7 @@ type Report struct {
 	Problem string `json:"problem,omitempty"`
 	// Override tells the user how to continue if the rollback was refused.
 	Override string `json:"override,omitempty"`
-	// Ahead lists the hosts that still have the run's upgrade and can be rolled back.
+	// Ahead lists the hosts that still have the run's upgrade and can be rolled back. It is empty if only Ceph has failed.
 	Ahead []string `json:"ahead,omitempty"`
 	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
 	Flags string `json:"flags,omitempty"`

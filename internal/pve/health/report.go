@@ -225,6 +225,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 	if s.shared >= 0 {
 		r.openIncidents(s)
 	}
+	r.withholdRollback()
 	r.FitRemedies(r.Findings)
 	r.order()
 	return r

@@ -46,7 +46,7 @@ func (r *Report) openIncidents(s Snapshot) {
 			problem = f.Problem()
 		}
 		remedy := "find the cause"
-		if i.WayBack {
+		if i.WayBack && !checks.OfCeph(problem.Name()) {
 			remedy += ". To roll back the update: pxrun apply rollback"
 		}
 		remedy += "\nIf the update is not the cause, see: pxrun explain " + problem.Name()
@@ -55,6 +55,24 @@ func (r *Report) openIncidents(s Snapshot) {
 			Saw:  fmt.Sprintf("the incident %s stops the upgrade: %s", problem.Name(), i.What),
 			Look: "cat " + UpdateFile, Remedy: remedy,
 		})
+	}
+}
+
+// withholdRollback keeps a rollback out of the advice for the nodes if only Ceph has a fault.
+func (r *Report) withholdRollback() {
+	faults := lists.Filter(r.Findings, func(f pve.Finding) bool {
+		return f.Degraded || f.Severity == pve.Critical || f.Check == "incidents" || f.Check == "units"
+	})
+	if len(faults) == 0 || slices.ContainsFunc(faults, func(f pve.Finding) bool { return !checks.OfCeph(f.Problem().Name()) }) {
+		return
+	}
+	for i := range r.States {
+		r.States[i].OnlyCephFails = true
+	}
+	for i, f := range r.Findings {
+		if f.Check == "service" && f.Run != "" {
+			r.Findings[i].Remedy = r.States.Of(f.Node).Advice()
+		}
 	}
 }
 

@@ -86,11 +86,14 @@ func (i Incident) Event() string {
 
 // String adds the node's packages to Event.
 func (i Incident) String() string {
-	if i.Node == "" {
+	if i.Node == "" || (i.OfCeph() && len(i.Packages) == 0) { // Ceph's daemons may restart long after their installation
 		return i.Event()
 	}
 	return i.Event() + "; " + Got(i.Node, i.Packages)
 }
+
+// OfCeph reports whether the incident concerns a Ceph daemon or Ceph's state.
+func (i Incident) OfCeph() bool { return checks.OfCeph(i.Problem().Name()) }
 
 // MayBeTemporary reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
 func (i Incident) MayBeTemporary() bool { return i.Seen && i.Kind != Paused && !i.lasting }
@@ -144,7 +147,7 @@ func plain(r rune) rune {
 
 // CanRollBack reports whether a rollback could take the update back that some incidents have followed.
 func CanRollBack(all []Incident) bool {
-	return slices.ContainsFunc(all, func(i Incident) bool { return i.CanRollBack })
+	return slices.ContainsFunc(all, func(i Incident) bool { return i.CanRollBack && !i.OfCeph() })
 }
 
 // Open leaves out the incidents that are accepted.

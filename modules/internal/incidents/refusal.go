@@ -22,6 +22,8 @@ const gate = watch.Gate
 const (
 	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and start a new run: " +
 		"a resumed run would install the same version"
+	fixCeph = "find the cause (ceph health detail; ceph crash ls), and repair it. Ceph cannot be downgraded: " +
+		"if its new version is the cause, do not restart its other daemons, and upgrade again when a fixed version is available"
 	fixBack     = rollbacks.IncidentFix + ": "
 	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain this incident"
 )
@@ -45,10 +47,14 @@ func refusal(open []incident.Incident, down []string, updated map[string][]strin
 	var all module.Refusals
 	got := map[string][]string{}
 	for _, i := range open {
-		if i.Node != "" && i.Kind != incident.Unread {
+		// If no node has got packages since the baseline, it may still have an update: Ceph's restarts follow the installations.
+		if i.Node != "" && i.Kind != incident.Unread && len(updated)+len(i.Packages) > 0 {
 			got[i.Node] = i.Packages
 		}
 		r := &module.Refusal{Gate: gate, Code: reasons.Incident, Saw: i.Event(), Want: "no incident since the upgrade started", Look: i.Look, Fix: fix}
+		if i.OfCeph() {
+			r.Fix = fixCeph
+		}
 		if i.Look != "" && i.Node != "" {
 			r.Look = "on " + i.Node + ": " + i.Look
 		}

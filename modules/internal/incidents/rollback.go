@@ -95,7 +95,9 @@ func (w *Watch) Suspects() map[string]string {
 	first := map[string]string{}
 	if w.record != nil {
 		for _, i := range slices.Backward(w.record.Open) {
-			first[i.Node] = i.Event()
+			if !i.OfCeph() {
+				first[i.Node] = i.Event()
+			}
 		}
 	}
 	return first

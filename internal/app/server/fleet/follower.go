@@ -53,8 +53,10 @@ type follower struct {
 	live        *report.Live
 	hasPackages bool
 	update      rollbacks.History
-	reason      string
-	damaged     int
+
+	onlyCephFailed bool
+	reason         string
+	damaged        int
 	// latest has all events. They are only appended to, so subscribers share them without a lock.
 	latest Update
 
@@ -150,6 +152,7 @@ func (w *follower) readJournal() (grown bool, err error) {
 			w.hasPackages = true
 		case event.RunDone:
 			w.reason = b.Reason
+			w.onlyCephFailed = b.Summary.Rollback != nil && len(b.Summary.Rollback.Ahead) == 0
 		}
 	}
 	return anew || len(tail.Events) > 0, nil
@@ -163,6 +166,7 @@ func (w *follower) detail(run Run) RunDetail {
 	}
 	d.SecretArguments = secretArguments(w.info.Meta)
 	d.HasPackages = w.hasPackages
+	d.OnlyCephFailed = w.onlyCephFailed
 	d.CanRollBack = w.f.canRollBack(run, w.update)
 	// Resuming asks nobody, so it must not be a way to apply what was never approved. A script is approved task by task.
 	d.CanResume = run.Site != "" && run.Command == "apply" && !w.info.Urgent &&

@@ -206,6 +206,8 @@ type RunDetail struct {
 	ResumeQuestion *ResumeQuestion `json:"resume_question,omitempty"`
 	// SecretArguments are not recorded, so a resume needs their values again.
 	SecretArguments []string `json:"secret_arguments,omitempty"`
+	// OnlyCephFailed says that the run has failed without advising a rollback, which would leave Ceph as it is.
+	OnlyCephFailed bool `json:"-"`
 	// ReplacedBy is the later run that has done the work of this unfinished run. Only Fleet.Run sets it.
 	ReplacedBy string `json:"-"`
 	// Offset is that of its last event.

@@ -129,7 +129,7 @@ func (s situation) choicesFor(run fleet.RunDetail) choices {
 	unfinished := slices.ContainsFunc(s.Nodes(), func(n nodestate.Node) bool { return n.Run == run.ID })
 	return choices{
 		Rollback:      run.CanRollBack,
-		RollbackFirst: run.CanRollBack && (incident || undecided),
+		RollbackFirst: run.CanRollBack && !run.OnlyCephFailed && (incident || undecided),
 		// An open incident refuses a resume that does not accept it, except to finish a node.
 		Resume: run.CanResume && (!incident || unfinished || !hasFailed(run.Run)),
 	}
