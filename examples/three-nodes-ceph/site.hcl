@@ -53,6 +53,12 @@ cluster "lab" {
 runbook "site" {
   cluster = cluster.lab
 
+  # Upgrades need repositories that the nodes can read. ceph_init installs Ceph from the same repository.
+  task "repository" "packages" {
+    pve  = "no-subscription"
+    ceph = "no-subscription"
+  }
+
   task "preflight" "ready" {}
 
   task "cluster_create" "form" {
@@ -66,8 +72,6 @@ runbook "site" {
   task "ceph_init" "storage" {
     network         = var.ceph_network
     cluster_network = var.ceph_cluster_network
-    version         = "squid"
-    repository      = "no-subscription"
 
     pool "vm" {
       size     = 3
