@@ -21,7 +21,7 @@ import (
 var fsDoc string
 
 type fsSettings struct {
-	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 if autoscaling is not on)."`
+	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 if autoscaling is not on). A later difference is drift."`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups for the data pool and the metadata pool (default for a new file system: on)."`
 	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the file system, for backups, ISO images and templates."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the file system to get an active metadata server."`
@@ -82,6 +82,9 @@ func (w *world) filesystem(name string, s fsSettings) []module.Change {
 	if f, there := w.Filesystem(name); there {
 		for _, part := range f.Pools() {
 			p, _ := w.Map.Pool(part)
+			if part == name+"_data" {
+				w.comparePGs(p, s.PGNum, `remove pg_num, or set autoscale = "off" and run: ceph osd pool set `+part+" pg_num NUMBER")
+			}
 			want := ceph.Wanted{Autoscale: s.Autoscale}
 			if diff := want.Compare(p, w.Rules); len(diff) > 0 {
 				changes = append(changes, w.setPool(part, want, diff))

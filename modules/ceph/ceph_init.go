@@ -133,6 +133,10 @@ func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	for _, f := range a.FS {
 		changes = append(changes, w.filesystem(f.Name, f.fsSettings)...)
 	}
+	w.reportUnlisted(t, "mon", "mons", a.Mons)
+	w.reportUnlisted(t, "mgr", "mgrs", a.Mgrs)
+	w.reportUnlisted(t, "mds", "mds", a.MDS)
+	w.warnOfOverlap()
 	w.complain()
 	return changes
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -91,7 +92,13 @@ func (w *world) install(t module.Target, hosts []string, s software) []module.Ch
 		if n.Installed() {
 			planned, _ := forecast.Last[forecast.CephRepository](w.earlier.On(host))
 			if have := cmp.Or(string(planned), n.Repository); s.Repository != "manual" && have != "" && have != s.Repository {
-				w.warn(host, "Ceph's repository is %s instead of %s. This task does not change the repository. To change it, use a \"repository\" task", have, s.Repository)
+				const says = `Ceph's repository is %s instead of %s. This task does not change the repository. ` +
+					`To change it, put a "repository" task with ceph = %[2]q before this task`
+				if repository == "" {
+					w.warn(host, says, have, s.Repository)
+				} else {
+					w.find(host, "Ceph's repository", finding.Overruled, says, have, s.Repository)
+				}
 			}
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -68,7 +69,9 @@ func (w *world) monitors(hosts []string, addresses map[string]netip.Addr, n *net
 	if !w.ready("create monitors") {
 		return nil
 	}
+	w.reportOrphans()
 	for _, host := range hosts {
+		w.compareMonitorAddress(host, addresses[host])
 		if w.will.mons[host] || !w.lacksMonitor(host) {
 			continue
 		}
@@ -248,17 +251,14 @@ func makeMonitor(ctx context.Context, t module.Target, host string, argv []strin
 	return err
 }
 
-// countMons is how many monitors there will be.
-func (w *world) countMons() int {
-	names := map[string]bool{}
-	for _, id := range w.Conf.Daemons("mon") {
-		names[id] = true
-	}
-	for host := range w.will.mons {
-		names[host] = true
-	}
-	return len(names)
+// monitorIDs lists the monitors that there will be, without those of removed nodes.
+func (w *world) monitorIDs() []string {
+	ids := slices.DeleteFunc(w.Conf.Daemons("mon"), w.isOrphanedMonitor)
+	return lists.AppendNew(ids, slices.Sorted(keys(w.will.mons))...)
 }
+
+// countMons is how many monitors there will be.
+func (w *world) countMons() int { return len(w.monitorIDs()) }
 
 // withoutMonitors plans to take monitors away: one after the other, and never below three.
 func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.Change {
@@ -271,7 +271,8 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		return nil
 	}
 	var changes []module.Change
-	left := w.Conf.Daemons("mon")
+	left := w.monitorIDs()
+	orphans := len(lists.Filter(w.Conf.Daemons("mon"), w.isOrphanedMonitor)) // Ceph's quorum still counts them
 	for _, host := range hosts {
 		id, ok := w.monOn(host)
 		if !ok || !w.Conf.Has("mon", id) {
@@ -287,8 +288,8 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 			w.refuse(host, gate, fmt.Sprintf("%d monitors would be left", len(rest)), fmt.Sprintf("at least %d", fewestMons),
 				"ceph quorum_status", "create a monitor on another node first")
 			continue
-		case len(up) <= len(rest)/2:
-			w.refuse(host, gate, fmt.Sprintf("%d monitors would remain, with only %d in the quorum", len(rest), len(up)),
+		case len(up) <= (len(rest)+orphans)/2:
+			w.refuse(host, gate, fmt.Sprintf("%d monitors would remain, with only %d in the quorum", len(rest)+orphans, len(up)),
 				"more than half", "ceph quorum_status", "start the other monitors first")
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -30,7 +31,7 @@ type poolSettings struct {
 	MinSize       *int          `hcl:"min_size,optional" min:"1" max:"7" doc:"How many replicas must be available for the pool to accept writes (default for a new pool: 2)."`
 	Lower         []string      `hcl:"lower,optional" doc:"By default, pxrun refuses to reduce a pool's redundancy. List here the settings that pxrun may lower: size, min_size or both." example:"[\"size\"]"`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups (default for a new pool: on)."`
-	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"The number of placement groups (default: 32, or 128 if autoscaling is not on). If autoscaling is on, this is only the initial number."`
+	PGNum         *int          `hcl:"pg_num,optional" min:"1" max:"32768" doc:"The number of placement groups (default: 32, or 128 if autoscaling is not on). If autoscaling is on, this is the initial number, and a later difference is drift."`
 	PGNumMin      *int          `hcl:"pg_num_min,optional" min:"1" max:"32768" doc:"The minimum number of placement groups for the autoscaler."`
 	TargetSize    string        `hcl:"target_size,optional" doc:"The expected amount of data in the pool. The autoscaler uses this value to choose the number of placement groups." example:"\"2T\""`
 	TargetRatio   *float64      `hcl:"target_size_ratio,optional" min:"0" doc:"The pool's expected share of the cluster's capacity, relative to other pools. The autoscaler uses this value to choose the number of placement groups."`
@@ -161,7 +162,9 @@ func cephPool() module.Module {
 			}
 			return w.done(t, changes)
 		}
-		return w.done(t, w.pool(name, args.poolSettings))
+		changes := w.pool(name, args.poolSettings)
+		w.warnOfOverlap()
+		return w.done(t, changes)
 	}))
 }
 
@@ -255,6 +258,9 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 	for _, part := range slices.Sorted(keys(parts)) {
 		p, _ := w.Map.Pool(part)
 		diff := parts[part].Compare(p, w.Rules)
+		if cmp.Or(s.Autoscale, p.Autoscale) == "on" {
+			w.comparePGs(p, parts[part].PGs, `the autoscaler chooses the number. Remove pg_num, use pg_num_min instead, or set autoscale = "off"`)
+		}
 		for _, d := range diff {
 			if d.Lowered && !slices.Contains(s.Lower, d.Option) {
 				refusal := w.refuse("", fmt.Sprintf("change pool %s", part),
@@ -293,6 +299,11 @@ func (w *world) sameCode(name string, data ceph.Pool, e erasureBlock) bool {
 			"the erasure code that the pool was created with", "ceph osd erasure-code-profile get "+data.Profile,
 			"a pool's erasure code cannot be changed: create another pool and move the data")
 		return false
+	}
+	rule := w.RuleOf(data)
+	if cmp.Or(e.DeviceClass, rule.Class) != rule.Class || cmp.Or(e.FailureDomain, rule.Domain) != rule.Domain {
+		w.find("", "pool "+data.Name, finding.Overruled, "pool %s has the device class %q and the failure domain %s, unlike its erasure_coding block. "+
+			"pxrun does not change an erasure code: correct the block, or create another pool and move the data", data.Name, rule.Class, rule.Domain)
 	}
 	return true
 }

@@ -231,7 +231,8 @@ func (w *world) sameDefaults(n networks) {
 	}{{"size", n.Size, w.Conf.Size}, {"min_size", n.MinSize, w.Conf.MinSize}} {
 		if d.want != nil && d.have != 0 && *d.want != d.have {
 			w.find("", d.what+" of new pools", finding.Overruled,
-				"%s of new pools is %d in /etc/pve/ceph.conf instead of %d. pxrun does not change this default, because each pool has its own setting", d.what, d.have, *d.want)
+				"%s of new pools is %d in /etc/pve/ceph.conf instead of %d. "+
+					"pxrun does not change this default: edit osd_pool_default_%[1]s in that file. To change an existing pool, set %[1]s in its block", d.what, d.have, *d.want)
 		}
 	}
 }

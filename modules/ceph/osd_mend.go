@@ -33,6 +33,7 @@ func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
 		w.find(d.host, name, finding.Disabled,
 			"osd.%d is marked out and receives no data. To mark it in, run ceph osd in %d", id, id)
 	}
+	w.compareLayout(d, o)
 	if d.Class != "" && o.Class != d.Class {
 		changes = append(changes, w.classChange(d.host, o, d.Class))
 	}

@@ -235,6 +235,7 @@ func TestWarnings(t *testing.T) {
 		{"one copy for writes", cephPool(), "min_size = 1\nlower = [\"min_size\"]", nil, "(min_size 1)"},
 		{"fewer hosts than copies", cephPool(), "name = \"new\"\nsize = 4", nil, "needs 4 replicas, each on a separate host, but only 3"},
 		{"fewer hosts than pieces", cephPool(), "name = \"new\"\nerasure_coding {\n  k = 3\n  m = 1\n}", nil, "pool new needs 4 hosts with OSDs"},
+		{"a device class beside the default rule", cephPool(), "name = \"new\"\ncrush_rule = \"fast\"\ndevice_class = \"ssd\"", nil, "autoscaler"},
 		{"two monitors", cephMon(), `nodes = ["pve1", "pve2"]`, func(s *site) { *s = *fresh(s.tb); s.confMons, s.quorum = nil, nil }, "two monitors"},
 		{"another repository", cephInstall(), `repository = "enterprise"`, func(s *site) { s.nodes["pve2"].repo = "no-subscription" }, "Ceph's repository is no-subscription instead of enterprise"},
 		{"an OSD without a host", cephOSD(), "disk {\n  node = \"pve1\"\n  device = \"" + byIDOf("pve1", "sdb") + "\"\n}", func(s *site) { s.osds = append(s.osds, fakeOSD{id: 9}) }, "osd.9 is allocated but belongs to no host"},

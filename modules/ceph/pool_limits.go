@@ -43,6 +43,18 @@ func (w *world) loadOf(p ceph.Pool) load {
 	return load{pool: p.Name, rule: w.RuleOf(p), pgs: p.PGs, size: p.Size, minSize: p.MinSize}
 }
 
+// poolLoads are the loads of all pools after the changes planned so far.
+func (w *world) poolLoads() map[string]load {
+	all := map[string]load{}
+	if w.Map != nil {
+		for _, p := range w.Map.Pools {
+			all[p.Name] = w.loadOf(p)
+		}
+	}
+	maps.Copy(all, w.will.loads)
+	return all
+}
+
 // firstLoad is that of a new replicated pool. pveceph makes it with the default rule and size, and then sets the others.
 func (w *world) firstLoad(pool string, pgs int) load {
 	size, minSize := w.sizes("", poolSettings{})
@@ -148,13 +160,7 @@ func (w *world) bears(gate string, steps ...load) bool {
 		w.fail(err)
 		return false
 	}
-	all := map[string]load{}
-	if w.Map != nil {
-		for _, p := range w.Map.Pools {
-			all[p.Name] = w.loadOf(p)
-		}
-	}
-	maps.Copy(all, w.will.loads)
+	all := w.poolLoads()
 	for _, step := range steps {
 		all[step.pool] = step
 		osds := w.osdsOf(step.rule)

@@ -52,11 +52,12 @@ func TestWhenCephCannotDoWithoutANode(t *testing.T) {
 
 func TestTheMonitorsThatStayMustHaveAQuorum(t *testing.T) {
 	for want, quorum := range map[string][]string{
-		"":                     {"pve1", "pve2", "pve3", "pve4"},
-		"only 2 in the quorum": {"pve1", "pve2", "pve3"},
+		"":                         {"pve1", "pve2", "pve3", "pve4", "pve5"},
+		"only 3 in the quorum":     {"pve1", "pve2", "pve3", "pve4"},
+		"2 monitors would be left": {"pve1", "pve2", "pve3"},
 	} {
 		s := made(t)
-		s.confMons, s.quorum = append(s.confMons, "pve4", "pve5"), quorum
+		s.confMons, s.quorum = append(s.confMons, "pve4", "pve5", "pve6", "pve7"), quorum
 		_, err := testkit.TryPlan(t, cephMon(), s.target(), "ensure = \"absent\"\nnodes = [\"pve3\"]")
 		testkit.Refused(t, err, want)
 	}

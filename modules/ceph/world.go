@@ -96,7 +96,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		w.local[n.Host] = n
 		w.uses[n.Host] = sync.OnceValues(func() (*inuse.Host, error) { return inuse.ReadDisks(ctx, t, n.Host) })
 	}
-	w.members = pve.MembersOf(states, w.name)
+	w.members = pve.MembersOf(members.ForeseeRemovals(t, states), w.name)
 	if pve.Standalone(states) {
 		w.members = states
 	}

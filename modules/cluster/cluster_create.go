@@ -26,6 +26,9 @@ var clusterCreateDoc string
 
 var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
+// membershipFix is the advice for a member whose settings differ from the inventory.
+const membershipFix = "a corosync_link task changes links and their priorities. To change votes or a node ID, edit /etc/pve/corosync.conf"
+
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The name of the cluster, at most 15 characters (default: the name in the inventory)." example:"\"lab\""`
 	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The node that creates the cluster. This node may already have guests. The default is the first node in the inventory. In a cluster of two nodes, the default is the node that has guests." example:"cluster.lab.pve1"`
@@ -140,7 +143,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		w := pve.WantedCluster(t.Cluster(), t.Site())
 		conf := pve.NewestConf(pve.MembersOf(states, name))
 		for _, diff := range pve.CompareMembership(w, conf.Resolved(pve.MembersOf(states, name)...)).Differences {
-			if text := diff.String() + "; the cluster is not changed"; diff.Want == "" { // it is not declared
+			if text := diff.String() + "; " + membershipFix; diff.Want == "" { // it is not declared
 				t.Warn(diff.Node, text)
 			} else {
 				finding.Report(t, finding.Finding{Subject: diff.What, Host: diff.Node, State: finding.Overruled, Text: text})
@@ -151,6 +154,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 			finding.Report(t, finding.Finding{
 				Subject: "token_coefficient", State: finding.Overruled,
 				Text: fmt.Sprintf("token_coefficient of the cluster is %d, wanted %d; pxrun does not change this setting in an existing cluster", conf.TokenCoefficient, *c),
+				Fix:  "set it in the totem section of /etc/pve/corosync.conf, and raise config_version",
 			})
 		}
 		return nil, nil

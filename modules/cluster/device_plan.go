@@ -28,7 +28,7 @@ type deviceView struct {
 	address string          // the arbiter's
 	arbiter *arbiterState   // nil when it need not be asked
 	trusted bool            // the owner's root gets in to the arbiter
-	renew   bool            // it is configured as wanted, everything runs, and it does not vote
+	renew   bool            // it is configured as wanted, and only a new setup restores its vote
 
 	warnings []string
 	refusals module.Refusals
@@ -128,7 +128,7 @@ func (v *deviceView) wanted() []deviceStep {
 	case have.Algorithm != "ffsplit" || have.Votes != 1 || have.Model != "net":
 		wrong = fmt.Sprintf("the QDevice has the algorithm %s and %s", orNothing(have.Algorithm), votesText(have.Votes))
 	case v.renew:
-		wrong = "the QDevice does not vote"
+		wrong = "the QDevice does not vote, and its host has no certificate of this cluster, as after a reinstallation"
 	}
 	if wrong != "" {
 		if !v.args.Replace {
@@ -266,6 +266,9 @@ func growth(t module.Target, conf *pve.CorosyncConf) (count int, why string) {
 		create := p.Does(forecast.Founds)
 		if (joins || create) && !slices.Contains(names, p.Host) {
 			names = append(names, p.Host)
+		}
+		if _, removes := forecast.Value[members.Removal](p); removes {
+			why = "a node is removed by an earlier task"
 		}
 		if joins || create {
 			creates, why = creates || create, "nodes join in an earlier task"

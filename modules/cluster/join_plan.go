@@ -72,7 +72,7 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 			j.refuse(others, "join cluster "+j.cluster, others+" is in another cluster", fmt.Sprintf("a cluster %q to join", j.cluster), "cat /etc/pve/corosync.conf", "")
 		}
 		j.refuse("", "join cluster "+j.cluster, fmt.Sprintf("no node is a member of a cluster named %q", j.cluster),
-			"a cluster to join", "pvecm status", "put a cluster_create task before this one")
+			"a cluster to join", "pvecm status", noSuchClusterFix)
 		return nil, j.refusals
 	}
 	var unfinished, fresh []joinStep

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -122,6 +123,14 @@ func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change
 	for p := range j.earlier.All() {
 		if p.Does(forecast.Founds) {
 			j.created = p.Host
+		}
+	}
+	for _, name := range pve.NewestConf(pve.MembersOf(j.states, j.cluster)).Names() {
+		if !slices.Contains(t.Cluster().Nodes, name) {
+			finding.Report(t, finding.Finding{
+				Subject: "node " + name, State: finding.Overruled, Text: name + " is a member of the cluster, but is not in the inventory",
+				Fix: "add the node to the inventory. To remove the node from the cluster, then run: pxrun apply retire_node --arg node=" + name,
+			})
 		}
 	}
 	j.wanted.Cluster = j.cluster

@@ -184,7 +184,7 @@ func (v *removal) changes(actor string) []module.Change {
 		changes = append(changes, module.Change{
 			ID: actor + "/" + removing + node, Host: actor, Action: module.Delete, Risk: module.RiskDestructive, Summary: fmt.Sprintf("remove %s from cluster %q", node, v.cluster),
 			Facts:  []any{v.cluster},
-			Intent: resilience.Edit(func(l *resilience.Layout) { l.RemoveNode(node) }),
+			Intent: forecast.Several{members.Removal(node), resilience.Edit(func(l *resilience.Layout) { l.RemoveNode(node) })},
 			Before: map[string]any{"members": v.conf.Names(), "expected_votes": v.ballot(v.conf.Names()).Expected()},
 			After:  map[string]any{"members": v.others(), "expected_votes": v.ballot(v.others()).Expected()},
 			Apply:  func(ctx context.Context, t module.Target) error { return v.remove(ctx, t, device) },

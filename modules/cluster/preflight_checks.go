@@ -397,7 +397,7 @@ func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []prob
 	for _, d := range drift.Differences {
 		found = append(found, problem{
 			is:    checks.Problem{Check: "inventory", Node: d.Node, Subject: d.What},
-			check: checkCluster, host: d.Node, saw: d.String(), cure: "the cluster's configuration is not changed", warn: true,
+			check: checkCluster, host: d.Node, saw: d.String(), cure: membershipFix, warn: true,
 		})
 	}
 	return found

@@ -123,9 +123,9 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 	if v.refusals = refusedReads(states); len(v.refusals) > 0 {
 		return nil, v.refusals
 	}
-	if v.conf == nil && v.growing == "" && args.Ensure == "present" {
+	if v.conf == nil && v.growing == "" && (args.Ensure == "present" || pve.NewestConf(states) != nil) {
 		return nil, module.Refusals{{Gate: "set up the QDevice", Saw: fmt.Sprintf("no node is a member of a cluster named %q", v.cluster),
-			Want: "a cluster", Look: "pvecm status", Fix: "put a cluster_create task before this one"}}
+			Want: "a cluster", Look: "pvecm status", Fix: noSuchClusterFix}}
 	}
 	var steps []deviceStep
 	if args.Ensure == "absent" {
@@ -168,6 +168,7 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 	}
 	v.address = address
 	if v.conf != nil && v.conf.Device != nil {
+		v.renew = !votingAll(v.members) && v.lostCertificate(ctx, t)
 		steps := v.wanted()
 		if len(v.refusals) > 0 || v.growing != "" || !v.replaces(steps) && (len(steps) > 0 && !onlyForgets(steps) || votingAll(v.members)) {
 			return steps, nil
@@ -186,7 +187,7 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 		v.refusals = append(v.refusals, r)
 		return nil, nil
 	}
-	if v.conf != nil && v.conf.Device != nil && v.conf.Device.Host == address {
+	if v.conf != nil && v.conf.Device != nil && v.conf.Device.Host == address && !v.renew {
 		if steps := v.silent(); len(steps) > 0 {
 			return append(steps, v.forget()...), nil
 		}
@@ -197,6 +198,15 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 		}
 	}
 	return v.wanted(), nil
+}
+
+// lostCertificate reports whether the QDevice host lacks the certificate that it signed for the cluster during the setup.
+// A new installation has another certificate authority, so the nodes cannot connect. Only root may list that folder.
+func (v *deviceView) lostCertificate(ctx context.Context, t module.Target) bool {
+	r, err := members.Try(ctx, t, v.args.Arbiter[0], transport.Command{
+		Script: `[ "$(id -u)" != 0 ] || [ -e "/etc/corosync/qnetd/nssdb/cluster-$1.crt" ]`, Argv: []string{v.cluster},
+	})
+	return err == nil && r.Exit == 1
 }
 
 func refusedReads(states []pve.NodeState) module.Refusals {

@@ -307,7 +307,22 @@ func TestLabQDeviceIsMended(t *testing.T) {
 		require.Equal(t, []string{"install corosync-qdevice", "start corosync-qdevice on pve2, now and at each boot", "verify that the QDevice votes on every node"}, target.Converge(qdevice(), wantDevice))
 
 		// The arbiter was installed anew: it does not know the cluster's certificates.
-		target.on("arbiter", "systemctl stop corosync-qnetd; rm -rf /etc/corosync/qnetd; systemctl start corosync-qnetd")
+		const forget = "systemctl stop corosync-qnetd; rm -rf /etc/corosync/qnetd; "
+		for _, c := range [][2]string{
+			{forget + "systemctl start corosync-qnetd", "true"},
+			{forget + "apt-get purge -y corosync-qnetd; rm /root/.ssh/authorized_keys", "true"},
+			{forget + "systemctl start corosync-qnetd", "systemctl stop corosync-qdevice"},
+		} {
+			target.on("arbiter", c[0])
+			target.silent()
+			target.on("pve2", c[1])
+			target.refused(qdevice(), wantDevice, "replace = true")
+			require.Contains(t, target.Converge(qdevice(), wantDevice+"\nreplace = true"), "set up the QDevice 192.0.2.50")
+			target.proved(1)
+		}
+
+		// Its certificate authority is new, but the old files are there. Only the wait shows that.
+		target.on("arbiter", "systemctl stop corosync-qnetd; rm /etc/corosync/qnetd/nssdb/qnetd-cacert.crt; systemctl start corosync-qnetd")
 		target.silent()
 		changes, err := target.Plan(qdevice(), wantDevice+"\nquorum_timeout = \"20s\"")
 		require.NoError(t, err)

@@ -17,6 +17,8 @@ import (
 
 var errNoCluster = errors.New(`the runbook has no cluster: add "cluster = cluster.<name>" to it`)
 
+const noSuchClusterFix = `put a cluster_create task before this one. If the cluster exists, set the argument "cluster" to its name`
+
 // firstMember is the first node that is a member of the cluster, or else the first node.
 func firstMember(states []pve.NodeState, cluster string) string {
 	return append(pve.MembersOf(states, cluster), states...)[0].Host
@@ -28,9 +30,9 @@ func readAll(ctx context.Context, t module.Target, names []string) ([]pve.NodeSt
 	return states, attend(states).err
 }
 
-// readNodes reads nodes at once, with the network that earlier tasks will leave them.
+// readNodes reads nodes at once, with the network and the members that earlier tasks will leave them.
 func readNodes(ctx context.Context, t module.Target, names []string) []pve.NodeState {
-	return members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn))
+	return members.ForeseeRemovals(t, members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn)))
 }
 
 // networkComing is why a change is a forecast when its addresses come with an earlier task.

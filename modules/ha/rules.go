@@ -58,7 +58,8 @@ func (w *world) ruleFits(gate string, want ha.Rule) *module.Refusal {
 	}
 	return &module.Refusal{
 		Gate: gate, Saw: strings.Join(found, "; "), Want: "a set of rules that Proxmox VE can satisfy", Look: "ha-manager rules config",
-		Fix: "change one of the rules, in this task or an earlier one. Proxmox VE silently ignores a rule that it cannot satisfy",
+		Fix: "change one of the rules, in this task or an earlier one. Proxmox VE silently ignores a rule that it cannot satisfy. " +
+			`To rename a rule or group, put a task with the old name and ensure = "absent" before this task`,
 	}
 }
 

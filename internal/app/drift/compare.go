@@ -47,10 +47,15 @@ func (p Planned) modules() map[string]module.Module {
 	return byPath
 }
 
-// Procedure names the first module that makes a runbook a procedure; "" if it only declares and checks.
+// Procedure names the first module that makes a runbook a procedure; "" if it only declares and checks. A site may keep
+// the removal of a node before its other tasks, or beside the task that declares the members.
 func Procedure(rb *engine.Runbook) string {
-	for _, t := range rb.Tasks() {
-		if spec := t.Module.Spec(); spec.Purpose == module.Procedure {
+	tasks := rb.Tasks()
+	declaresMembers := slices.ContainsFunc(tasks, func(t *engine.Task) bool { return t.Module.Spec().Name == "node_join" })
+	for i, t := range tasks {
+		spec := t.Module.Spec()
+		isPartOfSite := spec.Name == "node_remove" && (declaresMembers || i == 0 && len(tasks) > 1)
+		if spec.Purpose == module.Procedure && !isPartOfSite {
 			return spec.Name
 		}
 	}

@@ -78,3 +78,15 @@ func (n *Node) DiskOf(osd int, part string) (*Disk, bool) {
 	}
 	return nil, false
 }
+
+// VolumeOn returns the volume that holds a part of an OSD on a disk or partition; nil if the part is not on that device.
+func (n *Node) VolumeOn(device string, osd int, part string) (volume *Disk) {
+	if on, ok := n.Device(device); ok {
+		for _, d := range on.All() { // the innermost comes last
+			if slices.Contains(n.OSDsOn(d)[osd], part) {
+				volume = d
+			}
+		}
+	}
+	return volume
+}
