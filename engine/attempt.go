@@ -251,8 +251,12 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	if err == nil && c.Hook == module.After {
 		return r.undos.completeAfterHook(ctx, act, c.Host)
 	}
-	if _, reverted := errors.AsType[*module.RevertedError](err); reverted {
-		return errors.Join(err, r.undos.dropReverted(context.WithoutCancel(ctx), []module.Change{c}))
+	if reverted, ok := errors.AsType[*module.RevertedError](err); ok {
+		reverting := []module.Change{c}
+		if reverted.By != nil {
+			reverting = append(reverting, *reverted.By)
+		}
+		return errors.Join(err, r.undos.dropReverted(context.WithoutCancel(ctx), reverting))
 	}
 	return err
 }

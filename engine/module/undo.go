@@ -61,7 +61,11 @@ func (u Undo) Describe() string {
 }
 
 // RevertedError is the failure of a change that has nevertheless taken back all that its Undoes name.
-type RevertedError struct{ Cause error }
+type RevertedError struct {
+	Cause error
+	// By, if set, is another change that was made after the failure. What its Undoes name is reverted too.
+	By *Change
+}
 
 func (e *RevertedError) Error() string { return e.Cause.Error() }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -75,13 +76,33 @@ func (u *upgrade) around(s setting) (set, restore module.Change) {
 // underNoout keeps Ceph from moving data during the restarts. A noout of someone else stays.
 func (u *upgrade) underNoout(restarts []module.Change) []module.Change {
 	set, unset := u.around(nooutSetting)
+	guarded := lists.Map(append(restarts, unset), u.endingNoout)
 	switch {
 	case len(restarts) > 0 && !u.running.Map.Has("noout"):
-		return slices.Concat([]module.Change{set}, restarts, []module.Change{unset})
+		return append([]module.Change{set}, guarded...)
 	case u.ownsNoout():
-		return append(restarts, unset)
+		return guarded
 	}
 	return restarts
+}
+
+// endingNoout makes a change unset noout if it fails while no OSD is away. The flag then protects nothing, and would keep Ceph from
+// restoring the copies of the next disk that fails.
+func (u *upgrade) endingNoout(c module.Change) module.Change {
+	apply := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		failure := apply(ctx, t)
+		if failure == nil {
+			return nil
+		}
+		now, err := u.readHealth(ctx, t)
+		if err != nil || slices.ContainsFunc(now.Map.OSDs, func(o ceph.OSD) bool { return o.In && !o.Up }) {
+			return failure
+		}
+		_, unset := nooutSetting.changes(u.admin)
+		return members.RevertAfter(ctx, t, failure, unset)
+	}
+	return c
 }
 
 var ranksNote = lazy.Compile(`^max_mds=([1-9]\d*),allow_standby_replay=(true|false)$`)
