@@ -1,6 +1,7 @@
 package pve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -211,6 +212,7 @@ func Fold(findings []Finding) []Finding {
 	}
 	beneath := map[int][]string{}
 	folded := map[int][]checks.Problem{}
+	raised := map[int]Severity{}
 	for i, f := range findings {
 		text := f.Brief
 		if text == "" {
@@ -219,11 +221,15 @@ func Fold(findings []Finding) []Finding {
 		if at := root(i); at != i {
 			beneath[at] = lists.AppendNew(beneath[at], text)
 			folded[at] = append(folded[at], f.Problem())
+			if findings[at].Severity == Info && f.Severity != Info {
+				raised[at] = f.Severity // or folding would hide that something counts
+			}
 		}
 	}
 	var out []Finding
 	for i, f := range findings {
 		if root(i) == i {
+			f.Severity = cmp.Or(raised[i], f.Severity)
 			f.Consequences = slices.Concat(f.Consequences, beneath[i])
 			f.Folded = slices.Concat(f.Folded, folded[i])
 			out = append(out, f)

@@ -242,6 +242,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if refusals := refuseToStop(ctx, t, policy, args.guestsToStop(plans, false)); len(refusals) > 0 {
 		return nil, false, refusals
 	}
+	if args.isForRepair(t, node) {
+		policy = policy.ForRepairOf(node)
+	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
 		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, args.decideDrain(t, old)),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),

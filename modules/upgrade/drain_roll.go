@@ -245,7 +245,12 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	s.Ceph = w.cephFacts(ctx, t, asked, slices.Concat(r.Away, r.Failed))
 	if w.ceph != nil {
 		o := gateOptions{Away: slices.Concat(r.Away, r.Failed), Policy: policy}
-		s.Ceph.Unhealthy = w.cephBlocks(ctx, t, o, unsettled, len(asked) > 0)
+		f := w.seen
+		if len(r.Hosts) == 1 && args.fallback.isForRepair(t, r.Hosts[0].Name) { // a dead OSD would stop any other node
+			f.Node = r.Hosts[0].Name
+			o.Policy = policy.ForRepairOf(f.Node)
+		}
+		s.Ceph.Unhealthy = w.cephBlocks(ctx, t, f, o, unsettled, len(asked) > 0)
 	}
 	if err := ctx.Err(); err != nil {
 		return s, err

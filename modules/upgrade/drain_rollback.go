@@ -103,7 +103,7 @@ func (w *world) hasCephDaemonDown(node string) bool {
 	}
 	monitorDown := slices.Contains(w.monitors(), node) && !w.ceph.Status.InQuorum(node)
 	return monitorDown || slices.ContainsFunc(w.ceph.Map.OSDs, func(o ceph.OSD) bool {
-		return nodeOf(o) == node && o.In && !o.Up
+		return o.Node() == node && o.In && !o.Up
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -102,4 +103,10 @@ func gatePolicy(t module.Target, tolerate, cephAccept, ignore []string) checks.P
 
 func (a drainArgs) gatePolicy(t module.Target) checks.Policy {
 	return gatePolicy(t, a.Tolerate, a.Accept, a.Ignore)
+}
+
+// isForRepair reports whether the drained node goes to a person, or leaves for good. Its own dead OSDs do not stop such a drain:
+// Ceph has lost those already, and is still asked whether it tolerates the stop of the others.
+func (a drainArgs) isForRepair(t module.Target, node string) bool {
+	return a.Permanent || expect.RunsLater(t, handoverModule, node)
 }

@@ -111,6 +111,7 @@ type manualHandover struct {
 func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	options := gateOptionsOf(ctx, t, h.host, rebootArgs{Tolerate: h.args.Tolerate, Accept: h.args.Accept, Ignore: h.args.Ignore})
 	options.Gate = "hand over " + h.host
+	options.Policy = options.Policy.ForRepairOf(h.host)
 	if !h.resumed {
 		options.Settle = h.args.Wait // how long to wait for a closed gate
 	}

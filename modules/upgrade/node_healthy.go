@@ -159,7 +159,7 @@ func judgeHealth(t module.Target, host string, args nodeHealthyArgs, f gates.Fac
 	policy := args.policy(t)
 	all := gates.Well(f, gates.WellOptions{
 		Away: t.Block().Out(), Policy: policy, MaxOffset: args.MaxOffset,
-		Before: storedBaseline(f.Own),
+		Before: storedBaseline(f.Own), AfterManualWork: expect.RunsEarlierInBlock(t, handoverModule, host),
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
 		all = append(all, decideOutcome(host, policy, upgradedVerdicts(f.Own)...)...)
@@ -214,6 +214,9 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 	}
 	if ended, errClock := clockOf(ctx, t, host); errClock == nil && began > 0 && ended > began {
 		t.Record(host, module.Phase{Name: "verify", Took: ended - began})
+	}
+	if _, refused := errors.AsType[module.Refusals](err); refused && w.osdsAreSettled() {
+		return endNooutAfter(ctx, t, host, err)
 	}
 	return err
 }

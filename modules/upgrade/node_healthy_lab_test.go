@@ -204,6 +204,7 @@ func TestRebootAndReturnWithCeph(t *testing.T) {
 			tgt.Converge(reboot(nobody), `mode = "always"`)
 			err := tgt.Apply(wellPlan(t, tgt, "within = \"2m\"\nceph_within = \"1m\""))
 			require.ErrorContains(t, err, "osd."+id+" is down")
+			require.ErrorContains(t, err, "pxrun apply replace_osd --arg osd="+id)
 			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\"\nignore = [\"osds\", \"units\"]"))
 			require.ErrorContains(t, err, "is healthy within 1m: pgs")
 			require.ErrorContains(t, err, "objects are degraded")

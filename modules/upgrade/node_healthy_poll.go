@@ -3,6 +3,7 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -86,6 +87,11 @@ func (p *healthPoll) pollRecovery(ctx context.Context) bool {
 // failing returns the failed checks that the caller is waiting for.
 func (p *healthPoll) failing() []gates.Verdict {
 	return lists.Filter(p.verdicts, func(v gates.Verdict) bool { return v.Stops() && p.isAwaited(v) })
+}
+
+// awaitsOnlyDeadOSDs reports whether the node is back, except for OSDs that will not start by themselves.
+func (p *healthPoll) awaitsOnlyDeadOSDs() bool {
+	return !slices.ContainsFunc(p.failing(), func(v gates.Verdict) bool { return v.Gate != gates.WellOSDs || !v.Lasting })
 }
 
 // awaitsOnlyRecovery reports whether Ceph answers, and its placement groups are the only check that still fails.

@@ -74,7 +74,7 @@ func (w *waiting) whole(ctx context.Context) error {
 		if err != nil || len(bad) == 0 {
 			return err
 		}
-		if left -= window; left <= 0 {
+		if left -= window; left <= 0 || bad[0].Lasting {
 			return w.refusals(bad, w.args.Ceph, "")
 		}
 		if !w.better && w.least != nil {
@@ -102,6 +102,9 @@ func (w *waiting) until(ctx context.Context, name string, limit time.Duration, c
 				return nil
 			}
 			text := namedTexts(last)
+			if poll.awaitsOnlyDeadOSDs() {
+				return module.Fatal(notYetError(text))
+			}
 			if text != w.told {
 				w.t.Log(w.host, "waiting: "+text)
 				w.told = text
@@ -131,6 +134,9 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 		}
 		v.Saw = saw
 		r := v.Refusal(w.host, fmt.Sprintf("%s is healthy within %s: %s", w.host, humanize.Span(limit), v.Gate))
+		if v.Lasting {
+			r.Gate = w.host + " is healthy: " + v.Gate
+		}
 		if r.Fix != "" {
 			r.Fix += "; then resume"
 		} else {

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -112,8 +114,7 @@ func (f filling) foreignFlags() []string {
 }
 
 // unsetNoout takes away what drain has set, and the notes of it.
-func (f filling) unsetNoout(set []string) module.Change {
-	actor := f.w.ceph.From
+func (f filling) unsetNoout(actor string, set []string) module.Change {
 	return module.Change{
 		ID: f.node + "/unset-noout", Host: f.node, Action: module.Update, Summary: "unset noout for the OSDs of " + f.node, Undoes: []string{f.node + "/noout"},
 		Apply: func(ctx context.Context, t module.Target) error {
@@ -130,6 +131,36 @@ func (f filling) unsetNoout(set []string) module.Change {
 			return nil
 		},
 	}
+}
+
+// osdsAreSettled reports whether the node is back in its cluster and in Ceph, and each of its OSDs is up or dead.
+func (w *waiting) osdsAreSettled() bool {
+	away := func(v gates.Verdict) bool {
+		return !v.OK && !v.Lasting && slices.Contains([]string{gates.WellAnswers, gates.WellCeph, gates.WellOSDs}, v.Gate)
+	}
+	return !slices.ContainsFunc(w.all, away)
+}
+
+// endNooutAfter unsets the drain's noout on a node that is back, but stays out of service after a failure. The flag protects nothing
+// there, and keeps Ceph from restoring the copies of a dead disk. It returns the failure.
+func endNooutAfter(ctx context.Context, t module.Target, node string, failure error) error {
+	l, err := readLedger(ctx, t, node)
+	if err != nil || len(l.Noouts()) == 0 {
+		return failure
+	}
+	if heldBy, _, err := readHandover(ctx, t, node); err != nil || (heldBy != "" && heldBy != t.Run()) {
+		return failure // somebody may still switch the node off
+	}
+	unset := filling{node: node, l: *l}.unsetNoout(cmp.Or(l.NooutFrom, node), l.NooutHosts)
+	apply := unset.Apply
+	unset.Apply = func(ctx context.Context, t module.Target) error {
+		if err := apply(ctx, t); err != nil {
+			return err
+		}
+		l.Noout, l.NooutHosts = false, nil // a later flag is the admin's
+		return writeLedger(ctx, t, *l)
+	}
+	return members.RevertAfter(ctx, t, failure, unset)
 }
 
 func union(a, b []string) []string {

@@ -221,7 +221,7 @@ type filling struct {
 func (f filling) changes() []module.Change {
 	var out []module.Change
 	if set := slices.DeleteFunc(slices.Clone(f.l.Noouts()), func(b string) bool { return !f.w.nooutSet(b) }); len(set) > 0 && f.w.ceph != nil {
-		out = append(out, f.unsetNoout(set))
+		out = append(out, f.unsetNoout(f.w.ceph.From, set))
 	}
 	if f.inMaintenance() {
 		out = append(out, f.leave())

@@ -290,9 +290,6 @@ func (w *world) speeds(args drainArgs) rolling.Speeds {
 	return s
 }
 
-// nodeOf is the node that an OSD runs on: where it last started, else the bucket of the CRUSH map, which mostly bears its name.
-func nodeOf(o ceph.OSD) string { return cmp.Or(o.NodeName, o.Host) }
-
 // buckets are the hosts of the CRUSH map that a node's OSDs hang in; none if it has no OSD.
 func (w *world) buckets(node string) []string {
 	var out []string
@@ -300,7 +297,7 @@ func (w *world) buckets(node string) []string {
 		return nil
 	}
 	for _, o := range w.ceph.Map.OSDs {
-		if nodeOf(o) == node && o.Host != "" && !slices.Contains(out, o.Host) {
+		if o.Node() == node && o.Host != "" && !slices.Contains(out, o.Host) {
 			out = append(out, o.Host)
 		}
 	}

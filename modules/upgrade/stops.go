@@ -49,7 +49,7 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []st
 	}
 	c := &rolling.Ceph{OSDs: map[string][]int{}, Monitors: w.monitors(), Quorum: w.ceph.Status.QuorumNames}
 	for _, o := range w.ceph.Map.OSDs {
-		if node := nodeOf(o); node != "" {
+		if node := o.Node(); node != "" {
 			c.OSDs[node] = append(c.OSDs[node], o.ID)
 		}
 	}
@@ -90,10 +90,10 @@ func (w *world) stopGroups(nodes, away []string) (groups [][]string) {
 
 // cephBlocks are the problems of Ceph that would close the gates of any drain. Flags count only if a drain is to come.
 func (w *world) cephBlocks(
-	ctx context.Context, t module.Target, o gateOptions, unsettled []string, flags bool,
+	ctx context.Context, t module.Target, f gates.Facts, o gateOptions, unsettled []string, flags bool,
 ) (blocks []rolling.Block) {
-	f := w.seen
 	f.Ceph = gates.CephOf(w.ceph.Status, w.ceph.Map, w.ceph.Conf)
+	f.ReadOSDStates(ctx, t, o.Away)
 	verdicts := []gates.Verdict{f.CephHealth(gateOptions{Away: slices.Concat(o.Away, unsettled)})}
 	if flags {
 		o.Noout = w.recordedNoout(ctx, t, o.Away)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
 
@@ -160,4 +161,27 @@ func TestScenarioMaintenanceChecksAgainAfterTheDrain(t *testing.T) {
 		require.NotContains(t, out, "power it off")
 		w.requireBack()
 	})
+}
+
+func TestScenarioMaintenanceWithADeadDisk(t *testing.T) {
+	for name, wait := range map[string]string{"in": "sleep 30", "out": "sleep 30; ceph osd out 0; sleep 30"} {
+		t.Run(name, func(t *testing.T) {
+			inWorkshop(t, three(withCeph), func(t *testing.T, w workshop) {
+				_, err := w.lab.AddFault(lab.Fault{Kind: "osd-down", Value: "0"})
+				require.NoError(t, err)
+				w.must("pve2", wait)
+				other := w.c.expect(refused, "plan", "maintenance", "--arg", "node=pve2", "-i", w.site)
+				require.Contains(t, other, "pxrun apply replace_osd --arg osd=0")
+
+				ended := w.handOver("")
+				w.lab.Machine("pve1").PowerOff()
+				w.must("pve2", "sleep 60")
+				w.controller().expect(done, "approve", "-i", w.site)
+				w.lab.Machine("pve1").PowerOn()
+				require.Contains(t, <-ended, "exit 0\n")
+				w.requireBack()
+				require.NotContains(t, w.must("pve2", "ceph osd dump -f json"), "noout")
+			})
+		})
+	}
 }

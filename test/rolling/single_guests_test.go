@@ -21,8 +21,8 @@ const (
 	emptiedKnown = "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger pve1/maintenance"
 	// downOut is the same on a node that is down.
 	downOut = "100 on pve3, 101 on pve2, 102 on pve3, pve1 down, pve1 out"
-	// nooutOut is the same on a node with OSDs.
-	nooutOut = "100 on pve3, 101 on pve2, 102 on pve3, pve1 maintenance, pve1 new, pve1 noout, pve1 out"
+	// backOut is the same on a node with OSDs that is back from its reboot: its noout has ended.
+	backOut = "100 on pve3, 101 on pve2, 102 on pve3, pve1 maintenance, pve1 new, pve1 out"
 	// halfOut is the same with packages that dpkg has not finished with.
 	halfOut = "100 on pve3, 101 on pve2, 102 on pve3, pve1 half upgraded, pve1 maintenance, pve1 out"
 	// upgradedOut is the same with its packages upgraded.

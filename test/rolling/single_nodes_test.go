@@ -134,17 +134,20 @@ var cephFaults = []single{
 	{
 		name: "a node returns without an OSD", shape: three(withCeph, with("healthy_within=5m")),
 		what: strikes(lab.Fault{Kind: "osd-down", Target: "pve1", Value: "0", Phase: "boot:start"}),
-		code: partly, says: []string{"osd.0 is down", "systemctl status ceph-osd@0.service", "pve1 failed", "noout is set for pve1", "pxrun resume"}, stands: nooutOut, knows: emptiedKnown + " pve1/noout",
+		code: partly, says: []string{"osd.0 is down", "replace_osd --arg osd=0", "pve1 failed", "pxrun resume"},
+		stands: backOut, knows: emptiedKnown,
 	},
 	{
 		name: "placement groups never get clean", shape: three(withCeph, with("healthy_within=5m")),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "pg-stuck", Value: "vm"}) }),
-		code: partly, says: []string{"saw: placement groups: 1 active+remapped+backfill_toofull", "pve1 failed", "noout is set for pve1", "pxrun resume"}, stands: nooutOut, knows: emptiedKnown + " pve1/noout",
+		code: partly, says: []string{"saw: placement groups: 1 active+remapped+backfill_toofull", "pve1 failed", "pxrun resume"},
+		stands: backOut, knows: emptiedKnown,
 	},
 	{
 		name: "Ceph's commands hang on the node that is to be emptied", shape: three(withCeph),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-hang", Target: "pve1"}) }),
-		code: partly, says: []string{"saw: vm is inactive", "check: pvesm status", "pve1 failed", "pxrun resume"}, stands: nooutOut, knows: emptiedKnown + " pve1/noout",
+		code: partly, says: []string{"saw: vm is inactive", "check: pvesm status", "pve1 failed", "pxrun resume"},
+		stands: backOut, knows: emptiedKnown,
 	},
 	{
 		name: "Ceph's commands hang everywhere", shape: three(withCeph),

@@ -28,6 +28,8 @@ type Problem struct {
 	// Repairable says that a bad update may have caused the problem, and that the reporting task is safe in spite of it.
 	// A rollback tolerates such a problem.
 	Repairable bool
+	// RepairOn is the node whose dead OSD the problem is, or follows from. It does not stop the maintenance of that node.
+	RepairOn string
 	// BeforeDrain says that the node had the problem before it was drained.
 	BeforeDrain bool
 	// Parts are like Causes, but explain this problem only together, so all of them must be accepted.

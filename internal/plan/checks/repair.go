@@ -12,7 +12,7 @@ import (
 func (p Policy) ForRepairOf(node string) Policy {
 	isRepairable := func(problem Problem) bool { return problem.Node == node && problem.isOnlyLostRedundancy() }
 	return p.withRule(Excuse{Text: "the maintenance of " + node + " may fix this problem"}, func(problem Problem) bool {
-		return isRepairable(problem) || slices.ContainsFunc(problem.Causes, isRepairable)
+		return problem.RepairOn == node || isRepairable(problem) || slices.ContainsFunc(problem.Causes, isRepairable)
 	})
 }
 

@@ -57,8 +57,8 @@ var countedChecks = []string{
 	"OSD_TOO_MANY_REPAIRS", "RECENT_CRASH", "DEVICE_HEALTH", "DEVICE_HEALTH_IN_USE",
 }
 
-// followOSDs are the checks that OSDs raise by being down.
-var followOSDs = []string{"OSD_HOST_DOWN", "OSD_RACK_DOWN", "OSD_DATACENTER_DOWN", "PG_DEGRADED", "OBJECT_MISPLACED"}
+// FollowOSDs are the checks that OSDs raise by being down.
+var FollowOSDs = []string{"OSD_HOST_DOWN", "OSD_RACK_DOWN", "OSD_DATACENTER_DOWN", "PG_DEGRADED", "OBJECT_MISPLACED"}
 
 // Problems names one health check, with at least one problem. mons are all monitors. They and the map may be nil.
 func (s *Status) Problems(check string, m *OSDMap, mons []string) []checks.Problem {
@@ -76,7 +76,7 @@ func (s *Status) Problems(check string, m *OSDMap, mons []string) []checks.Probl
 	if check == "OSD_DOWN" { // Ceph does not count those that are out
 		p.Level = s.OSDs.Total - s.OSDs.Up
 	}
-	if slices.Contains(followOSDs, check) {
+	if slices.Contains(FollowOSDs, check) {
 		p.Parts = m.downProblems()
 	}
 	return []checks.Problem{p}

@@ -47,21 +47,21 @@ func (r *Report) ceph(n Node, all Snapshot) {
 	}
 	r.Ceph = c
 	why := r.explain(n, all, s)
-	_, dump, _ := strings.Cut(rest, osdMapMark)
-	osdMap, err := ceph.ParseDump([]byte(strings.TrimSpace(dump)))
-	if err != nil { // the OSDs are counted then
-		osdMap = nil
-	}
+	osdMap := osdMapIn(rest) // without it, the OSDs are counted
 	if osdMap == nil && c.Up < c.OSDs {
 		r.noteUnseen("", "ceph")
 	}
-	found := cephComplaints(s, osdMap, monitors(n), why, all.cephUpgrade())
+	found := cephComplaints(s, osdMap, monitors(n), why)
 	for _, f := range slices.Concat(found, quietLosses(s, osdMap, monitors(n), why)) {
 		told := slices.ContainsFunc(r.Findings, func(other pve.Finding) bool { return other.Fault.Name() == f.Fault.Name() })
 		if !told {
 			f.Fault = r.explainCeph(f.Fault, all)
+			f.Remedy = r.fitCephRemedy(f, all)
 			r.add(countDaemons(f, c))
 		}
+	}
+	if osdMap != nil {
+		r.explainDownOSDs(all, s, osdMap)
 	}
 	if saw := s.Serving(); saw != "" {
 		r.add(pve.Finding{
@@ -71,22 +71,18 @@ func (r *Report) ceph(n Node, all Snapshot) {
 	}
 }
 
-func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCauses, half ceph.Unfinished) (found []pve.Finding) {
+func cephComplaints(s *ceph.Status, m *ceph.OSDMap, mons []string, why cephCauses) (found []pve.Finding) {
 	for _, complaint := range s.Unmuted() {
-		remedy, maintenance := cephRemedy(complaint)
 		name := complaint.Check
 		f := pve.Finding{
 			Severity: pve.Warning, Check: "ceph", Subject: name,
-			Saw: complaint.String(), Look: "ceph health detail", Remedy: remedy,
+			Saw: complaint.String(), Look: "ceph health detail", Remedy: cephRemedy(name),
 		}
 		if s.Critical(complaint) {
 			f.Severity = pve.Critical
 		}
-		if maintenance {
+		if name == ceph.ClusterFlagsCheck || name == ceph.OSDFlagsCheck {
 			f.Check = "maintenance"
-		}
-		if maintenance && half.To != "" {
-			f.Remedy = "leave the flag set: " + half.String()
 		}
 		f.Follows, f.Brief = why.of(name, s)
 		if slices.Contains(ceph.ServiceKeyChecks, name) {

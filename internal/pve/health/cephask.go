@@ -28,12 +28,28 @@ ceph --connect-timeout 10 versions -f json 2>/dev/null |
 	` + osdMapScript + `; }'`}
 }
 
-// osdMapScript adds the OSD map if the status $s has OSDs that are down or flagged, since it does not name them.
+// osdMapScript adds the OSD map if the status $s has OSDs that are down or flagged, since it does not name them. If some are down,
+// it also adds their nodes and disks. The pipe asks all questions at once.
 const osdMapScript = `all=${s#*num_osds?:}; up=${s#*num_up_osds?:}
-	case $s in *OSD_FLAGS*) ;; *) [ "${all%%[!0-9]*}" != "${up%%[!0-9]*}" ] || exit 0;; esac
-	echo "` + osdMapMark + `"; timeout 4 ceph osd dump -f json 2>/dev/null </dev/null; exit 0`
+	add() { o=$(timeout 4 ceph osd "$1" -f json 2>/dev/null </dev/null); cat; printf "%s\n" "$2" "$o"; }
+	if [ "${all%%[!0-9]*}" != "${up%%[!0-9]*}" ]; then
+		: | add dump "` + osdMapMark + `" | add tree "` + treeMark + `" | add metadata "` + metadataMark + `"
+	else case $s in *OSD_FLAGS*) : | add dump "` + osdMapMark + `";; esac; fi`
 
-const osdMapMark = "#osdmap"
+const osdMapMark, treeMark, metadataMark = "#osdmap", "#tree", "#metadata"
+
+// osdMapIn reads what osdMapScript has added; nil if there is no map.
+func osdMapIn(text string) *ceph.OSDMap {
+	_, dump, _ := strings.Cut(text, osdMapMark)
+	dump, tree, _ := strings.Cut(dump, treeMark)
+	tree, metadata, _ := strings.Cut(tree, metadataMark)
+	m, err := ceph.ParseDump([]byte(strings.TrimSpace(dump)))
+	if err != nil {
+		return nil
+	}
+	_ = m.Locate([]byte(tree), []byte(metadata)) // without these, the nodes' folders tell where the OSDs are
+	return m
+}
 
 // cephAnswer is the first answer that a node has got. Without Ceph there is neither a status nor an error.
 func (s Snapshot) cephAnswer() (status *ceph.Status, rest string, failure error) {

@@ -1,9 +1,11 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -14,8 +16,9 @@ var cephRemedies = map[string]string{
 	"MON_DISK_LOW":         "free up space in the root file system of the monitor's node",
 	"MON_DISK_CRIT":        "free up space in the root file system of the monitor's node immediately: the monitor stops when / is full",
 	"MGR_DOWN":             "start a manager: systemctl start ceph-mgr@<node>",
-	"OSD_DOWN":             "list the OSDs with ceph osd tree down, then boot their node or start the OSDs on that node: systemctl start ceph-osd@<id>",
+	"OSD_DOWN":             "bring the OSD's node back online (see ceph osd tree down), or start the OSD on that node: systemctl start ceph-osd@<id>",
 	"OSD_HOST_DOWN":        "bring the node back online: the OSDs start when the node boots",
+	"OSD_FLAGS":            "if no one is working on a node: unset the flag listed by ceph health detail",
 	"OSD_NEARFULL":         "free up space or add OSDs before the OSD is full; see ceph osd df",
 	"OSD_BACKFILLFULL":     "free up space or add OSDs, because Ceph can no longer backfill to this OSD; see ceph osd df",
 	"OSD_FULL":             "free up space or add OSDs immediately, because writes are blocked; see ceph osd df",
@@ -37,27 +40,31 @@ var cephRemedies = map[string]string{
 	"AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED": "when every client is up to date: ceph config set mon auth_allow_insecure_global_id_reclaim false",
 }
 
-// cephRemedy is what is to be done about one complaint.
-func cephRemedy(complaint ceph.Complaint) (remedy string, maintenance bool) {
-	name := complaint.Check
-	switch name {
-	case "OSDMAP_FLAGS":
-		flags, _, _ := strings.Cut(strings.TrimSpace(complaint.Message), " ")
-		var unset []string
-		for flag := range strings.SplitSeq(flags, ",") {
-			if command := (ceph.Flag{Name: flag}).Unset(); !slices.Contains(unset, command) {
-				unset = append(unset, command)
-			}
-		}
-		return "if no one is working on a node: " + strings.Join(unset, "; "), true
-	case "OSD_FLAGS":
-		return "if no one is working on the node: ceph osd unset-group noout <node>, or unset the flag listed by ceph health detail", true
-	}
+// cephRemedy is what is to be done about a health check.
+func cephRemedy(name string) string {
 	if slices.Contains(ceph.LegacyKeyChecks, name) {
-		return "after all daemons are upgraded, switch the Ceph keys to the new cipher: pveceph auth status shows the next step", false
+		return "after all daemons are upgraded, switch the Ceph keys to the new cipher: pveceph auth status shows the next step"
 	}
-	if known := cephRemedies[name]; known != "" {
-		return known, false
+	return cmp.Or(cephRemedies[name], "see ceph health detail; Ceph's documentation of health checks explains "+name)
+}
+
+// fitCephRemedy names the daemon or flag of a finding in its remedy. It does not advise unsetting a flag that a run still needs.
+func (r *Report) fitCephRemedy(f pve.Finding, all Snapshot) string {
+	name, subject, _ := strings.Cut(f.Fault.Subject, ":")
+	if f.Fault.Check != "ceph_flags" {
+		if _, id, named := strings.Cut(subject, "."); named {
+			return strings.NewReplacer("<id>", id, "<node>", id).Replace(f.Remedy)
+		}
+		return f.Remedy
 	}
-	return "see ceph health detail; Ceph's documentation of health checks explains " + name, false
+	work, node := all.work(), r.States.Of(r.host(subject))
+	switch half := all.cephUpgrade(); {
+	case half.To != "":
+		return "leave the flag set: " + half.String()
+	case name == "noout" && node.OutOfService && node.Run != "":
+		return "leave the flag set while the node is out of service; " + node.NextStep()
+	case name == "noout" && work.on(work.Run):
+		return "leave the flag set until run " + work.Run + " has finished"
+	}
+	return "if no one is working on a node: " + ceph.Flag{Name: name, On: subject}.Unset()
 }

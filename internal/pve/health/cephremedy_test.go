@@ -1,26 +1,32 @@
 package health
 
 import (
-	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/stretchr/testify/require"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestRemediesOfCephNameWhatIsThere(t *testing.T) {
-	for complaint, want := range map[string]string{
-		"OSDMAP_FLAGS: noscrub flag(s) set":            "if no one is working on a node: ceph osd unset noscrub",
-		"OSDMAP_FLAGS: noout,nodeep-scrub flag(s) set": "if no one is working on a node: ceph osd unset noout; ceph osd unset nodeep-scrub",
-		"OSDMAP_FLAGS: pauserd,pausewr flag(s) set":    "if no one is working on a node: ceph osd unset pause",
-		"OSD_FLAGS: 1 OSDs or CRUSH nodes have flags":  "if no one is working on the node: ceph osd unset-group noout <node>, or unset the flag listed by ceph health detail",
-		"MON_DOWN: 1/3 mons down, quorum pve1,pve2":    "bring the monitor's node back online, or start the monitor on that node: systemctl start ceph-mon@<node>",
-		"SOMETHING_NEW: this is not known yet":         "see ceph health detail; Ceph's documentation of health checks explains SOMETHING_NEW",
+	r := Report{States: nodestate.Nodes{{Name: "pve2", State: nodestate.Rebooting, OutOfService: true, Run: "R", Running: true}}}
+	for _, c := range []struct {
+		check   string
+		problem checks.Problem
+		want    string
+	}{
+		{"OSDMAP_FLAGS", ceph.FlagProblem("noscrub", ""), "ceph osd unset noscrub$"},
+		{"OSDMAP_FLAGS", ceph.FlagProblem("pausewr", ""), "ceph osd unset pause$"},
+		{"OSD_FLAGS", ceph.FlagProblem("noout", "pve1"), "ceph osd unset-group noout pve1$"},
+		{"OSD_FLAGS", ceph.FlagProblem("noup", "pve2"), "ceph osd unset-group noup pve2$"},
+		{"OSD_FLAGS", ceph.FlagProblem("noout", "pve2"), "^leave the flag set"},
+		{"MON_DOWN", ceph.MonProblem("pve3.lab"), "systemctl start ceph-mon@pve3.lab$"},
+		{"OSD_DOWN", ceph.OSDProblem(12), "systemctl start ceph-osd@12$"},
+		{"SOMETHING_NEW", ceph.Problem("SOMETHING_NEW", ""), "explains SOMETHING_NEW$"},
 	} {
-		t.Run(complaint, func(t *testing.T) {
-			check, message, _ := strings.Cut(complaint, ": ")
-			remedy, _ := cephRemedy(ceph.Complaint{Check: check, Message: message})
-			require.Equal(t, want, remedy)
-		})
+		f := pve.Finding{Fault: c.problem, Remedy: cephRemedy(c.check)}
+		assert.Regexp(t, c.want, r.fitCephRemedy(f, Snapshot{shared: -1}), c.problem.Name())
 	}
 }

@@ -47,7 +47,7 @@ var nodeReads = []frame.Read{
 	read("h_cert", `openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem`),
 	read("h_tasks", `tail -n 30 /var/log/pve/tasks/index`),
 	read("h_watchdog", `sh -c 'cat /sys/class/watchdog/watchdog0/identity; ls /run/watchdog-mux.active'`),
-	{Name: "h_osds", Seconds: readSeconds, Command: "ls /var/lib/ceph/osd", EmptyIf: "[ ! -e /var/lib/ceph ]"},
+	ceph.OSDStatesRead,
 	read("h_ceph_installed", "sh -c "+shellescape.Quote(ceph.IfDaemons+`dpkg-query -W -f '${Version}' ceph-base`)),
 	drainrecord.JobsRead,
 	drainrecord.RecordRead,

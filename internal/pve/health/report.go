@@ -62,6 +62,7 @@ type Declared struct {
 // Folded is the report with what follows from something shown under its cause.
 func (r Report) Folded() Report {
 	r.Findings = pve.Fold(r.Findings)
+	r.order()
 	return r
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -146,6 +147,24 @@ func (m *sim) cephAtLarge() []Block {
 		}}
 	}
 	return c.Unhealthy
+}
+
+// underDownOSDs reports the nodes that Ceph cannot spare as a consequence of the OSDs that are down, if those stop the run too.
+// To accept these OSDs would not help then.
+func underDownOSDs(blocks []Block) []Block {
+	isStop := func(b Block) bool { return b.Name() == CephStopProblem(b.Node).Name() }
+	isOSD := func(b Block) bool { return strings.HasPrefix(b.Problem, ceph.Problem("OSD_DOWN", "osd.").Name()) }
+	needed := lists.Map(lists.Filter(blocks, isStop), func(b Block) string { return b.Node })
+	if len(needed) == 0 || !slices.ContainsFunc(blocks, isOSD) {
+		return blocks
+	}
+	for i, b := range blocks {
+		if isOSD(b) {
+			blocks[i].Saw += "; Ceph cannot tolerate stopping " + strings.Join(slices.Sorted(slices.Values(needed)), " or ")
+			blocks[i].Override = permit.Permission{}
+		}
+	}
+	return slices.DeleteFunc(blocks, isStop)
 }
 
 // lacksCeph is what Ceph says of a set that is out: a sentence for people, and what is wrong; nil if nothing is.

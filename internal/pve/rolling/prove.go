@@ -55,6 +55,7 @@ func prove(s *Situation) *Proof {
 	if len(s.Away) == 0 && len(p.Rounds) > 0 {
 		p.Next = p.Rounds[0].Nodes
 	}
+	p.Blocks = underDownOSDs(p.Blocks)
 	p.sum()
 	p.LosesQuorum = len(m.s.Ballot.Nodes) == 2 && m.s.QuorumLoss && m.s.Only == nil &&
 		slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed })

@@ -20,7 +20,7 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 	require.Equal(t, "nas is inactive, pbs is inactive", w.storages().Saw)
 	decided := Decide("pve1", checks.Policy{}.With(checks.Overrides{InactiveStorages: true}), w.storages())
 	require.Equal(t, []bool{false, true}, lists.Map(decided, Verdict.Stops))
-	require.Equal(t, "osd.1 is down", w.osds().Saw, "Ceph still counts on one that is in")
+	require.Contains(t, w.osds().Saw, "osd.1 is down", "Ceph still counts on one that is in")
 }
 
 func TestBaselineOfUnfinishedPackages(t *testing.T) {

@@ -30,6 +30,8 @@ type CephFacts struct {
 	// it said no.
 	Asked, AskedMons       []string
 	OSDRefusal, MonRefusal string
+	// osdStates has the answers of ReadOSDStates, by node.
+	osdStates map[string]frame.Answers
 }
 
 // notHere is the status of the script on a node from which Ceph cannot be asked.
@@ -133,6 +135,23 @@ func (r *reader) askCeph(ctx context.Context) {
 		return converse(ctx, conn, nodes, slices.Clone(r.f.OSDs), slices.Clone(r.f.Mons), r.o.NoStop)
 	})
 	r.f.Ceph = &c
+	if c.Silence == "" && !r.o.NoStop {
+		r.f.ReadOSDStates(ctx, r.t, r.o.Away)
+	}
+}
+
+// ReadOSDStates asks each responding node that has an OSD down for the cause. Only advice depends on the answers.
+func (f Facts) ReadOSDStates(ctx context.Context, t module.Target, away []string) {
+	f.Ceph.osdStates = map[string]frame.Answers{}
+	for _, s := range f.States {
+		isDownHere := func(o ceph.OSD) bool { return !o.Up && o.Node() == nameOf(s) }
+		if s.Err != nil || slices.Contains(away, s.Host) || !slices.ContainsFunc(f.Ceph.Map.OSDs, isDownHere) {
+			continue
+		}
+		if conn, err := t.Conn(ctx, s.Host); err == nil {
+			f.Ceph.osdStates[nameOf(s)], _ = frame.Ask(ctx, conn, probe([]frame.Read{ceph.OSDStatesRead}))
+		}
+	}
 }
 
 // askAny has the conversation on one host after the other, until Ceph answers.

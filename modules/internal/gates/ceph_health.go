@@ -23,7 +23,7 @@ func CephOf(s *ceph.Status, m *ceph.OSDMap, conf *ceph.Conf) *CephFacts {
 
 func (c *CephFacts) groupOSDs() {
 	for _, o := range c.Map.OSDs {
-		if node := cmp.Or(o.NodeName, o.Host); node != "" {
+		if node := o.Node(); node != "" {
 			c.OSDs[node] = append(c.OSDs[node], o.ID)
 		}
 	}
@@ -36,6 +36,8 @@ type outage struct {
 	lost []checks.Problem
 	// working says that the run is working on other nodes.
 	working bool
+	// repairOn is the node that is judged, if Ceph misses one of its OSDs.
+	repairOn string
 }
 
 func (f Facts) outage(o Options) outage {
@@ -47,15 +49,25 @@ func (f Facts) outage(o Options) outage {
 		return p
 	}
 	for _, osd := range c.Map.OSDs {
-		node := cmp.Or(osd.NodeName, osd.Host)
+		node := osd.Node()
 		if osd.Up || slices.Contains(away, node) {
 			continue
 		}
 		p := on(node, ceph.OSDProblem(osd.ID))
-		if osd.In {
+		// Nodes that the run is working on explain missing copies better than an OSD that is out.
+		missed := osd.In || (!out.working && c.Status.Clean() != "" && c.Status.Misses(c.Map, osd))
+		if missed && p.Repairable {
+			p.RepairOn, out.repairOn = f.Node, f.Node
+		}
+		switch {
+		case missed && node != "" && absent[node].Check == "":
+			state, _ := ceph.StateOfOSD(c.osdStates[node], osd.ID)
+			d := osd.Diagnose(node, state)
+			out.osds.add(p, "OSD_DOWN: "+d.Saw).fix = d.Fix
+		case osd.In:
 			out.osds.add(p, fmt.Sprintf("OSD_DOWN: osd.%d is down", osd.ID)).fix = "bring the OSD back online"
 		}
-		if osd.In || len(p.Causes) > 0 { // the other nodes may be too few to replace those that are out
+		if missed || len(p.Causes) > 0 { // the other nodes may be too few to replace those that are out
 			out.lost = append(out.lost, p)
 		}
 	}
@@ -75,6 +87,7 @@ func (out outage) byTheRun() bool { return out.working && len(out.lost) == 0 }
 // explain makes a problem a consequence of the outage.
 func (out outage) explain(p checks.Problem) checks.Problem {
 	p.Parts = out.lost
+	p.RepairOn = out.repairOn
 	// The daemons of other nodes are problems of their own.
 	p.Repairable = slices.ContainsFunc(slices.Concat(out.osds, out.mons), func(f fault) bool { return f.problem.Repairable })
 	return p
@@ -88,21 +101,15 @@ func (out outage) unclean(s *ceph.Status) (bad faults) {
 		bad.add(ceph.UnavailableProblem(), s.Clean())
 	case !out.byTheRun():
 		p := out.explain(checks.Problem{Check: "ceph_recovery"})
-		if !out.working && slices.ContainsFunc(s.PGs.States, recovers) {
+		if !out.working && slices.ContainsFunc(s.PGs.States, ceph.PGState.Recovers) {
 			p.Parts = nil // an accepted outage must not cut short the recovery of the node before
+		}
+		if !s.OnlyLacksCopies() {
+			p.RepairOn = ""
 		}
 		bad.add(p, s.Clean())
 	}
 	return bad
-}
-
-// restingStates are those of a placement group that has all the copies that its remaining OSDs can hold.
-var restingStates = strings.Fields("active clean undersized degraded remapped scrubbing deep snaptrim snaptrim_wait")
-
-func recovers(group ceph.PGState) bool {
-	states := strings.Split(group.Name, "+")
-	behind := slices.Contains(states, "degraded") && !slices.Contains(states, "undersized")
-	return behind || slices.ContainsFunc(states, func(state string) bool { return !slices.Contains(restingStates, state) })
 }
 
 // complaints are the health checks that count. Flags have their own gate, and daemons that are down their own faults.

@@ -15,8 +15,8 @@ import (
 // fault is one problem that closes a gate.
 type fault struct {
 	problem checks.Problem
-	// fix replaces that of the gate.
-	saw, fix string
+	// look and fix replace those of the gate.
+	saw, look, fix string
 	// lasting says that a run does not wait for it. standing says that a run waits, but a plan does not count on its end.
 	lasting, standing bool
 }
@@ -78,7 +78,7 @@ func (v Verdict) byFault() []Verdict {
 		return []Verdict{v}
 	}
 	return lists.Map(v.faults, func(f fault) Verdict {
-		one := closed(v.Gate, f.saw, v.Want, v.Look, cmp.Or(f.fix, v.Fix)).about(f.problem)
+		one := closed(v.Gate, f.saw, v.Want, cmp.Or(f.look, v.Look), cmp.Or(f.fix, v.Fix)).about(f.problem)
 		one.Lasting = v.Lasting || f.lasting
 		one.Override, one.recheck, one.standing, one.firm = v.Override, v.recheck, f.standing, v.firm
 		return one
@@ -93,6 +93,9 @@ func (v Verdict) under(node string, policy checks.Policy) Verdict {
 		v.Fault.Legacy = cmp.Or(v.Fault.Legacy, v.Gate)
 	}
 	why, excused := policy.Excuses(v.Fault)
+	if excused && why.Acceptance == nil && !why.Legacy && v.Fault.RepairOn != "" && len(v.Fault.Parts) == 1 {
+		v.Fault = v.Fault.Parts[0] // a dead disk is reported once
+	}
 	switch {
 	case !excused:
 		v.Fault = rootOf(v.Fault, policy)

@@ -90,3 +90,31 @@ func TestWhatAnOfflineNodeExplainsInCeph(t *testing.T) {
 		assert.Equal(t, c.want, strings.Join(stoppedBy(Judge(f, c.o).Verdicts), " "), name)
 	}
 }
+
+func TestADeadOSDDoesNotStopTheRepairOfItsNode(t *testing.T) {
+	const resting, dead = "active+undersized+degraded", "ceph:OSD_DOWN:osd.1"
+	repair := Options{Policy: checks.Policy{}.ForRepairOf("pve2")}
+	for name, c := range map[string]struct {
+		o              Options
+		from, to, want string
+	}{
+		"an upgrade":             {want: dead},
+		"an upgrade, it is out":  {Options{}, `"up":0,"in":1`, `"up":0,"in":0`, dead},
+		"accepted, it is out":    {accepting(dead), `"up":0,"in":1`, `"up":0,"in":0`, ""},
+		"the repair":             {o: repair},
+		"the repair, it is out":  {repair, `"up":0,"in":1`, `"up":0,"in":0`, ""},
+		"copies are restored":    {repair, resting, resting + "+remapped+backfilling", ""},
+		"it is on another node":  {repair, `"id":1,"hostname":"pve2"`, `"id":1,"hostname":"pve3"`, dead},
+		"another OSD is down":    {repair, `"osd":0,"up":1`, `"osd":0,"up":0`, "ceph:OSD_DOWN:osd.0"},
+		"another OSD is behind":  {repair, resting, "active+recovering+degraded", "ceph_recovery"},
+		"a recovery is stuck":    {repair, resting, resting + "+backfill_toofull", "ceph_recovery"},
+		"some groups are absent": {repair, resting, "undersized+peered", "ceph_unavailable"},
+		"not ok to stop":         {repair, "exit 0", "exit 16", "ceph_stop:pve2"},
+	} {
+		said := strings.NewReplacer(`"osd":1,"up":1`, `"osd":1,"up":0`, "active+clean", resting, `"checks":{}`, `"checks":{"PG_DEGRADED":{}}`,
+			`"crush_node_flags"`, `"pools":[{"pool_name":"vm","size":3}],"crush_node_flags"`).Replace(cephSays(nil))
+		facts := ParseCeph([]byte(strings.ReplaceAll(said, c.from, c.to)), 0)
+		f := cluster(5, 0, func(f *Facts) { f.Ceph = &facts })
+		assert.Equal(t, c.want, strings.Join(stoppedBy(Judge(f, c.o).Verdicts), " "), name)
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -98,7 +99,7 @@ func sourcesOf(gate string) (_ sources, known bool) {
 	case Guests:
 		return sources{reads: append(namesOf(taskReads), ofHA...), guests: true}, true
 	case Ceph, CephFlags, CephStop, WellOSDs, WellPGs:
-		return sources{ceph: true}, true
+		return sources{reads: []string{ceph.OSDStatesRead.Name}, ceph: true}, true
 	case WellServices, WellUnits:
 		return sources{reads: []string{"units", "well_failed"}}, true
 	case WellClock:

@@ -53,6 +53,8 @@ type WellOptions struct {
 	MaxOffset time.Duration
 	// Before is what was wrong with the node before it was drained.
 	Before Baseline
+	// AfterManualWork says that the node need not bring back the OSDs that were down before. A new disk gets its OSD later.
+	AfterManualWork bool
 }
 
 // harmlessUnits fail on many hosts and say nothing about a node.
@@ -68,7 +70,7 @@ const networkScript = `sh -c 'for f in /etc/network/interfaces /etc/network/inte
 
 // WellReads are the reads of the node itself that Well needs.
 func WellReads() []frame.Read {
-	return slices.Concat(systemReads(), health.LocalReads(), []frame.Read{storagesRead})
+	return slices.Concat(systemReads(), health.LocalReads(), []frame.Read{ceph.OSDStatesRead, storagesRead})
 }
 
 // storagesRead also activates the storages, as guests that come back need them. It comes last, since it may hang.
@@ -388,7 +390,7 @@ func (w well) units() Verdict {
 		return closed(WellUnits, "the failed units cannot be read: "+why, want, "systemctl --failed", "")
 	}
 	failed := slices.DeleteFunc(failedUnits(text), func(unit string) bool {
-		return w.o.Before.had(WellUnits, unit) || w.importedAnyway(unit)
+		return w.o.Before.had(WellUnits, unit) || w.importedAnyway(unit) || w.isOfDownOSD(unit)
 	})
 	var bad faults
 	for _, unit := range failed {
@@ -455,15 +457,17 @@ func (w well) osds() Verdict {
 		switch o, ok := w.f.Ceph.Map.OSD(id); {
 		case !ok:
 			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is missing from the OSD map", id))
-		case !o.In && w.o.Before.osdOut(id):
+		case !o.In && w.o.Before.osdOut(id), w.awaitsRepair(o):
 		case !o.Up:
-			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is down", id))
+			state, _ := ceph.StateOfOSD(w.f.Own, id)
+			d := o.Diagnose(w.f.Node, state)
+			bad = append(bad, fault{problem: ceph.OSDProblem(id), saw: d.Saw, look: d.Look, fix: d.Fix, lasting: state.Dead()})
 		case !o.In:
-			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is out", id))
+			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is out", id)).fix = fmt.Sprintf("ceph osd in %d", id)
 		}
 	}
 	if len(bad) > 0 {
-		return bad.closing(WellOSDs, want, look+"; journalctl -u ceph-osd@<id>", "repair or replace the disk")
+		return bad.closing(WellOSDs, want, look, "")
 	}
 	return open(WellOSDs, fmt.Sprintf("%d OSDs are up and in", len(own)), want)
 }
@@ -473,6 +477,10 @@ func (w well) pgs() Verdict {
 	const want, look = "all placement groups active and clean", "ceph -s; ceph pg dump_stuck"
 	s := w.f.Ceph.Status
 	if bad := w.f.outage(Options{Away: w.o.Away}).unclean(s); len(bad) > 0 {
+		isNewLoss := func(o ceph.OSD) bool { return !o.Up && !w.awaitsRepair(o) }
+		if bad[0].problem.RepairOn != "" && !slices.ContainsFunc(w.f.Ceph.Map.OSDs, isNewLoss) {
+			return open(WellPGs, s.Clean()+", as expected without the OSDs that were already down", want)
+		}
 		bad[0].problem.Repairable = false // by now, a rollback has to have repaired it
 		if s.PGs.Degraded > 0 {
 			bad[0].saw += fmt.Sprintf("; %d objects are degraded", s.PGs.Degraded)

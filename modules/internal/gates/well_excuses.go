@@ -1,10 +1,12 @@
 package gates
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -38,4 +40,21 @@ func (w well) importedAnyway(unit string) bool {
 		}
 	}
 	return w.o.Before.local.KnowsPools()
+}
+
+// isOfDownOSD reports whether a failed unit belongs to an OSD that the check of the OSDs reports.
+func (w well) isOfDownOSD(unit string) bool {
+	if w.f.Ceph == nil || w.f.Ceph.Map == nil {
+		return false
+	}
+	return slices.ContainsFunc(w.f.Ceph.Map.OSDs, func(o ceph.OSD) bool { return !o.Up && o.Unit() == unit })
+}
+
+// awaitsRepair reports whether an OSD is still down, as it was before the manual work. A successor with the same ID is another OSD.
+func (w well) awaitsRepair(now ceph.OSD) bool {
+	if !w.o.AfterManualWork || w.o.Before.osds == nil {
+		return false
+	}
+	was, known := w.o.Before.osds.OSD(now.ID)
+	return known && was.UUID == now.UUID && !was.Up && !now.Up
 }

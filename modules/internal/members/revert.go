@@ -12,6 +12,6 @@ func RevertAfter(ctx context.Context, t module.Target, failure error, revert mod
 	if err := revert.Apply(ctx, t); err != nil {
 		return errors.Join(failure, err)
 	}
-	t.Log(revert.Host, revert.Summary)
+	t.Warn(revert.Host, "after the failure: "+revert.Summary)
 	return &module.RevertedError{Cause: failure, By: &revert}
 }
