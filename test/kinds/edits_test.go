@@ -85,7 +85,7 @@ func (s *editedSite) replace(pairs ...string) {
 
 func (s *editedSite) apply(want int) string {
 	s.t.Helper()
-	defer func() { <-time.After(time.Minute) }() // Ceph and HA settle
+	defer func() { <-time.After(20 * time.Second) }() // Ceph and HA settle
 	return s.expect(want, "apply", "site", "--auto-approve", "-i", s.dir)
 }
 

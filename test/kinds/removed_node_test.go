@@ -70,7 +70,7 @@ func TestScenarioTheMonitorOfARemovedNodeDoesNotCount(t *testing.T) {
 		require.Len(t, findings, 2)
 		command := regexp.MustCompile(`ceph (mon remove|osd out|osd safe-to-destroy|osd purge|osd crush remove) \w+( --yes-i-really-mean-it)?`)
 		for _, f := range findings {
-			s.shell(strings.Join(command.FindAllString(f.Statement(), -1), "; sleep 900; "))
+			s.shell(strings.Join(command.FindAllString(f.Statement(), -1), "; sleep 200; "))
 		}
 		s.shell(`sed -i -e '/^\[mon.pve3\]/d' -e '/public_addr = 192.0.2.13/d' -e 's/ 192.0.2.13//' /etc/pve/ceph.conf; sleep 60`)
 		require.NotContains(t, s.shell("ceph mon dump; ceph osd tree; cat /etc/pve/ceph.conf"), "pve3")
