@@ -65,6 +65,9 @@ var neverShown = map[string]string{
 	"replace_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses allow_older`,
 	// permanent replaces the advice on guests. Its first step refuses a loss of quorum.
 	"replace_node/drain": "guests on_stall allow_quorum_loss",
+	"retire_node/drain":  "guests on_stall allow_quorum_loss",
+	// As in replace_node.
+	"retire_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses allow_older`,
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",
@@ -322,7 +325,10 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 }
 
 func (c adviceCheck) load(runbook string, arguments ...string) (*runbooks.Document, diag.List) {
-	required := map[string][]string{"maintenance": {"node=X"}, "replace_node": {"node=X"}, "ceph_upgrade": {"to=squid"}}
+	required := map[string][]string{
+		"maintenance": {"node=X"}, "replace_node": {"node=X"}, "ceph_upgrade": {"to=squid"},
+		"retire_node": {"node=X"}, "replace_osd": {"osd=1"},
+	}
 	o := runbooks.Options{Modules: module.NewRegistry(modules.All()...), Scripted: scripts.Scripted, Runbook: runbook, CommandLine: true}
 	for _, text := range slices.Concat(required[runbook], arguments) {
 		argument, err := runbooks.ParseAssignment(text)

@@ -211,6 +211,9 @@ func (a *app) rehearse(ctx context.Context, o rehearseOptions, r rehearsal) (id 
 	if lost {
 		o.defaultArgument("old_is_off", "true") // the lab has no old cluster
 	}
+	if o.run.Runbook == "replace_osd" {
+		o.defaultArgument("disk_within", "1m") // nobody inserts a disk
+	}
 	if doc == nil {
 		if o.run.site.paths, err = labsite.WriteInventory(s, dir); err != nil {
 			return "", err

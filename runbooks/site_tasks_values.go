@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
@@ -73,18 +74,19 @@ func withValues(t rights.Task, args cty.Value) rights.Task {
 	return t
 }
 
-// addBlockValues lists the arguments of repeated blocks under names such as "disk.device".
+// addBlockValues lists the arguments of repeated blocks under names such as "disk.device", and each block's own under "disk.0.device".
 func addBlockValues(values map[string][]string, name string, blocks cty.Value) {
 	if !blocks.CanIterateElements() {
 		return
 	}
-	for _, block := range blocks.AsValueSlice() {
+	for i, block := range blocks.AsValueSlice() {
 		if !block.IsKnown() || block.IsNull() || !block.Type().IsObjectType() {
 			continue
 		}
 		for argument, v := range block.AsValueMap() {
 			key := name + "." + argument
 			values[key] = append(values[key], knownTexts(v)...)
+			values[fmt.Sprintf("%s.%d.%s", name, i, argument)] = knownTexts(v)
 		}
 	}
 }

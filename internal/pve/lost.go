@@ -154,6 +154,7 @@ func (l Lost) finding() Finding {
 		f.Remedy = "check the power and network of these nodes, and anything that they share, such as a switch, a power supply or a location"
 	} else {
 		f.Node = l.host
+		f.Remedy += ". If the node cannot be repaired, use the runbook replace_node or retire_node"
 	}
 	switch {
 	case l.ReservedBy != "":

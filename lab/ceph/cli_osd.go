@@ -293,7 +293,10 @@ func (k *call) metadataOf(o *osd) object {
 	out["device_ids"], out["devices"], out["osd_objectstore"], out["osd_data"] = o.bootIDs, strings.Join(o.devices, ","), "bluestore", "/var/lib/ceph/osd/ceph-"+o.id
 	out["rotational"], out["bluestore_bdev_rotational"] = strconv.Itoa(perl.Bool(i.Spec.Rotational)), strconv.Itoa(perl.Bool(i.Spec.Rotational))
 	out["bluestore_bdev_size"], out["kernel_version"] = strconv.FormatInt(o.size, 10), o.node.m.Kernel()
-	out["default_device_class"] = o.class
+	out["default_device_class"], out["bluestore_bdev_devices"] = o.class, cmp.Or(o.devices...)
+	for kind, size := range o.sides {
+		out["bluefs_"+kind+"_size"] = strconv.FormatInt(size, 10)
+	}
 	out["front_addr"], out["back_addr"] = o.node.publicAddress(k.c).String(), o.node.publicAddress(k.c).String()
 	return out
 }

@@ -114,7 +114,8 @@ type osd struct {
 	autoOut bool // marked out because it was down for long
 	never   bool // has never been up
 	devices []string
-	bootIDs string // its disks when it was last marked up
+	sides   map[string]int64 // the sizes of its "db" and "wal", if they have their own volumes
+	bootIDs string           // its disks when it was last marked up
 }
 
 // mds is a metadata server.

@@ -254,6 +254,10 @@ func (n *Node) fillOSD(ctx context.Context, out io.Writer, k *Cluster, one *osd,
 	n.do(k, func() {
 		one.devices = []string{cmp.Or(strings.TrimPrefix(data.Parent, "/dev/"), data.Name)}
 		one.size, one.weight = volume.Size, round5(float64(volume.Size)/(1<<40))
+		one.sides = map[string]int64{}
+		for kind, side := range sides {
+			one.sides[kind] = side.Size
+		}
 		host := k.crush.host(n.name)
 		host.osds = append(host.osds, one.number)
 		slices.Sort(host.osds)

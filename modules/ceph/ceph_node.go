@@ -24,8 +24,8 @@ import (
 var nodeDoc string
 
 type nodeArgs struct {
-	Node   inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
-	Step   string            `hcl:"step" oneof:"remove wipe verify" doc:"The step of the node replacement that this task performs."`
+	Node   inventory.NodeRef `hcl:"node" doc:"The node that is replaced or removed." example:"cluster.lab.pve2"`
+	Step   string            `hcl:"step" oneof:"empty remove wipe verify" doc:"The step that this task performs."`
 	Wipe   bool              `hcl:"wipe,optional" doc:"Erase the disks of the removed OSDs without asking. If an OSD is encrypted, you must set this argument in the task that has step = \"remove\"."`
 	Within time.Duration     `hcl:"within,optional" default:"24h" min:"1m" doc:"How long Ceph may take to copy the data."`
 }
@@ -37,7 +37,7 @@ func (nodeArgs) Traits() traits.Traits {
 
 func cephNode() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_node", Summary: "Remove a replaced node from Ceph, erase its old OSDs, or verify its return", Doc: nodeDoc,
+		Name: "ceph_node", Summary: "Empty a node that leaves, remove it from Ceph, erase its old OSDs, or verify its return", Doc: nodeDoc,
 		Scope: module.PerCluster, Risk: module.RiskDestructive, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[nodeArgs, struct{}]{Plan: planNode})
 }
@@ -55,10 +55,12 @@ func planNode(ctx context.Context, t module.Target, args nodeArgs) (changes []mo
 		return nil, nil
 	}
 	if forecast.Of(t).Any() {
-		w.coming = "earlier steps of the replacement come first"
+		w.coming = "earlier steps of this runbook come first"
 	}
 	switch {
-	case !w.answers("replace " + node + " in Ceph"):
+	case !w.answers("change " + node + " in Ceph"):
+	case args.Step == "empty":
+		changes = w.emptyNode(ctx, t, node, args.Within)
 	case args.Step == "remove":
 		changes, err = w.withoutNode(ctx, t, args)
 	case args.Step == "wipe":
@@ -81,7 +83,7 @@ type without struct {
 // Conn implements module.Target.
 func (t without) Conn(ctx context.Context, host string) (transport.Conn, error) {
 	if host == t.node {
-		return nil, errors.New(host + " is being replaced")
+		return nil, errors.New(host + " is leaving the cluster")
 	}
 	return t.Target.Conn(ctx, host)
 }

@@ -40,14 +40,20 @@ type diskBlock struct {
 
 type osdArgs struct {
 	Disks   []diskBlock   `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks that the inventory lists for the task's hosts)."`
-	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"Whether to create OSDs, or remove the OSDs listed in the argument \"ids\"."`
+	Ensure  string        `hcl:"ensure,optional" default:"present" oneof:"present absent replaced" doc:"Whether to create OSDs, or remove the OSDs listed in the argument \"ids\". The value replaced is for the built-in runbook replace_osd."`
 	IDs     []int         `hcl:"ids,optional" doc:"With ensure = \"absent\": the ids of the OSDs that should be removed. Their data moves to the other OSDs first." example:"[3]"`
 	Cleanup bool          `hcl:"cleanup,optional" doc:"With ensure = \"absent\": whether the OSD's LVM volumes are removed too, so that the disk can be used again."`
-	KeyLoss bool          `hcl:"allow_key_loss,optional" doc:"Allow pxrun to remove encrypted OSDs. Applies only with ensure = \"absent\". A copy of each key stays in /etc/pve/priv/pxrun-keys."`
+	KeyLoss bool          `hcl:"allow_key_loss,optional" doc:"Allow pxrun to remove encrypted OSDs. Does not apply when OSDs are only created. A copy of each key stays in /etc/pve/priv/pxrun-keys."`
 	Start   bool          `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise pxrun only reports the stopped OSD."`
 	UpWait  time.Duration `hcl:"up_timeout,optional" default:"5m" min:"30s" doc:"How long to wait for a new OSD to be up."`
-	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"How long Ceph may take to move an OSD's data to the other OSDs. Applies only with ensure = \"absent\"."`
+	Drain   time.Duration `hcl:"drain_timeout,optional" default:"12h" min:"1m" doc:"How long Ceph may take to move an OSD's data to the other OSDs. Does not apply when OSDs are only created."`
+
+	Device   string        `hcl:"device,optional" doc:"With ensure = \"replaced\": the new disk, by its path in /dev/disk/by-id (default: the node's only empty disk)."`
+	Wipe     string        `hcl:"wipe,optional" doc:"With ensure = \"replaced\": the wipe token that the plan prints for a new disk that is not empty."`
+	DiskWait time.Duration `hcl:"disk_timeout,optional" default:"24h" min:"1m" doc:"With ensure = \"replaced\": how long to wait for the new disk."`
 }
+
+const replaced = "replaced"
 
 // Traits implements traits.Declarer.
 func (*osdArgs) Traits() traits.Traits {
@@ -63,13 +69,19 @@ func (*osdArgs) Traits() traits.Traits {
 // Validate checks what can be checked without a node.
 func (a *osdArgs) Validate() error {
 	switch {
+	case a.Ensure == replaced && (len(a.IDs) != 1 || len(a.Disks) > 0):
+		return schema.At("ids", errors.New("specify exactly one OSD to replace, and no disk block"))
+	case a.Ensure != replaced && a.Device+a.Wipe != "":
+		return errors.New(`write the arguments "device" and "wipe" in a disk block`)
+	case a.Device != "" && blockdev.CheckByID(a.Device) != nil:
+		return schema.At("device", blockdev.CheckByID(a.Device))
 	case a.Ensure == "absent" && len(a.IDs) == 0:
 		return schema.At("ids", errors.New(`specify the OSDs to remove, for example ids = [3]`))
 	case a.Ensure == "absent" && len(a.Disks) > 0:
 		return schema.At("disk", errors.New("OSDs are removed by their ids, not by their disks"))
 	case a.Ensure == "absent" && a.Start:
 		return schema.At("start_stopped", errors.New(`start_stopped applies only when OSDs are created`))
-	case a.Ensure != "absent" && (len(a.IDs) > 0 || a.Cleanup):
+	case a.Ensure == "present" && (len(a.IDs) > 0 || a.Cleanup):
 		return schema.At("ids", errors.New(`the arguments "ids" and "cleanup" require ensure = "absent"`))
 	case slices.ContainsFunc(a.IDs, func(id int) bool { return id < 0 }):
 		return schema.At("ids", errors.New("an OSD ID must be 0 or greater"))
@@ -114,6 +126,9 @@ func cephOSD() module.Module {
 		Name: "ceph_osd", Summary: "Create OSDs on disks, or remove them", Doc: osdDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args osdArgs) ([]module.Change, error) {
+		if args.Ensure == replaced {
+			return w.planExchange(ctx, t, args)
+		}
 		if args.Ensure == "absent" {
 			changes := w.withoutOSDs(args)
 			for _, id := range args.IDs {
@@ -148,6 +163,10 @@ func disksOf(t module.Target, blocks []diskBlock) []disk {
 		})
 		return out
 	}
+	return inventoryDisks(t, hosts...)
+}
+
+func inventoryDisks(t module.Target, hosts ...string) (out []disk) {
 	for _, host := range hosts {
 		h, _ := t.Site().Host(host)
 		if h.Node == nil {
@@ -327,7 +346,10 @@ func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 		}
 	case ceph.Missing:
 		want = "the disk that the runbook specifies"
-		fix = "if the disk was replaced: remove the old OSD (ceph_osd with ensure = \"absent\"), and specify the new disk's name"
+		fix = "if the disk was replaced, write the new disk's name into the site"
+		if m.HadOSD {
+			fix = "if the disk has failed or was replaced, run " + ceph.ReplaceCommand(m.OSD)
+		}
 	case ceph.NoPartition:
 		want, fix = "the partition that the runbook specifies", "create the partition first, for example with sgdisk --new, or specify another partition"
 	case ceph.Swapped:
@@ -338,7 +360,7 @@ func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 		fix = fmt.Sprintf("wait if pveceph osd create is still running. Otherwise: systemctl start ceph-osd@%d; if it does not come up: "+
 			"ceph osd purge %[1]d --yes-i-really-mean-it, and %s", m.OSD, permission(m, d.Wipe))
 	case ceph.Serves:
-		want, fix = "a disk that no OSD of this cluster needs", "remove these OSDs first (ceph_osd with ensure = \"absent\"), or specify another disk"
+		want, fix = "a disk that no OSD of this cluster needs", "specify another disk"
 	case ceph.Unmatched, ceph.Free, ceph.HasOSD:
 	}
 	saw := m.Saw
@@ -357,7 +379,7 @@ func (w *world) strays() {
 	for _, o := range w.Map.OSDs {
 		if o.Host == "" && !o.Up {
 			w.warn("", "osd.%d is allocated but belongs to no host: its creation was interrupted, "+
-				"or is in progress (check: ceph osd tree; to remove the OSD, use ceph_osd with ensure = \"absent\" and ids = [%d])", o.ID, o.ID)
+				"or is in progress (check: ceph osd tree; to remove the OSD, run: ceph osd purge %d)", o.ID, o.ID)
 		}
 	}
 }

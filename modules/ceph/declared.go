@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/inventory"
 )
 
 // This file keeps one task from removing what the rest of the site declares. Claims compare the tasks of one plan.
@@ -64,19 +65,28 @@ func (w *world) osdOn(host, device string) (id int, found bool) {
 	return m.OSD, m.Found == ceph.HasOSD
 }
 
-// refuseDeclared refuses a removal if a task of ceph_init or of the object's own module declares the object.
-func (w *world) refuseDeclared(t module.Target, object, ownModule string, declares func(rights.Task) bool) {
+// declaringTasks are the site's tasks of ceph_init, and those of an object's own module that do not remove the object.
+func declaringTasks(t module.Target, hosts []string, ownModule string) rights.Tasks {
 	site, ok := t.(rights.Informed)
 	if !ok || site.SiteTasks() == nil {
-		return
+		return nil
 	}
-	for _, task := range site.SiteTasks()(w.nodes, "ceph_init", ownModule) {
-		if !task.Off && !task.Absent() && declares(task) {
-			w.refuse("", "remove "+object, fmt.Sprintf("task %s/%s declares %s", task.Runbook, task.Label, object),
+	return lists.Filter(site.SiteTasks()(hosts, "ceph_init", ownModule), func(task rights.Task) bool { return !task.Off && !task.Absent() })
+}
+
+// refuseDeclared refuses a removal if one of the site's tasks declares the object.
+func (w *world) refuseDeclared(t module.Target, object, ownModule string, declares func(rights.Task) bool) {
+	for _, task := range declaringTasks(t, w.nodes, ownModule) {
+		if declares(task) {
+			w.refuse("", "remove "+object, taskName(task)+" declares "+object,
 				"an object that the site does not declare", "", keepOneTask)
 			return
 		}
 	}
+}
+
+func taskName(task rights.Task) string {
+	return "task " + task.Runbook + "/" + cmp.Or(task.Label, task.Module)
 }
 
 // guardPool refuses to destroy a pool that the site declares.
@@ -89,7 +99,12 @@ func (w *world) guardPool(t module.Target, name string) {
 
 // guardMonitor refuses to remove a monitor whose node the site lists for one.
 func (w *world) guardMonitor(t module.Target, host string) {
-	w.refuseDeclared(t, "mon."+host, "ceph_mon", func(task rights.Task) bool { return task.Has("mons", host) || task.Has("nodes", host) })
+	onHost := declaringTasks(t, []string{host}, "ceph_mon").Of("ceph_mon")
+	w.refuseDeclared(t, "mon."+host, "ceph_mon", func(task rights.Task) bool {
+		isTask := func(other rights.Task) bool { return taskName(other) == taskName(task) }
+		byDefault := !task.Gives("nodes") && !task.Open("nodes") && slices.ContainsFunc(onHost, isTask) // the task's hosts get monitors
+		return byDefault || task.Has("mons", host) || task.Has("nodes", host)
+	})
 }
 
 // removedKeys begins the keys in Ceph's store that record the IDs which a task has freed. Ceph gives such an ID to its next OSD.
@@ -108,26 +123,56 @@ func (w *world) guardOSD(ctx context.Context, t module.Target, id int) {
 	}
 	claimDaemons(t, "osd", "absent", strconv.Itoa(id))
 	gate := fmt.Sprintf("remove osd.%d", id)
-	host, _ := t.Site().Host(w.hostOf(o))
-	isItsDisk := func(device string) bool {
-		other, found := w.osdOn(host.Name, device)
-		return found && other == id
+	host := w.hostOf(o)
+	for _, d := range w.declaredDisks(t, host) {
+		if other, found := w.osdOn(host, d.Device); found && other == id {
+			w.refuse(host, gate, fmt.Sprintf("%s declares the disk of this OSD, %s", d.by, d.Device), "an OSD that the site does not declare",
+				"ceph-volume lvm list", keepOneTask)
+			return
+		}
 	}
-	w.refuseDeclared(t, fmt.Sprint("osd.", id), "ceph_osd", func(task rights.Task) bool {
-		return task.Has("disk.node", host.Name) && slices.ContainsFunc(task.Values["disk.device"], isItsDisk)
-	})
-	if host.Node != nil && slices.ContainsFunc(host.Node.OSDs, func(d inventory.OSD) bool { return isItsDisk(d.Device) }) {
-		w.refuse(host.Name, gate, `the node's "osds" declare the disk of this OSD`, "an OSD that the site does not declare",
-			"ceph-volume lvm list", keepOneTask)
-		return
-	}
+	w.guardSuccessor(ctx, t, o, "delete this task")
+}
+
+// guardSuccessor refuses to remove an OSD that has taken over the ID of a removed one, unless it has been marked out.
+func (w *world) guardSuccessor(ctx context.Context, t module.Target, o ceph.OSD, fix string) {
 	removed, err := answer(ctx, t, w.actor(), "config-key", "dump", removedKeys)
 	if err != nil {
 		w.fail(fmt.Errorf("cannot read which OSDs were removed earlier: %w", err))
 	}
-	if o.In && o.Host != "" && strings.Contains(removed, strconv.Quote(fmt.Sprint(removedKeys, id))) {
-		w.refuse(host.Name, gate, "an OSD with this ID was removed earlier, and Ceph has given the ID to a new OSD",
-			"the OSD that the task was written for", "ceph osd tree",
-			fmt.Sprintf("delete this task. To remove the new OSD too, first run: ceph osd out %d", id))
+	if o.In && o.Host != "" && strings.Contains(removed, strconv.Quote(fmt.Sprint(removedKeys, o.ID))) {
+		w.refuse(w.hostOf(o), fmt.Sprint("remove osd.", o.ID), "an OSD with this ID was removed earlier, and Ceph has given the ID to a new OSD",
+			"the OSD that was meant", "ceph osd tree", fmt.Sprintf("%s. To remove the new OSD too, first run: ceph osd out %d", fix, o.ID))
 	}
+}
+
+// declaredDisk is a disk of the site. by names its declaration.
+type declaredDisk struct {
+	diskBlock
+	by string
+}
+
+// declaredDisks lists a node's disks in the inventory and in the site's tasks. Values that only a run knows are empty.
+func (w *world) declaredDisks(t module.Target, node string) (all []declaredDisk) {
+	for _, d := range inventoryDisks(t, node) {
+		all = append(all, declaredDisk{d.diskBlock, `the node's list "osds"`})
+	}
+	for _, task := range declaringTasks(t, w.nodes, "ceph_osd") {
+		for i, device := range task.Values["disk.device"] {
+			key := func(argument string) string { return fmt.Sprintf("disk.%d.%s", i, argument) }
+			value := func(argument string) string { return cmp.Or(task.Values[key(argument)]...) }
+			d := diskBlock{Device: device}
+			here := task.Has("disk.node", node)
+			if value("device") == device { // otherwise the blocks cannot be told apart
+				here = task.Has(key("node"), node)
+				d.DBDevice, d.WALDevice, d.Class, d.Encrypted = value("db_device"), value("wal_device"), value("class"), value("encrypted") == "true"
+				d.DBSize, _ = strconv.ParseFloat(value("db_size"), 64) // 0 if it is not set
+				d.WALSize, _ = strconv.ParseFloat(value("wal_size"), 64)
+			}
+			if here {
+				all = append(all, declaredDisk{d, taskName(task)})
+			}
+		}
+	}
+	return all
 }

@@ -104,12 +104,16 @@ func (w *world) compareLayout(d disk, o ceph.OSD) {
 	}
 	compare("db", d.DBDevice, d.DBSize)
 	compare("wal", d.WALDevice, d.WALSize)
-	if isBlock := len(d.Node) > 0; isBlock && d.Encrypted != w.Encrypted(o) { // the inventory cannot declare encryption
-		differing = append(differing, fmt.Sprint("encrypted = ", d.Encrypted))
+	switch isBlock := len(d.Node) > 0; { // the inventory cannot declare encryption
+	case d.Encrypted && !w.Encrypted(o):
+		differing = append(differing, "encrypted = true")
+	case isBlock && !d.Encrypted && w.Encrypted(o):
+		w.find(d.host, fmt.Sprint("encryption of osd.", o.ID), finding.Overruled,
+			"osd.%d is encrypted, and pxrun does not remove encryption. Set encrypted = true for its disk", o.ID)
 	}
 	if o.Up && len(differing) > 0 {
 		w.find(d.host, fmt.Sprint("osd.", o.ID), finding.Overruled, "osd.%d was not created with %s. "+
-			"Correct the site, or create the OSD again: pxrun apply replace_osd --arg osd=%[1]d", o.ID, strings.Join(differing, ", "))
+			"Correct the site, or create the OSD again: %s --arg device=%s", o.ID, strings.Join(differing, ", "), ceph.ReplaceCommand(o.ID), d.Device)
 	}
 }
 

@@ -59,6 +59,36 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs)
 	return changes, nil
 }
 
+// emptyNode plans to move the data off a node that still works, so that no copy is missing at any time.
+func (w *world) emptyNode(ctx context.Context, t module.Target, node string, within time.Duration) []module.Change {
+	own := w.OSDsOn(node)
+	ids := idWords(own)
+	movedAway := func(ctx context.Context, t module.Target) error {
+		return ask(ctx, t, w.From, append([]string{"osd", "safe-to-destroy"}, ids...)...)
+	}
+	if len(own) == 0 || movedAway(ctx, t) == nil {
+		return nil
+	}
+	if why := w.Lost(ceph.IDs(own)); why != "" {
+		w.refuse(node, "move Ceph's data off "+node, why, "enough failure domains and free space without this node", "ceph osd df tree",
+			"add another node with OSDs first. To exchange the machine instead, run pxrun apply replace_node --arg node="+node)
+	}
+	return []module.Change{{
+		ID: node + "/ceph-out", Host: w.From, Action: module.Update, Facts: []any{ids},
+		Summary: fmt.Sprintf("mark osd.%s of %s out, and wait until the other hosts hold every replica", strings.Join(ids, ", osd."), node),
+		Impact:  module.Impact{Excludes: []string{"Ceph's recovery"}},
+		Apply: func(ctx context.Context, t module.Target) error {
+			if err := tell(ctx, t, w.From, append([]string{"osd", "out"}, ids...)...); err != nil {
+				return err
+			}
+			return t.WaitFor(ctx, module.Condition{
+				Name: "Ceph no longer needs the OSDs of " + node, Timeout: within,
+				Check: func(ctx context.Context) error { return movedAway(ctx, t) },
+			})
+		},
+	}}
+}
+
 func idWords(osds []ceph.OSD) []string {
 	return lists.Map(osds, func(o ceph.OSD) string { return strconv.Itoa(o.ID) })
 }
@@ -111,12 +141,7 @@ func unsettled(c *ceph.Cluster, own []ceph.OSD) string {
 			return fmt.Sprintf("osd.%d of %s is down", o.ID, o.Host)
 		}
 	}
-	for _, s := range c.Status.PGs.States {
-		if strings.Contains(s.Name, "recover") || strings.Contains(s.Name, "backfill") {
-			return fmt.Sprintf("%d placement groups are %s", s.Count, s.Name)
-		}
-	}
-	return ""
+	return c.Status.Moving()
 }
 
 // purgeAll removes the OSDs of a node that is off. Where the other hosts can hold every replica, it waits until they do.

@@ -76,10 +76,14 @@ func (w *world) startOSD(host string, id int) module.Change {
 	c := w.startChange(host, "osd", fmt.Sprint(id))
 	start := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
-		if err := start(ctx, t); err != nil {
-			return err
+		err := start(ctx, t)
+		if err == nil {
+			err = awaitOSD(ctx, t, host, id)
 		}
-		return awaitOSD(ctx, t, host, id)
+		if err != nil && ctx.Err() == nil {
+			err = fmt.Errorf("%w\n  if the disk has failed, run %s", err, ceph.ReplaceCommand(id))
+		}
+		return err
 	}
 	return c
 }

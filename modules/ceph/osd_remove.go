@@ -9,6 +9,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // withoutOSDs plans to take OSDs away, one after the other: out, until its data is elsewhere, then stopped and destroyed.
@@ -29,9 +31,14 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 	if len(there) == 0 {
 		return nil
 	}
-	if why := w.Lost(there); why != "" {
+	// An OSD that is down and out is lost already.
+	serves := func(id int) bool {
+		o, _ := w.Map.OSD(id)
+		return o.Up || o.In || w.Status.Unavailable() != ""
+	}
+	if why := w.Lost(there); why != "" && slices.ContainsFunc(there, serves) {
 		w.refuse("", gate, why, "enough failure domains and free space for all replicas without these OSDs",
-			"ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer OSDs")
+			"ceph osd df tree; ceph osd pool ls detail", "add OSDs first, or remove fewer OSDs. To exchange a disk, run "+ceph.ReplaceCommand(there[0]))
 		return nil
 	}
 	var changes []module.Change
@@ -85,10 +92,67 @@ func (w *world) removal(host string, o ceph.OSD, args osdArgs) module.Change {
 	}
 }
 
-// removeOSD goes through the steps of a removal from wherever it stands. Nothing is stopped before the cluster says that no
-// copy is lost by it.
-func removeOSD(ctx context.Context, t module.Target, host, actor string, id int, args osdArgs) error {
+// stillNeeded says why Ceph cannot lose an OSD yet, or else names the question that Ceph must answer first.
+// If the other OSDs can take all copies, these move first. A replacement does not wait for those of a dead OSD, which
+// its successor restores.
+func stillNeeded(c *ceph.Cluster, id int, replacing bool) (why, question string) {
+	o, _ := c.Map.OSD(id)
+	moves := c.Lost([]int{id}) == "" && (!replacing || o.Up && c.Status.InState("toofull") == "")
+	switch {
+	case moves || o.Up && !replacing:
+		return "", "safe-to-destroy"
+	case o.Up:
+		return c.AtRisk([]ceph.OSD{o}), "ok-to-stop"
+	}
+	return c.Status.Unavailable(), "ok-to-stop"
+}
+
+// stopOSD marks an OSD out, and stops it when Ceph no longer needs it.
+func stopOSD(ctx context.Context, t module.Target, host, actor string, id int, args osdArgs) error {
 	name := fmt.Sprintf("osd.%d", id)
+	if err := tell(ctx, t, actor, "osd", "out", fmt.Sprint(id)); err != nil {
+		return err
+	}
+	err := await(ctx, t, "Ceph no longer needs "+name, actor, args.Drain, func(c *ceph.Cluster) string {
+		why, question := stillNeeded(c, id, args.Ensure == replaced)
+		if why != "" {
+			return why + " (check: ceph health detail)"
+		}
+		if err := ask(ctx, t, actor, "osd", question, fmt.Sprint(id)); err != nil {
+			return fmt.Sprintf("%s (check: ceph osd %s %d; ceph -s)", said(err), question, id)
+		}
+		return ""
+	})
+	if err != nil {
+		return fmt.Errorf("%w\n  %s is out and its data keeps moving; apply again to continue. To keep the OSD instead, run: ceph osd in %d", err, name, id)
+	}
+	// Also an OSD that is down, because systemd may be about to restart it.
+	stopErr := run(ctx, t, host, "systemctl", "stop", fmt.Sprintf("ceph-osd@%d", id))
+	return t.WaitFor(ctx, module.Condition{Name: name + " is down", Timeout: daemonTimeout, Check: func(ctx context.Context) error {
+		c, err := readCluster(ctx, t, actor)
+		if err != nil {
+			return err
+		}
+		switch o, _ := c.Map.OSD(id); {
+		case !o.Up:
+			return nil
+		case stopErr != nil:
+			return module.Fatal(fmt.Errorf("%s: cannot stop %s: %s", host, name, said(stopErr)))
+		}
+		return errors.New("Ceph still reports the OSD as up")
+	}})
+}
+
+// forgetScript removes what pveceph leaves of an OSD on its node. Any part may be gone already. Parameters: its ID and UUID.
+const forgetScript = `# forget a destroyed OSD
+exec 2>/dev/null
+systemctl reset-failed "ceph-osd@$1"
+systemctl disable "ceph-volume@lvm-$1-$2"
+umount "/var/lib/ceph/osd/ceph-$1"
+rmdir "/var/lib/ceph/osd/ceph-$1" || :`
+
+// removeOSD continues a removal from any of its steps.
+func removeOSD(ctx context.Context, t module.Target, host, actor string, id int, args osdArgs) error {
 	c, err := readCluster(ctx, t, actor)
 	if err != nil {
 		return err
@@ -97,33 +161,8 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 	if !there {
 		return nil
 	}
-	if o.In {
-		if err := tell(ctx, t, actor, "osd", "out", fmt.Sprint(id)); err != nil {
-			return err
-		}
-	}
-	err = t.WaitFor(ctx, module.Condition{Name: name + " is safe to destroy", Timeout: args.Drain, Check: func(ctx context.Context) error {
-		if err := ask(ctx, t, actor, "osd", "safe-to-destroy", fmt.Sprint(id)); err != nil {
-			return fmt.Errorf("%s (check: ceph osd safe-to-destroy %d; ceph -s)", said(err), id)
-		}
-		return nil
-	}})
-	if err != nil {
-		return fmt.Errorf("%w\n  %s is out and its data keeps moving; apply again to continue. To keep the OSD instead, run: ceph osd in %d", err, name, id)
-	}
-	if o.Up {
-		if err := run(ctx, t, host, "systemctl", "stop", fmt.Sprintf("ceph-osd@%d", id)); err != nil {
-			return fmt.Errorf("%s: cannot stop %s: %s", host, name, said(err))
-		}
-		err := await(ctx, t, name+" is down", actor, daemonTimeout, func(c *ceph.Cluster) string {
-			if o, _ := c.Map.OSD(id); o.Up {
-				return "Ceph still reports the OSD as up"
-			}
-			return ""
-		})
-		if err != nil {
-			return err
-		}
+	if err := stopOSD(ctx, t, host, actor, id, args); err != nil {
+		return err
 	}
 	if err := recordRemoval(ctx, t, actor, id); err != nil {
 		return err
@@ -133,7 +172,12 @@ func removeOSD(ctx context.Context, t module.Target, host, actor string, id int,
 		argv = append(argv, "--cleanup", "1")
 	}
 	failed := work(ctx, t, host, tool(fmt.Sprintf("ceph-osd-destroy-%d", id), osdTimeout, argv...))
-	return gone(ctx, t, actor, id, failed)
+	if err := gone(ctx, t, actor, id, failed); err != nil {
+		return err
+	}
+	_, err = members.Run(ctx, t, host, "remove the unit and the folder of the OSD",
+		transport.Command{Script: forgetScript, Argv: []string{fmt.Sprint(id), o.UUID}, Timeout: quickTimeout})
+	return err
 }
 
 func gone(ctx context.Context, t module.Target, actor string, id int, failed error) error {

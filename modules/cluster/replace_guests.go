@@ -226,6 +226,9 @@ func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) stri
 
 func (r *replacing) keepConfig(g guest.Guest) module.Change {
 	kept := fmt.Sprintf("/etc/pve/nodes/%s/abandoned-%s-%d.conf", r.node, g.Kind, g.ID)
+	if r.given.Permanent { // the node's folder is removed
+		kept = fmt.Sprintf("/etc/pve/priv/pxrun-abandoned-%s-%s-%d.conf", r.node, g.Kind, g.ID)
+	}
 	c := r.configChange(g, `if [ -e "$2" ] && ! cmp -s "$1" "$2"; then echo "$2 is of an earlier guest: move it away" >&2; exit 1; fi
 cat "$1" >"$2" && rm "$1"`, kept)
 	c.Action, c.Risk = module.Delete, module.RiskDestructive

@@ -38,6 +38,9 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 	if err != nil {
 		return nil, err
 	}
+	if r.given.Permanent {
+		return r.planRetirement(t, left), nil
+	}
 	entries := map[string]string{}
 	for _, l := range left {
 		inHA := l.Kind == pve.LeftGroup || l.Kind == pve.LeftRule

@@ -63,7 +63,7 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	if r.record.Format == 0 {
+	if r.record.Format == 0 && (r.listed || !r.given.Permanent) {
 		before = append(before, r.begin(ctx, t))
 	}
 	if off, due := r.powerOff(ctx, t, running); due {
@@ -156,7 +156,7 @@ func (r *replacing) mayPowerOff(ctx context.Context, t module.Target) error {
 		return r.refuse(v.Saw, v.Want, v.Look, v.Fix)
 	}
 	clients := gates.Options{GoesDown: true, NoCeph: true, Only: []string{infra.Check}, Policy: accept.PolicyOf(t)}
-	if refusals := gates.Look(ctx, t, r.node, clients).Refusals("replace " + r.node); len(refusals) > 0 {
+	if refusals := gates.Look(ctx, t, r.node, clients).Refusals(r.gateName()); len(refusals) > 0 {
 		return refusals
 	}
 	return nil

@@ -29,6 +29,7 @@ var replacementDoc string
 type replacementArgs struct {
 	Node        inventory.NodeRef `hcl:"node" doc:"The node whose machine is replaced." example:"cluster.lab.pve2"`
 	Step        string            `hcl:"step" oneof:"check stop remove await restore finish" doc:"The step of the node replacement that this task performs."`
+	Permanent   bool              `hcl:"permanent,optional" doc:"Whether the node leaves for good. The step remove then ends the work, and keeps nothing for a successor."`
 	Abandon     []int             `hcl:"abandon,optional" each_min:"100" doc:"IDs of stopped guests to abandon. Their local disks are lost with the node, and their configurations are kept." example:"[104]"`
 	LocalDisks  bool              `hcl:"with_local_disks,optional" doc:"Whether the local disks of stopped guests may be copied to another node."`
 	Fingerprint string            `hcl:"fingerprint,optional" doc:"The fingerprint of the new machine's host key, from its console. If omitted, pxrun asks you to confirm the key."`
@@ -62,7 +63,7 @@ type replacementOut struct {
 
 func replacement(readOwn func(name string) ([]byte, error)) module.Module {
 	return module.Define(module.Spec{
-		Name: "replacement", Summary: "Run one step of a node replacement", Doc: replacementDoc,
+		Name: "replacement", Summary: "Run one step of replacing or retiring a node", Doc: replacementDoc,
 		Scope: module.PerCluster, Risk: module.RiskDestructive, MayBeAway: true, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[replacementArgs, replacementOut]{
 		Plan: func(ctx context.Context, t module.Target, args replacementArgs) ([]module.Change, error) {
@@ -124,7 +125,7 @@ func survey(ctx context.Context, t module.Target, args replacementArgs) (*replac
 	if r.record, err = readReplaceRecord(ctx, t, r.from, node); err != nil {
 		return nil, err
 	}
-	if r.record.NewKey != "" && r.record.NewKey == args.Again {
+	if r.record.NewKey != "" && (r.record.NewKey == args.Again || args.Permanent) {
 		r.record = replaceRecord{}
 	}
 	if r.online(node) {
@@ -132,12 +133,20 @@ func survey(ctx context.Context, t module.Target, args replacementArgs) (*replac
 	}
 	// Somebody may have reinstalled and joined it by hand since the record was made.
 	another := r.record.Format > 0 && r.self.Hostname != "" && !slices.ContainsFunc(sshkey.Fingerprints(r.self.HostKeys), r.record.isOld)
-	r.leaving = !r.record.Removed && r.record.NewKey == "" && !another
+	r.leaving = args.Permanent || !r.record.Removed && r.record.NewKey == "" && !another
 	return r, nil
 }
 
+// gateName names the work in refusals.
+func (r *replacing) gateName() string {
+	if r.given.Permanent {
+		return "retire " + r.node
+	}
+	return "replace " + r.node
+}
+
 func (r *replacing) refuse(saw, want, look, fix string) module.Refusals {
-	return module.Refusals{{Host: r.node, Gate: "replace " + r.node, Saw: saw, Want: want, Look: look, Fix: fix}}
+	return module.Refusals{{Host: r.node, Gate: r.gateName(), Saw: saw, Want: want, Look: look, Fix: fix}}
 }
 
 // replacedAlready is the refusal that keeps a second apply from taking the new machine out.
@@ -149,10 +158,10 @@ func (r *replacing) replacedAlready(saw string) module.Refusals {
 
 // check refuses what no later step could get past.
 func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(string) ([]byte, error)) error {
-	if left := leftOut(t, "replace "+r.node, t.Cluster().Nodes); left != nil {
+	if left := leftOut(t, r.gateName(), t.Cluster().Nodes); left != nil {
 		return module.Refusals{left}
 	}
-	if by := r.record.FinishedBy; by != "" && by != t.Run() {
+	if by := r.record.FinishedBy; by != "" && by != t.Run() && !r.given.Permanent {
 		return r.replacedAlready("run " + by + " has already replaced this node")
 	}
 	if !r.leaving {
@@ -166,7 +175,7 @@ func (r *replacing) check(ctx context.Context, t module.Target, readOwn func(str
 	}
 	own, _ := readOwn("/proc/sys/kernel/random/boot_id") // only Linux has it, and every node is Linux
 	if r.self.BootID != "" && r.self.BootID == strings.TrimSpace(string(own)) {
-		return r.refuse("pxrun runs on this node", "a controller that keeps running during the replacement", "hostname", "run pxrun on another node, or outside the cluster")
+		return r.refuse("pxrun runs on this node", "a controller that keeps running without this node", "hostname", "run pxrun on another node, or outside the cluster")
 	}
 	return r.checkRunning()
 }
@@ -199,7 +208,7 @@ func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if alive != nil {
-		alive.Gate = "replace " + r.node
+		alive.Gate = r.gateName()
 		if key, err := r.shownKey(ctx, t); err == nil && !key.Trusted {
 			permit.Offer(alive, permit.Set("fingerprint", key.Fingerprint).
 				Then(", if the node is already reinstalled and its console shows that key"))
@@ -268,7 +277,7 @@ func (r *replacing) plan(ctx context.Context, t module.Target) (changes []module
 	inPlannedBlock := t.Block() != nil && t.Block().Planning
 	if forecast.Of(t).Any() || inPlannedBlock {
 		for i := range changes {
-			changes[i].Predicted = "earlier steps of the replacement come first"
+			changes[i].Predicted = "earlier steps of this runbook come first"
 		}
 	}
 	return changes, err

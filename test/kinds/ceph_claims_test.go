@@ -53,6 +53,7 @@ func TestScenarioNoTaskRemovesWhatAnotherDeclaresOfCeph(t *testing.T) {
 		for kept, gone := range map[string]string{
 			whole(`pool "spare" {}`): noPool, task("ceph_pool", "spare"): noPool, task("ceph_pool", "kept", `name = "spare"`): noPool,
 			whole(strings.Replace(disk, `"pve4"`, "cluster.lab.pve4", 1)): noOSD, whole("mons = cluster.lab.nodes"): noMonitor,
+			task("ceph_mon", "kept"): noMonitor,
 		} {
 			code, out := s.planOf(gone + "}\nrunbook \"other\" {\ncluster = cluster.lab\n" + kept)
 			require.Equal(t, engine.ExitRefused, code, kept+out)

@@ -130,6 +130,8 @@ func byEditing(pairs ...string) func(*editedSite) {
 
 func byRunning(script string) func(*editedSite) { return func(s *editedSite) { s.shell(script) } }
 
+func byRebuilding(s *editedSite) { s.expect(0, s.advised("drift")...) }
+
 func (s *editedSite) play(edits []argumentEdit) {
 	s.requireSettled()
 	for _, e := range edits {
@@ -202,7 +204,12 @@ var clusterEdits = []argumentEdit{
 	{"qdevice.ensure", []string{"replace = true\naddress = \"10.0.1.51\"", `ensure = "absent"`}, takesEffect, "! grep 'model: net'" + inCorosync, "", nil},
 	{"node_join.nodes", []string{`"pve1", "pve2"]`, `"pve1", "pve2", "pve3"]`, "}\nrunbook", thirdNode + "}\nrunbook"}, takesEffect,
 		"pvecm nodes | grep pve3", "", nil},
-	{"node_join.nodes", []string{`, "pve3"]`, `]`, thirdNode, "", linksTask, ""}, isDrift, "! pvecm nodes | grep pve3", "retire_node --arg node=pve3", nil},
+	{"node_join.nodes", []string{`, "pve3"]`, `]`, thirdNode, "", linksTask, ""}, isDrift, "! pvecm nodes | grep pve3", "retire_node --arg node=pve3",
+		func(s *editedSite) {
+			s.replace("}\nrunbook", thirdNode+"}\nrunbook")
+			s.expect(0, "apply", "retire_node", "--arg", "node=pve3", "--auto-approve", "-i", s.dir)
+			s.replace(thirdNode, "")
+		}},
 }
 
 const linksTask = "task \"corosync_link\" \"links\" {}\n"
@@ -342,13 +349,13 @@ var cephEdits = []argumentEdit{
 		"ceph node ls mds | grep pve4 && ! systemctl is-active ceph-mds@pve1", `ceph_mds task with nodes = ["pve1"]`, withoutDaemon("mds", "pve1")},
 
 	{"ceph_init.disk.db_device", []string{"# first disk", `db_device = "/dev/disk/by-id/ata-N1"`}, isDrift, "ls /var/lib/ceph/osd/*/block.db", rebuild, nil},
-	{"ceph_init.disk.db_device", []string{"ata-N2", "ata-B2"}, isDrift, onPve2 + "lsblk /dev/disk/by-id/ata-B2 | grep osd--db", rebuild, nil},
+	{"ceph_init.disk.db_device", []string{"ata-N2", "ata-B2"}, isDrift, onPve2 + "lsblk /dev/disk/by-id/ata-B2 | grep osd--db", rebuild, byRebuilding},
 	{"ceph_init.disk.wal_device", []string{"# first disk", `wal_device = "/dev/disk/by-id/ata-W1"`}, isDrift, "ls /var/lib/ceph/osd/*/block.wal", rebuild, nil},
 	{"ceph_init.disk.db_size", []string{"db_size = 10", "db_size = 20"}, isDrift, onPve2 + "lsblk | grep 'osd--db.* 20G'", rebuild, nil},
-	{"ceph_init.disk.wal_size", []string{"wal_size = 1", "wal_size = 2"}, isDrift, onPve2 + "lsblk | grep 'osd--wal.* 2G'", rebuild, nil},
+	{"ceph_init.disk.wal_size", []string{"wal_size = 1", "wal_size = 2"}, isDrift, onPve2 + "lsblk | grep 'osd--wal.* 2G'", rebuild, byRebuilding},
 	{"ceph_init.disk.encrypted", []string{"# first disk", "encrypted = true"}, isDrift, "lsblk | grep crypt", rebuild, nil},
-	{"ceph_init.disk.encrypted", []string{"wal_size = 1\nencrypted = true", "wal_size = 1\nencrypted = false"}, isDrift,
-		"! " + onPve2 + "lsblk | grep crypt", rebuild, nil},
+	{"ceph_init.disk.encrypted", []string{"wal_size = 2\nencrypted = true", "wal_size = 2\nencrypted = false"}, isDrift,
+		"! " + onPve2 + "lsblk | grep crypt", "Set encrypted = true", nil},
 	{"ceph_init.disk.node", []string{diskBlock(3, "A", ""), diskBlock(4, "A", "")}, takesEffect, "ceph osd tree | grep 'host pve4'", "", nil},
 	{"ceph_init.disk.device", []string{"ata-A1", "ata-B1"}, takesEffect, "lsblk /dev/disk/by-id/ata-B1 | grep osd--block", "", nil},
 	{"ceph_init.disk.class", []string{"ata-B1\"", "ata-B1\"\nclass = \"nvme\""}, takesEffect, "ceph osd tree | grep nvme", "", nil},

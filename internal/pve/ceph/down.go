@@ -53,7 +53,7 @@ func (o OSD) Diagnose(node string, state OSDState) checks.Diagnosis {
 	d := checks.Diagnosis{
 		Saw:  fmt.Sprintf("osd.%d is down on %s", o.ID, node),
 		Look: "on " + node + ": systemctl status " + o.Unit(),
-		Fix:  fmt.Sprintf("pxrun apply replace_osd --arg osd=%d", o.ID),
+		Fix:  ReplaceCommand(o.ID),
 	}
 	if disks := strings.Join(o.disks(), ", "); disks != "" {
 		d.Saw += " (disk " + disks + ")"

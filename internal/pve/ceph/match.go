@@ -27,7 +27,8 @@ const (
 type Match struct {
 	Found     Found
 	Disk      *Disk
-	OSD       int // of HasOSD, Swapped and Cut
+	OSD       int  // of HasOSD, Swapped and Cut, and with HadOSD
+	HadOSD    bool // the missing disk is that of an OSD which Ceph still has
 	Saw, Look string
 }
 
@@ -113,7 +114,8 @@ func (n *Node) missing(m *OSDMap, byID string) Match {
 		return Match{Found: NoPartition, Saw: disk + " has no partition " + number, Look: "lsblk " + d.Path}
 	}
 	saw := fmt.Sprintf("the node has no %s", byID)
-	if o, ok := n.lastOn(m, disk); ok {
+	o, had := n.lastOn(m, disk)
+	if had {
 		saw += fmt.Sprintf("; osd.%d was on that disk and is %s", o.ID, upDown(o.Up))
 	}
 	var free []string
@@ -126,7 +128,7 @@ func (n *Node) missing(m *OSDMap, byID string) Match {
 	if len(free) > 0 {
 		saw += "; empty disks: " + strings.Join(free, ", ")
 	}
-	return Match{Found: Missing, Saw: saw, Look: "ls -l /dev/disk/by-id"}
+	return Match{Found: Missing, OSD: o.ID, HadOSD: had, Saw: saw, Look: "ls -l /dev/disk/by-id"}
 }
 
 func upDown(up bool) string {

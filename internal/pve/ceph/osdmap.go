@@ -27,6 +27,20 @@ type OSD struct {
 	// NodeName is the node that it ran on when it last started, DeviceIDs its disks then ("sdb" → "<model>_<serial>").
 	NodeName  string
 	DeviceIDs map[string]string
+	// DataDevice is the key of DeviceIDs for the disk with its data.
+	DataDevice string
+	// The bytes of its volumes. A database or log without a volume of its own has 0.
+	Size, DBSize, WALSize int64
+}
+
+// DescribeDisk names the disk with the OSD's data, as it was when the OSD last started.
+func (o OSD) DescribeDisk() string {
+	id := o.DeviceIDs[o.DataDevice]
+	cut := strings.LastIndexByte(id, '_')
+	if cut < 0 {
+		return "Ceph has not recorded the disk's serial number"
+	}
+	return strings.ReplaceAll(id[:cut], "_", " ") + ", serial " + id[cut+1:]
 }
 
 // NeverIn reports whether the OSD was allocated and has never been in: only then it is certain that it holds no data.
@@ -266,6 +280,10 @@ func (m *OSDMap) addMetadata(text []byte) error {
 		ID        int    `json:"id"`
 		Host      string `json:"hostname"`
 		DeviceIDs string `json:"device_ids"`
+		Data      string `json:"bluestore_bdev_devices"`
+		Size      number `json:"bluestore_bdev_size"`
+		DBSize    number `json:"bluefs_db_size"`
+		WALSize   number `json:"bluefs_wal_size"`
 	}
 	if err := unread.DecodeJSON("ceph osd metadata -f json", text, &raw); err != nil {
 		return err
@@ -276,6 +294,8 @@ func (m *OSDMap) addMetadata(text []byte) error {
 			continue
 		}
 		m.OSDs[i].NodeName, m.OSDs[i].DeviceIDs = r.Host, map[string]string{}
+		m.OSDs[i].DataDevice = r.Data
+		m.OSDs[i].Size, m.OSDs[i].DBSize, m.OSDs[i].WALSize = int64(r.Size), int64(r.DBSize), int64(r.WALSize)
 		for part := range strings.SplitSeq(r.DeviceIDs, ",") {
 			if dev, id, ok := strings.Cut(strings.TrimSpace(part), "="); ok {
 				m.OSDs[i].DeviceIDs[dev] = id

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -157,16 +158,26 @@ func (c *Cluster) AtRisk(own []OSD) string {
 			return fmt.Sprintf("pool %s would be left with %d of its %d replicas, but needs %d", p.Name, left, p.Size, need)
 		}
 	}
-	if why := c.Status.Serving(); why != "" {
-		return why
-	}
-	for _, s := range c.Status.PGs.States {
-		if strings.Contains(s.Name, "stale") || strings.Contains(s.Name, "unfound") || strings.Contains(s.Name, "inconsistent") {
-			return fmt.Sprintf("%d placement groups are %s", s.Count, s.Name)
+	return cmp.Or(c.Status.Unavailable(), c.Status.InState("inconsistent"))
+}
+
+// Unavailable says why the OSDs that are up may not have all data; "" if they have.
+func (s *Status) Unavailable() string {
+	return cmp.Or(s.Serving(), s.InState("stale", "unfound"), s.Health.Checks["OBJECT_UNFOUND"].Summary.Message)
+}
+
+// Moving describes placement groups whose copies are still being made; "" if there are none.
+func (s *Status) Moving() string { return s.InState("recover", "backfill") }
+
+// InState describes the first placement groups whose state contains one of the words; "" if there are none.
+func (s *Status) InState(words ...string) string {
+	for _, state := range s.PGs.States {
+		if slices.ContainsFunc(words, func(word string) bool { return strings.Contains(state.Name, word) }) {
+			return fmt.Sprintf("%d placement groups are %s", state.Count, state.Name)
 		}
-	}
-	if unfound, ok := c.Status.Health.Checks["OBJECT_UNFOUND"]; ok {
-		return unfound.Summary.Message
 	}
 	return ""
 }
+
+// ReplaceCommand is the command that exchanges the disk of an OSD.
+func ReplaceCommand(id int) string { return fmt.Sprint("pxrun apply replace_osd --arg osd=", id) }
