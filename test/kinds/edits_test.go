@@ -352,7 +352,12 @@ var cephEdits = []argumentEdit{
 	{"ceph_init.disk.db_device", []string{"ata-N2", "ata-B2"}, isDrift, onPve2 + "lsblk /dev/disk/by-id/ata-B2 | grep osd--db", rebuild, byRebuilding},
 	{"ceph_init.disk.wal_device", []string{"# first disk", `wal_device = "/dev/disk/by-id/ata-W1"`}, isDrift, "ls /var/lib/ceph/osd/*/block.wal", rebuild, nil},
 	{"ceph_init.disk.db_size", []string{"db_size = 10", "db_size = 20"}, isDrift, onPve2 + "lsblk | grep 'osd--db.* 20G'", rebuild, nil},
-	{"ceph_init.disk.wal_size", []string{"wal_size = 1", "wal_size = 2"}, isDrift, onPve2 + "lsblk | grep 'osd--wal.* 2G'", rebuild, byRebuilding},
+	{"ceph_init.disk.wal_size", []string{"wal_size = 1", "wal_size = 2"}, isDrift, onPve2 + "lsblk | grep 'osd--wal.* 2G'", rebuild,
+		func(s *editedSite) {
+			require.Contains(s.t, s.expect(engine.ExitRefused, s.advised("drift")...), "ceph osd out") // this OSD has a reused ID
+			s.shell("ceph osd out $(ceph osd ls-tree pve2)")
+			byRebuilding(s)
+		}},
 	{"ceph_init.disk.encrypted", []string{"# first disk", "encrypted = true"}, isDrift, "lsblk | grep crypt", rebuild, nil},
 	{"ceph_init.disk.encrypted", []string{"wal_size = 2\nencrypted = true", "wal_size = 2\nencrypted = false"}, isDrift,
 		"! " + onPve2 + "lsblk | grep crypt", "Set encrypted = true", nil},
