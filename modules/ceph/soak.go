@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -72,7 +73,7 @@ func (u *upgrade) restartsOf(ctx context.Context, t module.Target, kind string, 
 
 func (u *upgrade) soakChange(kind, host string, length time.Duration) module.Change {
 	return module.Change{
-		ID: "ceph-soak/" + kind, Host: host, Action: module.Run, Asks: true, Impact: module.Impact{Takes: length},
+		ID: "ceph-soak/" + kind, Host: host, Action: module.Run, Asks: true, Code: reasons.Soak, Impact: module.Impact{Takes: length},
 		Summary: fmt.Sprintf("soak the new ceph-%s on %s for %s", kind, host, humanize.Span(length)),
 		Apply: func(ctx context.Context, t module.Target) error {
 			if err := u.watch.BeforeChange(ctx, t, host); err != nil { // stores the baseline, so that an incident binds a resume

@@ -52,7 +52,7 @@ func TestScenarioPlanCountsCephsSoaks(t *testing.T) {
 			w.must(node, "apt-get update")
 		}
 		// Two soaks between the nodes, and one each for the monitors, managers and OSDs.
-		require.Regexp(w.t, `How long +about 5 ?h`, w.onSite(c, "plan rolling_upgrade --arg soak=1h"))
+		require.Regexp(w.t, `How long +about 5 h.*including 5 h of soak`, w.onSite(c, "plan rolling_upgrade --arg soak=1h"))
 	})
 }
 

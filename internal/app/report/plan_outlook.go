@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
 // shortStops is how many guests that stop are named without -v.
@@ -203,12 +204,16 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		if c.Impact.Takes == 0 && (!timed || c.Impact.Opaque) {
 			o.untimed = appendNew(o.untimed, name)
 		}
+		if c.Code == reasons.Soak {
+			o.soak += c.Impact.Takes
+			continue
+		}
 		takes[c.Host] += c.Impact.Takes
 		longest, sum = max(longest, takes[c.Host]), sum+c.Impact.Takes
 	}
 	switch {
 	case timed:
-	case t.Block != "", strings.HasPrefix(t.Module, "ceph_"): // Ceph's daemons restart and soak one node after another
+	case t.Block != "", strings.HasPrefix(t.Module, "ceph_"): // Ceph's daemons restart one node after another
 		o.work += sum
 	default:
 		o.work += longest
