@@ -23,7 +23,7 @@ var fsDoc string
 type fsSettings struct {
 	PGNum         *int          `hcl:"pg_num,optional" min:"8" max:"32768" doc:"The initial number of placement groups of the data pool (default: 32, or 128 if autoscaling is not on). A later difference is drift."`
 	Autoscale     string        `hcl:"autoscale,optional" oneof:"on off warn" doc:"Whether Ceph chooses the number of placement groups for the data pool and the metadata pool (default for a new file system: on)."`
-	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the file system, for backups, ISO images and templates."`
+	Storage       *bool         `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the file system, for backups, ISO images and templates."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the file system to get an active metadata server."`
 }
 
@@ -97,7 +97,7 @@ func (w *world) filesystem(name string, s fsSettings) []module.Change {
 		}
 		changes = w.plan([]module.Change{c})
 	}
-	if s.Storage {
+	if s.Storage != nil && *s.Storage {
 		changes = append(changes, w.fsStorage(name)...)
 	}
 	return changes

@@ -106,6 +106,10 @@ func cephInit() module.Module {
 func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	hosts := hostsOf(t)
 	mons := w.monHosts(t, a, hosts)
+	// pveceph creates a manager with the first monitor, so that monitor should be on a node that is to have one.
+	if i := slices.IndexFunc(mons, func(host string) bool { return slices.Contains(a.Mgrs, host) }); i > 0 && w.countMons() == 0 {
+		mons[0], mons[i] = mons[i], mons[0]
+	}
 	changes := w.install(t, hosts, a.software)
 	changes = append(changes, w.initialise(w.fitted(a.networks, len(disksOf(t, a.Disks))), mons)...)
 	if len(w.refusals) > 0 || len(w.errs) > 0 {
@@ -128,10 +132,12 @@ func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	}
 	for _, p := range a.Pools {
 		changes = append(changes, w.pool(p.Name, p.poolSettings)...)
+		w.reportUnwantedStorage(t, p.Name, p.Storage)
 	}
 	changes = append(changes, w.metadataServers(w.mdsHosts(t, a, mons))...)
 	for _, f := range a.FS {
 		changes = append(changes, w.filesystem(f.Name, f.fsSettings)...)
+		w.reportUnwantedStorage(t, f.Name, f.Storage)
 	}
 	w.reportUnlisted(t, "mon", "mons", a.Mons)
 	w.reportUnlisted(t, "mgr", "mgrs", a.Mgrs)

@@ -40,7 +40,7 @@ type poolSettings struct {
 	FailureDomain string        `hcl:"failure_domain,optional" doc:"For a new CRUSH rule: the failure domain (default: host, or osd in a cluster with one node)." example:"\"host\""`
 	PerDomain     *int          `hcl:"copies_per_domain,optional" min:"2" max:"4" doc:"The number of replicas in each failure domain, such as a datacenter. Each replica is on a separate host. For example, use 2 to keep four replicas in two datacenters. Applies only to a new CRUSH rule whose failure_domain is larger than a host." example:"2"`
 	Application   string        `hcl:"application,optional" oneof:"rbd cephfs rgw" doc:"The application that uses the pool (default for a new pool: rbd)."`
-	Storage       bool          `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the pool, for guest disks."`
+	Storage       *bool         `hcl:"storage,optional" doc:"Add a Proxmox VE storage with the name of the pool, for guest disks."`
 	Erasure       *erasureBlock `hcl:"erasure_coding,block" doc:"Use erasure coding. This creates two pools, <name>-data and <name>-metadata, and cannot be changed later."`
 	HealthTimeout time.Duration `hcl:"health_timeout,optional" default:"10m" min:"10s" doc:"How long to wait for the placement groups of a new pool to become clean."`
 }
@@ -230,11 +230,16 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 				return nil
 			}
 		}
+		if _, replicated := w.Map.Pool(name); replicated {
+			w.refuse("", gate, "a replicated pool "+name+" already exists", "another pool name, or no erasure_coding block", "ceph osd pool ls detail",
+				"a pool cannot be converted: create another pool and move the data")
+			return nil
+		}
 		if c, ok := w.createPool(gate, name, s); ok {
 			changes = append(changes, w.plan([]module.Change{c})...)
 		}
 	}
-	if s.Storage {
+	if s.Storage != nil && *s.Storage {
 		changes = append(changes, w.poolStorage(name, s.Erasure != nil)...)
 	}
 	return changes

@@ -72,6 +72,17 @@ func (w *world) reportUnlisted(t module.Target, kind, argument string, listed in
 	}
 }
 
+// reportUnwantedStorage names a storage that exists despite storage = false, unless a storage task may declare it.
+func (w *world) reportUnwantedStorage(t module.Target, name string, wanted *bool) {
+	if _, exists := w.Storage(name); !exists || wanted == nil || *wanted {
+		return
+	}
+	declares := func(task rights.Task) bool { return task.Label == name || task.Has("id", name) || task.Open("id") }
+	if !slices.ContainsFunc(declaringTasks(t, w.nodes, "storage").Of("storage"), declares) {
+		w.find("", "storage "+name, finding.Overruled, "storage %s exists, but storage = false. If no guest uses the storage, run: pvesm remove %[1]s", name)
+	}
+}
+
 func (w *world) compareMonitorAddress(host string, want netip.Addr) {
 	id, there := w.monOn(host)
 	if _, have := w.Conf.Place("mon", id); there && want.IsValid() && have.IsValid() && have != want {
@@ -89,9 +100,8 @@ func (w *world) comparePGs(p ceph.Pool, want *int, fix string) {
 // sizeTolerance covers LVM's rounding and the header of an encrypted volume.
 const sizeTolerance = 32 << 20
 
-// compareLayout reports the declared properties of a running OSD that only a new OSD can have.
-func (w *world) compareLayout(d disk, o ceph.OSD) {
-	var differing []string
+// missingSettings lists the declared properties that only a new OSD can have.
+func (w *world) missingSettings(d disk, o ceph.OSD) (differing []string) {
 	compare := func(part, device string, size float64) {
 		volume := w.local[d.host].VolumeOn(device, o.ID, "block."+part)
 		switch {
@@ -104,14 +114,19 @@ func (w *world) compareLayout(d disk, o ceph.OSD) {
 	}
 	compare("db", d.DBDevice, d.DBSize)
 	compare("wal", d.WALDevice, d.WALSize)
-	switch isBlock := len(d.Node) > 0; { // the inventory cannot declare encryption
-	case d.Encrypted && !w.Encrypted(o):
+	if d.Encrypted && !w.Encrypted(o) {
 		differing = append(differing, "encrypted = true")
-	case isBlock && !d.Encrypted && w.Encrypted(o):
+	}
+	return differing
+}
+
+// compareLayout reports how a running OSD differs from its declaration.
+func (w *world) compareLayout(d disk, o ceph.OSD) {
+	if isBlock := len(d.Node) > 0; isBlock && !d.Encrypted && w.Encrypted(o) { // the inventory cannot declare encryption
 		w.find(d.host, fmt.Sprint("encryption of osd.", o.ID), finding.Overruled,
 			"osd.%d is encrypted, and pxrun does not remove encryption. Set encrypted = true for its disk", o.ID)
 	}
-	if o.Up && len(differing) > 0 {
+	if differing := w.missingSettings(d, o); o.Up && len(differing) > 0 {
 		w.find(d.host, fmt.Sprint("osd.", o.ID), finding.Overruled, "osd.%d was not created with %s. "+
 			"Correct the site, or create the OSD again: %s --arg device=%s", o.ID, strings.Join(differing, ", "), ceph.ReplaceCommand(o.ID), d.Device)
 	}

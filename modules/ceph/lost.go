@@ -117,6 +117,6 @@ func (w *world) reportLostOSDs(disks []disk, matched map[int]bool) {
 			continue
 		}
 		w.find(host, fmt.Sprint("osd.", o.ID), finding.Stopped, "osd.%d is down, and is not on any of the task's disks. "+
-			"If its disk is gone, run %s. If no new disk is to take its place, run: ceph osd purge %[1]d", o.ID, ceph.ReplaceCommand(o.ID))
+			"If its disk is gone, run %s", o.ID, ceph.ReplaceCommand(o.ID))
 	}
 }

@@ -91,14 +91,12 @@ func (x *exchange) read(ctx context.Context, t module.Target) (err error) {
 		return nil
 	default:
 		x.record = diskRecord{Format: diskRecordFormat, UUID: x.old.UUID, Node: x.hostOf(x.old)}
-		if x.old.Up {
-			x.guardSuccessor(ctx, t, x.old, "no action is needed")
-		}
 	}
 	if !x.need(x.record.Node, x.gate) || !x.writable(x.record.Node, x.gate) {
 		return nil
 	}
 	x.declared = x.declaredDisks(t, x.record.Node)
+	begins := x.record.New.Device == ""
 	x.chooseDisk()
 	if x.exists {
 		if err := x.copySettings(ctx, t); err != nil {
@@ -106,6 +104,11 @@ func (x *exchange) read(ctx context.Context, t module.Target) (err error) {
 		}
 	}
 	x.planCreation()
+	// A repeated command must not hit the successor. A difference from the site shows that the OSD is meant.
+	differs := x.inPlace && len(x.missingSettings(disk{x.record.Node, x.record.New}, x.old)) > 0
+	if begins && x.exists && x.old.Up && !differs {
+		x.guardSuccessor(ctx, t, x.old, "if the disk has been replaced already, no action is needed")
+	}
 	return nil
 }
 
@@ -187,7 +190,7 @@ func (w *world) planExchange(ctx context.Context, t module.Target, args osdArgs)
 	if x.exists {
 		x.gateRemoval()
 		destroy := step("destroy", fmt.Sprintf("destroy %s on %s (%s)", name, host, x.describeOld()), (*exchange).destroyOld)
-		destroy.Action, destroy.Risk = module.Delete, module.RiskDestructive
+		destroy.Action, destroy.Risk, destroy.Final = module.Delete, module.RiskDestructive, "the destruction of "+name
 		changes = append(changes, x.guardKeys(destroy, "allow_key_loss", args.KeyLoss, x.old))
 	}
 	finish := step("clean", "wait until Ceph is clean", (*exchange).finish)
@@ -196,15 +199,24 @@ func (w *world) planExchange(ctx context.Context, t module.Target, args osdArgs)
 }
 
 // createsFirst reports whether the new OSD precedes the removal. A working OSD can then hand over its copies, and a pool
-// below its min_size can recover. It is not possible if the new OSD needs the old one's disk or volumes.
+// below its min_size can recover.
 func (x *exchange) createsFirst() bool {
-	if x.ready && len(x.creation) == 0 && !x.inPlace {
+	switch {
+	case x.inPlace:
+		return false
+	case x.ready && len(x.creation) == 0:
 		return true // the new OSD runs already
-	}
-	if x.old.Up {
+	case x.old.Up:
 		return x.ready && !x.needsOldSpace()
 	}
-	return x.Status.Unavailable() != "" && !x.needsOldSpace()
+	return x.mayHoldLastCopy()
+}
+
+// isSettling reports whether placement groups are between two states, as for some seconds after each change of an OSD.
+func (x *exchange) isSettling() bool { return x.Status.InState("peering", "activating") != "" }
+
+func (x *exchange) mayHoldLastCopy() bool {
+	return !x.old.Up && x.Status.Unavailable() != "" && !x.isSettling()
 }
 
 func (x *exchange) needsOldSpace() bool {
@@ -221,6 +233,7 @@ func (x *exchange) gateRemoval() {
 	canMove := x.old.Up && x.Lost([]int{x.id}) == ""
 	switch {
 	case canMove || x.createsFirst():
+	case x.isSettling(): // the removal checks again
 	case why != "":
 		x.refuse(x.record.Node, x.gate, why, "enough copies of all data without this OSD", "ceph health detail; ceph osd tree", fix)
 	case x.old.Up:
@@ -238,7 +251,8 @@ func (x *exchange) awaitDisk(ctx context.Context, t module.Target) error {
 		return nil
 	}
 	module.Tell(t, host, fmt.Sprintf("replace the disk of osd.%d in %s now: %s. If the node must be powered off for that, "+
-		"interrupt this run, use pxrun maintenance %[2]s, and then resume", x.id, host, x.describeOld()))
+		"interrupt this run, use pxrun maintenance %[2]s, and then resume. If the disk is not at fault, "+
+		"repeat the command with --arg device= and the disk's name", x.id, host, x.describeOld()))
 	return module.Untouched(t.WaitFor(ctx, module.Condition{
 		Name: host + " has a new disk", Timeout: x.args.DiskWait, Every: 10 * time.Second,
 		Check: func(ctx context.Context) error {
@@ -325,7 +339,7 @@ func (x *exchange) siteEdit(t module.Target) string {
 	place := fmt.Sprintf("edit the disks of node %q (%s:%d): ", host.Name, host.Range.Filename, host.Range.Start.Line)
 	switch {
 	case !oldIsDeclared || x.sameDisk(old, device):
-		return "the site needs no change, because it does not name a removed disk. The new OSD is on " + device
+		return "the site needs no change, because it does not name a removed disk"
 	case newIsDeclared:
 		return place + "delete the entry with device = " + strconv.Quote(old)
 	}

@@ -39,7 +39,7 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 		return nil, err
 	}
 	if r.given.Permanent {
-		return r.planRetirement(t, left), nil
+		return r.planRetirement(ctx, t, left)
 	}
 	entries := map[string]string{}
 	for _, l := range left {
@@ -131,11 +131,16 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 			changes = append(changes, r.putBack(s, path == replicationConfig)...)
 		}
 	}
+	leave, err := r.leaveMaintenance(ctx, t, "so that its HA guests return")
+	return append(changes, leave...), err
+}
+
+// leaveMaintenance withdraws the request that the drain has made, if HA still has it.
+func (r *replacing) leaveMaintenance(ctx context.Context, t module.Target, why string) ([]module.Change, error) {
 	if in, err := r.inMaintenance(ctx, t); err != nil || !in {
-		return changes, err
+		return nil, err
 	}
-	c := r.command("leave-maintenance", "disable maintenance mode on "+r.node+", so that its HA guests return",
-		"ha-manager", "crm-command", "node-maintenance", "disable", r.node)
+	c := r.command("leave-maintenance", "disable maintenance mode on "+r.node+", "+why, "ha-manager", "crm-command", "node-maintenance", "disable", r.node)
 	request := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if err := request(ctx, t); err != nil {
@@ -149,7 +154,7 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 			return err
 		}})
 	}
-	return append(changes, c), nil
+	return []module.Change{c}, nil
 }
 
 // putBack is the change for one HA group, HA rule or replication job, if it needs one.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -11,7 +12,12 @@ import (
 )
 
 // planRetirement is planRemoval for a node without a successor: all that names the node is removed, as node_remove does it.
-func (r *replacing) planRetirement(t module.Target, left []pve.Leftover) []module.Change {
+func (r *replacing) planRetirement(ctx context.Context, t module.Target, left []pve.Leftover) (changes []module.Change, err error) {
+	if r.listed { // ha-manager accepts only members
+		if changes, err = r.leaveMaintenance(ctx, t, "which HA would otherwise remember"); err != nil {
+			return nil, err
+		}
+	}
 	var rules []module.Change
 	unfinished := r.record.Format > 0
 	for _, l := range left {
@@ -29,14 +35,14 @@ func (r *replacing) planRetirement(t module.Target, left []pve.Leftover) []modul
 			t.Warn("", "left behind: "+l.Saw+"; "+l.Keep)
 		}
 	}
-	changes := append(r.changes(r.from), rules...)
+	changes = slices.Concat(changes, r.changes(r.from), rules)
 	for i := range changes {
-		changes[i].Implied = true // a replication job turns towards the node when its guest migrates to the replica
+		changes[i].Implied = true // the drain enables maintenance mode, and may turn a replication job towards the node
 	}
 	if len(changes) == 0 && !unfinished {
-		return nil
+		return nil, nil
 	}
-	return append(changes, r.endRetirement())
+	return append(changes, r.endRetirement()), nil
 }
 
 func isFolder(l pve.Leftover) bool { return l.Kind == pve.LeftFolder || l.Kind == pve.LeftFiles }
@@ -45,6 +51,7 @@ func isFolder(l pve.Leftover) bool { return l.Kind == pve.LeftFolder || l.Kind =
 func (r *replacing) endRetirement() module.Change {
 	c := r.command("retired", "remove the certificates and settings in /etc/pve/nodes/"+r.node, "rm", "-f", replaceRecordPath(r.node))
 	c.Action, c.Risk = module.Delete, module.RiskDestructive
+	c.Host, c.Undoes = r.node, []string{module.EverythingOn(r.node)} // also those of a run that was killed during the power-off
 	deleteRecord := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		left, err := readLeftovers(ctx, t, r.from, r.node, r.addrs)

@@ -28,6 +28,7 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 	}
 	running := r.online(r.node)
 	data := copies{removal: r.removal, t: t, site: site}
+	retired := r.given.Permanent && !r.listed
 	var refusals module.Refusals
 	if running {
 		moves.AskNodes(ctx, t, site, r.conf.Names())
@@ -38,7 +39,7 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 		}
 		data.warnOfLiving(ctx)
 		refusals = r.stranded(ctx, data)
-	} else if !r.record.PoweredOff {
+	} else if !r.record.PoweredOff && !retired {
 		data.warnOfDead(ctx)
 	}
 	var before, after []module.Change // the power goes between them
@@ -63,7 +64,7 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	if r.record.Format == 0 && (r.listed || !r.given.Permanent) {
+	if r.record.Format == 0 && !retired {
 		before = append(before, r.begin(ctx, t))
 	}
 	if off, due := r.powerOff(ctx, t, running); due {

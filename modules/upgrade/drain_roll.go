@@ -242,6 +242,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			asked = append(asked, name)
 		}
 	}
+	s.Policies.NoSuccessor = s.Policies.Permanent && len(r.Hosts) == 1 && !expect.RunsLater(t, "node_join", r.Hosts[0].Name)
 	s.Ceph = w.cephFacts(ctx, t, asked, slices.Concat(r.Away, r.Failed))
 	if w.ceph != nil {
 		o := gateOptions{Away: slices.Concat(r.Away, r.Failed), Policy: policy}

@@ -282,7 +282,7 @@ version = "reef"
 repository = "no-subscription"
 mons = ["pve1", "pve2", "pve3"]
 mon_addresses = { pve1 = "10.0.1.1", pve2 = "10.0.1.2", pve3 = "10.0.1.3", pve4 = "10.0.1.4" }
-mgrs = ["pve1", "pve2"]
+mgrs = ["pve2", "pve4"]
 mds = ["pve1", "pve2", "pve3"]
 ` + diskBlock(1, "A", "# first disk\n") + diskBlock(3, "A", "") + diskBlock(2, "A", `db_device = "/dev/disk/by-id/ata-N2"
 db_size = 10
@@ -343,8 +343,8 @@ var cephEdits = []argumentEdit{
 		"ceph mon dump | grep 10.0.2.1:", "pveceph mon destroy pve1", byRunning("ceph mon ok-to-stop pve1; pveceph mon destroy pve1; sleep 30")},
 	{"ceph_init.mons", []string{`mons = ["pve1", "pve2", "pve3"]`, `mons = ["pve1", "pve2", "pve4"]`}, isDrift,
 		"ceph mon dump | grep mon.pve4 && ! ceph mon dump | grep mon.pve3", `ceph_mon task with nodes = ["pve3"]`, withoutDaemon("mon", "pve3")},
-	{"ceph_init.mgrs", []string{`mgrs = ["pve1", "pve2"]`, `mgrs = ["pve2", "pve3"]`}, isDrift,
-		"ceph node ls mgr | grep pve3 && ! systemctl is-active ceph-mgr@pve1", `ceph_mgr task with nodes = ["pve1"]`, withoutDaemon("mgr", "pve1")},
+	{"ceph_init.mgrs", []string{`mgrs = ["pve2", "pve4"]`, `mgrs = ["pve1", "pve4"]`}, isDrift,
+		"systemctl is-active ceph-mgr@pve1 && ! " + onPve2 + "systemctl is-active ceph-mgr@pve2", `ceph_mgr task with nodes = ["pve2"]`, withoutDaemon("mgr", "pve2")},
 	{"ceph_init.mds", []string{`mds = ["pve1",`, `mds = ["pve4",`}, isDrift,
 		"ceph node ls mds | grep pve4 && ! systemctl is-active ceph-mds@pve1", `ceph_mds task with nodes = ["pve1"]`, withoutDaemon("mds", "pve1")},
 
@@ -352,12 +352,7 @@ var cephEdits = []argumentEdit{
 	{"ceph_init.disk.db_device", []string{"ata-N2", "ata-B2"}, isDrift, onPve2 + "lsblk /dev/disk/by-id/ata-B2 | grep osd--db", rebuild, byRebuilding},
 	{"ceph_init.disk.wal_device", []string{"# first disk", `wal_device = "/dev/disk/by-id/ata-W1"`}, isDrift, "ls /var/lib/ceph/osd/*/block.wal", rebuild, nil},
 	{"ceph_init.disk.db_size", []string{"db_size = 10", "db_size = 20"}, isDrift, onPve2 + "lsblk | grep 'osd--db.* 20G'", rebuild, nil},
-	{"ceph_init.disk.wal_size", []string{"wal_size = 1", "wal_size = 2"}, isDrift, onPve2 + "lsblk | grep 'osd--wal.* 2G'", rebuild,
-		func(s *editedSite) {
-			require.Contains(s.t, s.expect(engine.ExitRefused, s.advised("drift")...), "ceph osd out") // this OSD has a reused ID
-			s.shell("ceph osd out $(ceph osd ls-tree pve2)")
-			byRebuilding(s)
-		}},
+	{"ceph_init.disk.wal_size", []string{"wal_size = 1", "wal_size = 2"}, isDrift, onPve2 + "lsblk | grep 'osd--wal.* 2G'", rebuild, byRebuilding},
 	{"ceph_init.disk.encrypted", []string{"# first disk", "encrypted = true"}, isDrift, "lsblk | grep crypt", rebuild, nil},
 	{"ceph_init.disk.encrypted", []string{"wal_size = 2\nencrypted = true", "wal_size = 2\nencrypted = false"}, isDrift,
 		"! " + onPve2 + "lsblk | grep crypt", "Set encrypted = true", nil},
@@ -367,6 +362,9 @@ var cephEdits = []argumentEdit{
 
 	{"ceph_init.pool.name", []string{"# more", codedPool + "# more"}, takesEffect, "ceph osd pool ls | grep -x cold-data", "", nil},
 	{"ceph_init.pool.storage", inPool("storage = true"), takesEffect, "grep 'rbd: vm' /etc/pve/storage.cfg", "", nil},
+	{"ceph_init.pool.storage", []string{"storage = true", "storage = false"}, isDrift,
+		"! grep 'rbd: vm' /etc/pve/storage.cfg", "pvesm remove vm", byRunning("pvesm remove vm")},
+	{"ceph_init.pool.erasure_coding.k", inPool("erasure_coding {\nk = 2\nm = 1\n}"), isRefused, "ceph osd pool ls | grep vm-data", "create another pool", nil},
 	{"ceph_init.pool.pg_num", []string{"32 # of vm", "64 # of vm"}, isDrift,
 		poolHas("vm", "pg_num", "64"), `autoscale = "off"`, byEditing(inPool(`autoscale = "off" # of vm`)...)},
 	{"ceph_init.pool.autoscale", []string{`"off" # of vm`, `"warn"`}, takesEffect, poolHas("vm", "pg_autoscale_mode", "warn"), "", nil},

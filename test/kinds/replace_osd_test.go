@@ -129,6 +129,13 @@ func TestScenarioANewDiskIsNeverGuessedOrOverwritten(t *testing.T) {
 		h.editAsTold(h.apply(0, "replace_osd", "osd="+id, token[1]))
 		h.converge()
 
+		// If the site has made the new disk an OSD, only the removal is left.
+		h.disks["pve3"][0] = h.swap("pve3", h.disks["pve3"][0])
+		h.writeSite()
+		h.apply(0, "site")
+		<-time.After(time.Minute)
+		h.expect(0, h.advised("status")...)
+		h.converge()
 	})
 }
 
@@ -147,7 +154,9 @@ disk {
   encrypted = true
 }
 }`, diskFolder+h.disks["pve1"][0]))
-		h.expect(0, h.advised("drift")...)
+		again := h.advised("drift")
+		h.expect(0, again...)
+		h.expect(engine.ExitRefused, again...)
 		h.expect(0, "drift", "-i", h.dir)
 		require.Contains(t, h.shellOn("pve1", "ceph-volume lvm list --format json"), fmt.Sprintf(`"lv_size": "%d"`, 3<<30))
 		h.verify()
@@ -157,7 +166,7 @@ disk {
 func TestScenarioAReplacementKeepsTheLastCopies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := new(rack).build(t, 3, 1)
+		h := (&rack{fast: true}).build(t, 3, 1)
 		defer h.close()
 		kill := func(node string) string {
 			id := h.osdOn(h.disks[node][0])

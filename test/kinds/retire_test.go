@@ -17,6 +17,7 @@ func (h *rack) requireGone(node string) {
 	h.t.Helper()
 	require.False(h.t, h.lab.Machine(node).Up())
 	require.NotContains(h.t, h.ask("cd /etc/pve; cat corosync.conf ceph.conf storage.cfg ha/*.cfg replication.cfg priv/authorized_keys 2>/dev/null || :; ceph osd tree"), node)
+	require.NotContains(h.t, h.ask("cat /etc/pve/ha/manager_status"), `"maintenance":1`)
 	require.Empty(h.t, h.ask("ls /etc/pve/nodes/"+node+" /etc/pve/priv/pxrun-replace-* 2>/dev/null | grep -v -e lrm_status -e : || :"))
 }
 
@@ -32,6 +33,9 @@ pvesm set vm --nodes pve1,pve2,pve3,pve4`)
 		require.NoError(t, h.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 300, MemoryMiB: 512}))
 		h.ask(`printf 'local: 300-0\n\ttarget pve1\n\tschedule yearly\n' >/etc/pve/replication.cfg`)
 		<-time.After(3 * time.Minute)
+
+		require.Contains(t, h.expect(0, "plan", "replace_node", "--arg", "node=pve1", "-i", h.dir), "2 out, 2 back")
+		require.NotContains(t, h.expect(0, "plan", "retire_node", "--arg", "node=pve1", "-i", h.dir), "2 back")
 
 		var made []string
 		var all string
@@ -63,6 +67,27 @@ pvesm set vm --nodes pve1,pve2,pve3,pve4`)
 
 		// Three hosts are needed for three copies.
 		h.apply(engine.ExitRefused, "retire_node", "node=pve2")
+	})
+}
+
+func TestScenarioANewRunFinishesAnInterruptedRetirement(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := new(rack).build(t, 4, 1)
+		defer h.close()
+		h.ask("qm create 200 --memory 512 --scsi0 vm:1; ha-manager add vm:200; sleep 120")
+		code, out := h.watched(builtIn, func(text string, stop func()) {
+			if strings.Contains(text, "until pve1 is powered off") {
+				stop()
+			}
+		}, h.command("retire_node", "node=pve1")...)
+		require.NotZero(t, code, out)
+		out = h.apply(0, "retire_node", "node=pve1")
+		require.NotContains(t, out, "Left in place")
+		h.editAsTold(out)
+		h.converge()
+		h.requireGone("pve1")
+		require.NotContains(t, h.expect(0, "release", "-i", h.dir), "pve1")
 	})
 }
 

@@ -67,6 +67,9 @@ func (p *Progress) StartStep(step, moduleName string) {
 
 // StartChange notes that a run begins a change. inPlace says that the change's host is upgraded without a drain.
 func (p *Progress) StartChange(run, step string, c module.Change, inPlace bool) {
+	if node, retired := strings.CutSuffix(c.ID, "/retired"); retired {
+		delete(p.nodes, node)
+	}
 	n := p.nodes[c.Host]
 	if !n.hasDrainRecord() {
 		if c.ID == DrainID(c.Host) && p.drainsOrRollsBack(step) {

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func (o OSD) DescribeDisk() string {
 	id := o.DeviceIDs[o.DataDevice]
 	cut := strings.LastIndexByte(id, '_')
 	if cut < 0 {
-		return "Ceph has not recorded the disk's serial number"
+		return cmp.Or(id, "Ceph has not recorded the disk's serial number")
 	}
 	return strings.ReplaceAll(id[:cut], "_", " ") + ", serial " + id[cut+1:]
 }

@@ -225,7 +225,9 @@ func (m *sim) round(s set) (Round, []Block) {
 		m.finish(at)
 	}
 	for k, at := range s.nodes {
-		r.Steps[k].Home = m.home(at, s.guests)
+		if !m.s.Policies.NoSuccessor {
+			r.Steps[k].Home = m.home(at, s.guests)
+		}
 		for _, g := range r.Steps[k].Home {
 			blocks = append(blocks, g.Blocks...)
 		}

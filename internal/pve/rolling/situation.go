@@ -193,6 +193,8 @@ type Policies struct {
 	IgnoreOptions []string
 	// Permanent says that the node does not come back. It changes only the advice.
 	Permanent bool
+	// NoSuccessor says that no other machine takes the node's place either, so no guest returns.
+	NoSuccessor bool
 }
 
 // Return says which guests come home when their node is back. Guests under HA come back by themselves, whatever it says.

@@ -22,7 +22,7 @@ const gate = watch.Gate
 const (
 	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and start a new run: " +
 		"a resumed run would install the same version"
-	fixCeph = "find the cause (ceph health detail; ceph crash ls), and repair it. Ceph cannot be downgraded: " +
+	fixCeph = "find the cause (ceph health detail; ceph crash ls), repair it, and then accept the incident. Ceph cannot be downgraded: " +
 		"if its new version is the cause, do not restart its other daemons, and upgrade again when a fixed version is available"
 	fixBack     = rollbacks.IncidentFix + ": "
 	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain this incident"
