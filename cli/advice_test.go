@@ -67,7 +67,7 @@ var neverShown = map[string]string{
 	"replace_node/drain": "guests on_stall allow_quorum_loss",
 	"retire_node/drain":  "guests on_stall allow_quorum_loss",
 	// As in replace_node.
-	"retire_node/replacement": `with_local_disks policy=true abandon again fingerprint reused_addresses allow_older`,
+	"retire_node/replacement": `with_local_disks policy=true abandon again fingerprint allow_older`,
 	// These keep only some objections and gates, and ask for no space in /boot.
 	"packages_download":     "allow_removals min_free_boot",
 	"ceph_upgrade_packages": "hold min_free_boot min_free_root",

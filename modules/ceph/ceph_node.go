@@ -37,7 +37,7 @@ func (nodeArgs) Traits() traits.Traits {
 
 func cephNode() module.Module {
 	return module.Define(module.Spec{
-		Name: "ceph_node", Summary: "Empty a node that leaves, remove it from Ceph, erase its old OSDs, or verify its return", Doc: nodeDoc,
+		Name: "ceph_node", Summary: "Run one Ceph step of replacing or retiring a node", Doc: nodeDoc,
 		Scope: module.PerCluster, Risk: module.RiskDestructive, ExplicitFacts: true, Purpose: module.Procedure,
 	}, module.Funcs[nodeArgs, struct{}]{Plan: planNode})
 }

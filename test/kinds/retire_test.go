@@ -77,8 +77,11 @@ func TestScenarioANewRunFinishesAnInterruptedRetirement(t *testing.T) {
 		defer h.close()
 		h.ask("qm create 200 --memory 512 --scsi0 vm:1; ha-manager add vm:200; sleep 120")
 		code, out := h.watched(builtIn, func(text string, stop func()) {
-			if strings.Contains(text, "until pve1 is powered off") {
-				stop()
+			if strings.Contains(text, "power_off: pve1: power pve1 off") {
+				h.pipes.Go(func() {
+					<-time.After(20 * time.Second) // the node is going down
+					stop()
+				})
 			}
 		}, h.command("retire_node", "node=pve1")...)
 		require.NotZero(t, code, out)

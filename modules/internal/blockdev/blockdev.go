@@ -62,7 +62,7 @@ func Outdated(given string) string {
 	if given == "" {
 		return ""
 	}
-	return fmt.Sprintf("wipe = %q does not match the current content of the disk: find out what has happened to the disk; ", given)
+	return fmt.Sprintf("the wipe token %q does not match the current content of the disk: find out what has happened to the disk; ", given)
 }
 
 // Same is shell that exits unless $dev is a disk with $serial and $size. Between plan and act a disk can have been pulled, and
