@@ -255,7 +255,7 @@ var commonAttributes = strings.Fields("hosts max_unavailable window become votes
 
 // foreignWords belong to other programs.
 var foreignWords = strings.Fields(`quorum_votes quorum_status config_version lrm_status min_size key public_addr next_entry
-	require_osd_release max_mds allow_standby_replay is_mountpoint`)
+	require_osd_release max_mds allow_standby_replay is_mountpoint pg_autoscale_mode auth_allow_insecure_global_id_reclaim`)
 
 func (c adviceCheck) isModuleOrRunbook(word string) bool {
 	_, ok := c.fields[word]

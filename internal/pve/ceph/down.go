@@ -48,11 +48,16 @@ func (s OSDState) Dead() bool { return s == "failed" || s == "missing" }
 // Unit is the name of the OSD's service.
 func (o OSD) Unit() string { return fmt.Sprintf("ceph-osd@%d.service", o.ID) }
 
+// StatusCommand tells a person how to check the OSD's service.
+func (o OSD) StatusCommand(node string) string {
+	return "on " + node + ": systemctl status " + o.Unit()
+}
+
 // Diagnose describes an OSD that is down on a running node.
 func (o OSD) Diagnose(node string, state OSDState) checks.Diagnosis {
 	d := checks.Diagnosis{
 		Saw:  fmt.Sprintf("osd.%d is down on %s", o.ID, node),
-		Look: "on " + node + ": systemctl status " + o.Unit(),
+		Look: o.StatusCommand(node),
 		Fix:  ReplaceCommand(o.ID),
 	}
 	if disks := strings.Join(o.disks(), ", "); disks != "" {

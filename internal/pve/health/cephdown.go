@@ -53,7 +53,8 @@ func (r *Report) explainDownOSD(n Node, o ceph.OSD, m *ceph.OSDMap) {
 		f := &r.Findings[i]
 		switch name := f.Problem().Name(); {
 		case name == problem.Name():
-			f.Saw, f.Look, f.Remedy, f.Cause = d.Saw, d.Look, d.Fix, name
+			f.Saw, f.Remedy, f.Cause = d.Saw, d.Fix, name
+			f.Look = o.StatusCommand(n.Host)
 		case name == pve.UnitProblem(n.Host, o.Unit()).Name():
 			f.Follows = problem.Name()
 			f.Fault.Parts = []checks.Problem{problem}
