@@ -18,6 +18,8 @@ type Layout struct {
 	Locations Locations
 	// Monitors is the set of nodes with a Ceph monitor.
 	Monitors map[string]bool
+	// Stretch says that Ceph is in stretch mode, or that the plan enables it.
+	Stretch bool
 	// QDeviceMACs are the hardware addresses of the host of a new QDevice.
 	QDeviceMACs []string
 
