@@ -58,6 +58,8 @@ type OSDMap struct {
 	Buckets    []Bucket
 	Pools      []Pool
 	Profiles   map[string]Profile
+	// Stretch says that Ceph's stretch mode is enabled.
+	Stretch bool
 }
 
 // Bucket is a node of the CRUSH map above the OSDs.
@@ -108,11 +110,15 @@ func ParseDump(text []byte) (*OSDMap, error) {
 		} `json:"osds"`
 		Pools    []rawPool          `json:"pools"`
 		Profiles map[string]Profile `json:"erasure_code_profiles"`
+		Stretch  struct {
+			Enabled bool `json:"stretch_mode_enabled"`
+		} `json:"stretch_mode"`
 	}
 	if err := unread.DecodeJSON("ceph osd dump -f json", text, &raw); err != nil {
 		return nil, err
 	}
 	m := &OSDMap{NodeFlags: raw.NodeFlags, ClassFlags: raw.ClassFlags, Profiles: raw.Profiles, Flags: raw.FlagsSet}
+	m.Stretch = raw.Stretch.Enabled
 	if raw.FlagsSet == nil {
 		m.Flags = strings.FieldsFunc(raw.Flags, func(r rune) bool { return r == ',' })
 	}
