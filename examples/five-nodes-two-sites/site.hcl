@@ -122,13 +122,11 @@ runbook "site" {
     ensure  = length(cluster.nodes) % 2 == 0 ? "present" : "absent" # no QDevice for an odd number of nodes
   }
 
-  # Sites a and b have two monitors each, and the witness has the fifth. At least three monitors remain if any one site is lost.
+  # Ceph's stretch mode. Sites a and b have two monitors each, and the witness has the fifth, which breaks the tie. Every pool keeps four
+  # copies on different hosts, two per site. If a site is lost, the other site has all data and keeps running.
   #
-  # The pool keeps four copies on different hosts, two per site, and needs two copies to accept writes. If a site is lost, the other site has all data and
-  # keeps running. The crush block defines the sites. The pool's rule selects two hosts per site, even if a site has a third host with OSDs.
-  #
-  # The task's own size and min_size apply to pools that Ceph creates automatically, such as the manager pool. These pools are spread over hosts,
-  # not over sites. With four OSD hosts, each host has one copy.
+  # Both sites need the same capacity. Only Ceph 18.2.8, 19.2.3 and later releases can leave stretch mode.
+  # The task's size and min_size are the defaults for pools that are created by hand.
   task "ceph_init" "storage" {
     network         = var.ceph_network
     cluster_network = var.ceph_cluster_network
@@ -144,13 +142,12 @@ runbook "site" {
       locations = { for n in local.nodes : n.name => "site-${n.vars.site}" if n.vars.site != "c" }
     }
 
+    stretch {
+      tiebreaker = cluster.stretched.witness
+    }
+
     pool "vm" {
-      size              = 4
-      min_size          = 2
-      crush_rule        = "two_on_each_site"
-      failure_domain    = "datacenter"
-      copies_per_domain = 2
-      storage           = true
+      storage = true
     }
   }
 

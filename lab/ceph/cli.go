@@ -58,6 +58,7 @@ var fromMgr = []string{"pg", "osd ok-to-stop", "osd safe-to-destroy", "osd df", 
 // fewestArgs are the arguments without which a command is invalid.
 var fewestArgs = map[string]int{
 	"config set": 3, "fs set": 3, "health mute": 1, "mgr module disable": 1, "mon ok-to-stop": 1,
+	"mon add": 3, "mon set_location": 2, "mon enable_stretch_mode": 3,
 	"osd find": 1, "osd ok-to-stop": 1, "osd safe-to-destroy": 1, "osd in": 1, "osd out": 1, "osd down": 1,
 	"osd rm": 1, "osd purge": 1, "osd destroy": 1, "osd reweight": 2, "osd set-group": 2, "osd unset-group": 2,
 	"osd crush add-bucket": 2, "osd crush move": 2, "osd crush reweight": 2, "osd crush set-device-class": 2,

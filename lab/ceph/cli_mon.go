@@ -14,7 +14,9 @@ func monCommands() map[string]handler {
 	return map[string]handler{
 		"mon stat": (*call).monStat, "mon dump": (*call).monDump, "quorum_status": (*call).quorumStatus, "mon ok-to-stop": (*call).monOKToStop, "mon metadata": (*call).monMetadata, "mon versions": (*call).versions,
 		"mon remove": (*call).monRemove, "mon rm": (*call).monRemove, "mon enable-msgr2": func(*call) error { return nil },
-		"mgr dump": (*call).mgrDump, "mgr stat": (*call).mgrStat, "mgr fail": (*call).mgrFail,
+		"mon add": (*call).monAdd, "mon set_location": (*call).monSetLocation, "mon set_new_tiebreaker": (*call).setTiebreaker, "mon enable_stretch_mode": (*call).enableStretch,
+		"mon set election_strategy connectivity": func(k *call) error { k.c.connectivity = true; return nil },
+		"mgr dump":                               (*call).mgrDump, "mgr stat": (*call).mgrStat, "mgr fail": (*call).mgrFail,
 		"mgr module ls": (*call).mgrModules, "mgr module enable": (*call).mgrEnable, "mgr module disable": (*call).mgrDisable,
 		"mgr versions": (*call).versions, "mgr metadata": (*call).mgrMetadata,
 		"mds stat": (*call).mdsStat, "mds ok-to-stop": (*call).mdsOKToStop, "mds metadata": (*call).mdsMetadata, "fs ls": (*call).fsList, "fs dump": (*call).fsDump, "fs status": (*call).fsStatus, "fs get": (*call).fsDump, "fs set": (*call).fsSet,
@@ -25,7 +27,7 @@ func (k *call) monsObject() []object {
 	out := []object{}
 	for i, m := range k.c.mons {
 		out = append(out, object{
-			"rank": i, "name": m.id, "addr": joinPort(m.addr, 6789) + "/0", "public_addr": joinPort(m.addr, 6789) + "/0", "priority": 0, "weight": 0, "crush_location": "{}",
+			"rank": i, "name": m.id, "addr": joinPort(m.addr, 6789) + "/0", "public_addr": joinPort(m.addr, 6789) + "/0", "priority": 0, "weight": 0, "crush_location": k.c.locationOf(m),
 			"public_addrs": object{"addrvec": []object{{"type": "v2", "addr": joinPort(m.addr, 3300), "nonce": 0}, {"type": "v1", "addr": joinPort(m.addr, 6789), "nonce": 0}}},
 		})
 	}
@@ -36,7 +38,7 @@ func (k *call) monmap() object {
 	r := releaseOf(k.c.monVersion)
 	major, _ := strconv.Atoi(strings.Split(r.short, ".")[0])
 	return object{
-		"epoch": k.c.monEpoch, "fsid": k.c.fsid, "modified": k.stamp(0), "created": k.stamp(0), "min_mon_release": major, "min_mon_release_name": r.name, "election_strategy": 1, "disallowed_leaders: ": "", "stretch_mode": false,
+		"epoch": k.c.monEpoch, "fsid": k.c.fsid, "modified": k.stamp(0), "created": k.stamp(0), "min_mon_release": major, "min_mon_release_name": r.name, "election_strategy": 1, "disallowed_leaders: ": "", "stretch_mode": k.c.stretched(), "tiebreaker_mon": k.c.stretch.Tiebreaker,
 		"features": object{"persistent": []string{"kraken", "luminous", "mimic"}, "optional": []string{}}, "mons": k.monsObject(),
 	}
 }
@@ -132,6 +134,8 @@ func (k *call) monRemove() error {
 	switch {
 	case m == nil:
 		return k.say("mon.%s does not exist or has already been removed", k.arg(0))
+	case m.id == k.c.stretch.Tiebreaker:
+		return refuse(syscall.EINVAL, "you cannot remove stretch mode's tiebreaker monitor")
 	case len(k.c.mons) == 1:
 		return refuse(syscall.EINVAL, "error: refusing removal of last monitor %s", m.id)
 	}

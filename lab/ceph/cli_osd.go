@@ -216,7 +216,7 @@ func (k *call) osdDump() error {
 		"require_osd_release": cmp.Or(c.release, releaseOf(c.quorum[0].version).name), "allow_crimson": false, "pools": pools, "osds": osds, "osd_xinfo": []object{}, "pg_upmap": []object{}, "pg_upmap_items": []object{}, "pg_temp": []object{},
 		"primary_temp": []object{}, "blocklist": object{}, "erasure_code_profiles": c.profiles,
 		"crush_node_flags": nodeFlags, "device_class_flags": object{},
-		"stretch_mode": object{"stretch_mode_enabled": false},
+		"stretch_mode": object{"stretch_mode_enabled": c.stretched(), "stretch_mode_bucket": c.stretchBucket()},
 	}
 	return k.print(out, func() string {
 		b := strings.Builder{}

@@ -21,6 +21,10 @@ type Cluster struct {
 	quorumSince   time.Duration
 	nextQuorum    *quorumChange
 	electionEpoch int
+	connectivity  bool // the election strategy
+	stretch       Stretch
+	roomLost      bool   // degraded stretch mode
+	unlocated     []*mon // new monitors that stretch mode does not admit yet
 
 	mgrs     []*mgr
 	active   *mgr
@@ -157,6 +161,7 @@ func (m *Model) newCluster(fsid string, c conf) *Cluster {
 		model:   m, fsid: fsid, osds: map[int]*osd{}, flags: map[string]bool{"sortbitwise": true, "recovery_deletes": true, "purged_snapdirs": true, "pglog_hardlimit": true},
 		nodeFlags: map[string]map[string]bool{}, crush: newCrushMap(), profiles: map[string]map[string]string{}, muted: map[string]bool{},
 		keys: map[string]string{}, store: map[string]string{}, defaultSize: 3, publicNet: c["global"]["public_network"],
+		stretch:     Stretch{Locations: map[string]string{}},
 		filePGLimit: c["global"]["mon_max_pg_per_osd"],
 	}
 	k.profiles["default"] = map[string]string{"k": "2", "m": "2", "plugin": "jerasure", "technique": "reed_sol_van"}

@@ -35,7 +35,8 @@ type Formed struct {
 	NodeFlags     map[string][]string
 	ActiveManager string
 	// Health are the findings of the original, as "NAME: message". They alone tell the state of its keys.
-	Health []string
+	Health  []string
+	Stretch Stretch
 }
 
 // FormedDaemon is a monitor, a manager or a metadata server.
@@ -120,7 +121,11 @@ func (m *Model) Form(ctx context.Context, f Formed) error {
 	if err := first.with(k, func() error { return k.formPools(f) }); err != nil {
 		return err
 	}
-	first.do(k, func() { k.formKeys(f.Health) })
+	first.do(k, func() {
+		k.formKeys(f.Health)
+		k.stretch.Kind, k.stretch.Tiebreaker = f.Stretch.Kind, f.Stretch.Tiebreaker
+		maps.Copy(k.stretch.Locations, f.Stretch.Locations)
+	})
 	return m.formStates(ctx, k, f)
 }
 

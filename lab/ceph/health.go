@@ -30,6 +30,9 @@ func (c *Cluster) health() []check {
 	}
 	add(c.monHealth())
 	add(c.clockHealth())
+	if c.roomLost {
+		add(check{"DEGRADED_STRETCH_MODE", warns, "We are missing stretch mode buckets, only requiring 1 of 2 buckets to peer", 1, nil})
+	}
 	if (c.active == nil || !c.active.on) && c.failover == 0 { // a silent one is waited for
 		add(check{"MGR_DOWN", warns, "no active mgr", 1, nil})
 	}

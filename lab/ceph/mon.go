@@ -101,7 +101,9 @@ func (n *Node) monAllowed(c conf, k *Cluster, r monRequest) error {
 	if k != nil {
 		n.do(k, func() {
 			for _, m := range k.mons {
-				known[m.id] = m.addr.String()
+				if m.node != nil { // Proxmox knows only those that have run
+					known[m.id] = m.addr.String()
+				}
 			}
 		})
 	}
@@ -182,12 +184,20 @@ func (n *Node) admitMon(fsid string, c conf, r monRequest) *mon {
 	}
 	k.settle()
 	d := &mon{daemon: daemon{kind: "mon", id: r.id}, addr: netip.MustParseAddr(r.addrs[0])} // checked
-	k.mons = append(k.mons, d)
-	slices.SortFunc(k.mons, func(a, b *mon) int { return a.addr.Compare(b.addr) })
-	k.monEpoch++
+	if k.stretched() {
+		k.unlocated = append(k.unlocated, d)
+	} else {
+		k.addMon(d)
+	}
 	m.mu.Unlock()
 	n.addUnit(k, &d.daemon, monDir(r.id))
 	return d
+}
+
+func (c *Cluster) addMon(d *mon) {
+	c.mons = append(c.mons, d)
+	slices.SortFunc(c.mons, func(a, b *mon) int { return a.addr.Compare(b.addr) })
+	c.monEpoch++
 }
 
 // monDestroy is `pveceph mon destroy`.

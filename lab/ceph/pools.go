@@ -224,6 +224,9 @@ func (c *Cluster) newPool(name, profile, ruleName string) (*pool, error) {
 		created: now, scaleAt: now + autoscales, createdEpoch: c.osdEpoch, options: map[string]string{},
 	}
 	p.rule = c.crush.rule(cmp.Or(ruleName, "replicated_rule"))
+	if c.stretched() && len(c.pools) > 0 {
+		p.size, p.minSize, p.rule = 4, 2, c.pools[0].rule
+	}
 	if profile != "" {
 		e := c.profiles[profile]
 		if e == nil {

@@ -293,6 +293,7 @@ func (c *Cluster) markOut(at time.Duration) {
 func (c *Cluster) osdChanged(at time.Duration) {
 	c.counted = nil
 	c.osdEpoch++
+	c.judgeRooms()
 	c.remap(at)
 }
 

@@ -34,12 +34,13 @@ type fsBlock struct {
 type initArgs struct {
 	networks
 	software
-	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes that should run a monitor (default: three of the task's hosts, spread over the CRUSH locations)." example:"cluster.lab.nodes"`
+	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes that should run a monitor (default: three of the task's hosts, spread over the CRUSH locations; in stretch mode, two in each location and the tie-breaker)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes that should run a manager (default: the nodes with a monitor)."`
 	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes that should run a metadata server. By default, if the task has \"fs\" blocks, pxrun creates one server for each file system, plus one standby. It creates these servers on the monitor nodes."`
 	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks in the inventory)."`
 	Crush     *crushSettings        `hcl:"crush,block" doc:"The CRUSH locations of the hosts, for pools that spread replicas over several datacenters or racks."`
+	Stretch   *stretchBlock         `hcl:"stretch,block" doc:"Enable Ceph's stretch mode between the two locations of the \"crush\" block. Older releases of Ceph cannot leave this mode."`
 	Pools     []poolBlock           `hcl:"pool,block" doc:"A pool."`
 	FS        []fsBlock             `hcl:"fs,block" doc:"A CephFS."`
 	Start     bool                  `hcl:"start_stopped,optional" doc:"Whether to start an OSD that was stopped manually. Otherwise pxrun only reports the stopped OSD."`
@@ -69,6 +70,9 @@ func (a *initArgs) Validate() error {
 	if a.Crush != nil {
 		errs = append(errs, a.Crush.validate("crush."))
 	}
+	if a.Stretch != nil && a.Crush == nil {
+		errs = append(errs, schema.At("stretch", errors.New(`stretch mode requires a "crush" block with the two locations of the hosts`)))
+	}
 	seen := map[string]bool{}
 	for i := range a.Pools {
 		p := &a.Pools[i]
@@ -96,6 +100,11 @@ func cephInit() module.Module {
 		w.claimDisks(t, args.Disks)
 		for _, p := range args.Pools {
 			claimPool(t, p.Name, "present", p.poolSettings)
+		}
+		if args.Stretch != nil {
+			if err := w.declareStretch(ctx, t, args); err != nil {
+				return nil, err
+			}
 		}
 		return w.doneIfOpen(ctx, t, w.whole(t, args), &args.networks)
 	}))
@@ -130,6 +139,9 @@ func (w *world) whole(t module.Target, a initArgs) []module.Change {
 	if a.Crush != nil {
 		changes = append(changes, w.crush(*a.Crush)...)
 	}
+	if a.Stretch != nil && len(w.refusals) == 0 {
+		changes = append(changes, w.stretchMode(a.Crush.Kind)...)
+	}
 	for _, p := range a.Pools {
 		changes = append(changes, w.pool(p.Name, p.poolSettings)...)
 		w.reportUnwantedStorage(t, p.Name, p.Storage)
@@ -160,6 +172,9 @@ func (w *world) monHosts(t module.Target, a initArgs, hosts []string) []string {
 		} else {
 			without = append(without, host)
 		}
+	}
+	if a.Stretch != nil {
+		return w.stretchMonitors(with, without)
 	}
 	missing := max(0, fewestMons-max(w.countMons(), len(with)))
 	return append(with, w.chooseMonitors(t, a.Crush, without, missing)...)

@@ -141,6 +141,9 @@ func (w *world) lacksMonitor(host string) bool {
 		if id != host {
 			w.warn(host, "the node's monitor is named %s", id)
 		}
+		if w.isStretched() && id == host && w.stretch.Locations[id] == "" {
+			return true // its creation was interrupted before it got its location
+		}
 		d, _ := w.local[host].Daemon("mon", id)
 		if w.Answers && !member && d.Unit.Running() {
 			w.find(host, "monitor "+id, finding.Failing,
@@ -172,6 +175,7 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 	if !w.installed(host, gate) || !w.linked(host, gate) || !w.writable(host, gate) || !w.reaches(host, gate, "public network", public) {
 		return module.Change{}, false
 	}
+	w.checkMonitorRoom(host)
 	argv := []string{"pveceph", "mon", "create"}
 	after := map[string]any{"monitor": host}
 	if address.IsValid() {
@@ -194,7 +198,7 @@ func (w *world) monitor(host string, address netip.Addr, n *networks) (module.Ch
 		ID: host + "/" + kindMon, Host: host, Action: module.Create, Summary: "create a monitor on " + host, After: after,
 		AboutHost: true,
 		Intent:    makes{kind: kindMon},
-		Apply:     func(ctx context.Context, t module.Target) error { return makeMonitor(ctx, t, host, argv) },
+		Apply:     func(ctx context.Context, t module.Target) error { return w.makeMonitor(ctx, t, host, argv) },
 	}, true
 }
 
@@ -232,8 +236,11 @@ func (w *world) choices(host string, networks []netip.Prefix) []string {
 
 // makeMonitor makes one and waits until it is in the quorum. Whether the command failed is of no interest when it is:
 // another program may have made it at the same moment.
-func makeMonitor(ctx context.Context, t module.Target, host string, argv []string) error {
+func (w *world) makeMonitor(ctx context.Context, t module.Target, host string, argv []string) error {
 	failed := work(ctx, t, host, tool("ceph-mon-create", daemonTimeout, argv...))
+	if err := w.admitMonitor(ctx, t, host); err != nil {
+		return err
+	}
 	limit := daemonTimeout
 	if failed != nil {
 		limit = statusTimeout
@@ -281,6 +288,7 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		if !w.need(host, gate) || !w.writable(host, gate) {
 			continue
 		}
+		w.gateStretchedMonitor(host, id, true)
 		rest := slices.DeleteFunc(slices.Clone(left), func(m string) bool { return m == id })
 		up := slices.DeleteFunc(slices.Clone(rest), func(m string) bool { return !w.Status.InQuorum(m) })
 		switch {

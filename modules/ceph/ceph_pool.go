@@ -193,6 +193,12 @@ func (w *world) pool(name string, s poolSettings) []module.Change {
 	if !w.answers(gate) {
 		return nil
 	}
+	if w.will.stretch != nil {
+		var fits bool
+		if s, fits = w.stretchedPool(name, s); !fits {
+			return nil
+		}
+	}
 	if s.Erasure != nil && w.usualDomain() == "osd" {
 		code := *s.Erasure
 		code.FailureDomain = cmp.Or(code.FailureDomain, "osd")
@@ -396,6 +402,9 @@ func (w *world) classes() []string {
 
 // sizes are the copies that a pool will keep.
 func (w *world) sizes(name string, s poolSettings) (size, minSize int) {
+	if w.will.stretch != nil {
+		return stretchSize, perRoom
+	}
 	size, minSize = *cmp.Or(w.will.copies.size, new(3)), *cmp.Or(w.will.copies.minSize, new(2))
 	if c := confOf(w); c.Size > 0 && c.MinSize > 0 {
 		size, minSize = c.Size, c.MinSize

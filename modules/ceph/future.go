@@ -2,6 +2,7 @@ package ceph
 
 import (
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -42,9 +43,11 @@ type future struct {
 	classes                             map[deviceClass][]string // the node of each OSD that gets the class
 	placed                              bool                     // hosts are moved in the CRUSH map
 	rules, pools, filesystems, storages map[string]bool
-	clients                             map[string]string // the version of Ceph, by node
-	loads                               map[string]load   // by pool
-	removed                             map[string]bool   // by the ID of the change
+	clients                             map[string]string  // the version of Ceph, by node
+	loads                               map[string]load    // by pool
+	weights                             map[string]float64 // of new OSDs, by node
+	stretch                             *ceph.Rule         // the rule of all pools in stretch mode; nil without that mode
+	removed                             map[string]bool    // by the ID of the change
 }
 
 func newFuture() future {
@@ -52,7 +55,7 @@ func newFuture() future {
 	return future{
 		members: set(), installed: set(), mons: set(), mgrs: set(), mds: set(), osds: map[string]int{},
 		rules: set(), pools: set(), filesystems: set(), storages: set(), removed: set(), loads: map[string]load{},
-		clients: map[string]string{}, classes: map[deviceClass][]string{},
+		weights: map[string]float64{}, clients: map[string]string{}, classes: map[deviceClass][]string{},
 	}
 }
 
@@ -78,6 +81,12 @@ func (f *future) add(c forecast.Change) {
 	}
 	if class, ok := forecast.Value[deviceClass](c); ok {
 		f.classes[class] = append(f.classes[class], c.Host)
+	}
+	if tib, ok := forecast.Value[weight](c); ok {
+		f.weights[c.Host] += float64(tib)
+	}
+	if rule, ok := forecast.Value[stretchRule](c); ok {
+		f.stretch = new(ceph.Rule(rule))
 	}
 	made, _ := forecast.Value[makes](c)
 	switch name := made.name; made.kind {

@@ -28,13 +28,15 @@ func attachEdit(c *module.Change) {
 	made, _ := forecast.Carried[makes](*c)
 	class, _ := forecast.Carried[deviceClass](*c)
 	pools, _ := forecast.Carried[loads](*c)
+	_, stretches := forecast.Carried[stretchRule](*c)
 	switch {
 	case made.kind == kindMon:
 		resilience.Attach(c, func(l *resilience.Layout) { l.Monitors[node] = true })
 	case made.kind == kindOSD:
 		resilience.Attach(c, func(l *resilience.Layout) { l.AddOSD(node, string(class)) })
-	case len(pools) > 0:
+	case len(pools) > 0 || stretches:
 		resilience.Attach(c, func(l *resilience.Layout) {
+			l.Stretch = l.Stretch || stretches
 			for _, p := range pools {
 				l.SetPool(ceph.Pool{Name: p.pool, Size: p.size, MinSize: p.minSize}, p.rule)
 			}

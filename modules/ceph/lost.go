@@ -64,7 +64,7 @@ func (w *world) forgetDaemon(ctx context.Context, t module.Target, host, kind st
 			return err
 		}
 		mons[host] = known[host]
-		if err := tell(ctx, t, w.From, "mon", "remove", host); err != nil {
+		if err := w.unmapMonitor(ctx, t, host, known[host]); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func (w *world) monitorsOf(ctx context.Context, t module.Target, node string) (m
 	for _, m := range dump.Mons {
 		_, named := mons[m.Name]
 		ranThere := slices.ContainsFunc(metadata, func(d mon) bool { return d.Name == m.Name && strings.HasPrefix(d.Host+".", node+".") })
-		if named || ranThere || m.Name == node {
+		if named || ranThere && m.Name != ceph.VacantTiebreaker || m.Name == node {
 			text, _, _ := strings.Cut(m.Addr, "/")
 			at, _ := netip.ParseAddrPort(text) // without it, ceph.conf has the address
 			mons[m.Name] = at.Addr()
@@ -81,7 +81,8 @@ func replaceConf(ctx context.Context, t module.Target, host string, before []byt
 }
 
 // dropDaemons ends with what a plan can see, so that a cut leaves nothing behind.
-func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons map[string]netip.Addr) error {
+func (w *world) dropDaemons(ctx context.Context, t module.Target, node string, mons map[string]netip.Addr) error {
+	actor := w.From
 	r, err := members.Exec(ctx, t, actor, transport.Command{Argv: []string{"cat", "/etc/pve/ceph.conf"}, Timeout: quickTimeout})
 	if err != nil {
 		return fmt.Errorf("%s: cannot read ceph.conf: %s", actor, said(err))
@@ -100,7 +101,7 @@ func dropDaemons(ctx context.Context, t module.Target, actor, node string, mons 
 		return fmt.Errorf("%s: cannot remove %s from ceph.conf: %s", actor, node, said(err))
 	}
 	for _, id := range slices.Sorted(maps.Keys(mons)) {
-		if err := tell(ctx, t, actor, "mon", "remove", id); err != nil {
+		if err := w.unmapMonitor(ctx, t, id, mons[id]); err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,9 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs)
 		return nil, err
 	}
 	own := w.OSDsOn(node)
+	for id := range mons {
+		w.gateStretchedMonitor(node, id, args.Permanent)
+	}
 	if w.gateNode(node, own, mons, forecast.Of(t)); len(w.refusals) > 0 {
 		return nil, nil
 	}
@@ -54,7 +57,7 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs)
 	}
 	if len(mons)+len(own)+len(w.Conf.DaemonsOn("mds", node)) > 0 {
 		add("daemons", "remove any monitor, manager and metadata server of "+node+"; only the site's tasks can recreate them",
-			func(ctx context.Context, t module.Target) error { return dropDaemons(ctx, t, w.From, node, mons) })
+			func(ctx context.Context, t module.Target) error { return w.dropDaemons(ctx, t, node, mons) })
 	}
 	return changes, nil
 }

@@ -60,7 +60,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 		ID: d.host + "/" + kindOSD + "/" + path.Base(d.Device), Host: d.host, Action: module.Create, Group: kindOSD,
 		AboutHost: true,
 		Summary:   fmt.Sprintf("create an OSD from %s on %s", path.Base(d.Device), d.host), After: after,
-		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}, sides, classOf(d, m)},
+		Intent: forecast.Several{makes{kind: kindOSD}, forecast.Disks{Names: []string{d.Device}}, sides, classOf(d, m), weight(m.Disk.Size) / (1 << 40)},
 	}
 	c.Impact.Disks = []string{"OSD: " + path.Base(d.Device)}
 	for _, device := range []string{d.DBDevice, d.WALDevice} {

@@ -60,7 +60,9 @@ func (w *world) firstLoad(pool string, pgs int) load {
 	size, minSize := w.sizes("", poolSettings{})
 	first := load{pool: pool, rule: ceph.Rule{Name: defaultRule}, pgs: pgs, size: size, minSize: minSize}
 	replicated := slices.DeleteFunc(slices.Clone(w.Rules), func(r ceph.Rule) bool { return r.Erasure })
-	if len(replicated) > 0 {
+	if w.will.stretch != nil {
+		first.rule = *w.will.stretch
+	} else if len(replicated) > 0 {
 		first.rule = slices.MinFunc(replicated, func(a, b ceph.Rule) int { return a.ID - b.ID })
 	}
 	return first

@@ -74,6 +74,9 @@ func (w *world) fitted(n networks, disks int) networks {
 
 // ruleOf is the CRUSH rule that a pool has, or is going to have.
 func (w *world) ruleOf(name string, s poolSettings) (rule ceph.Rule, exists bool) {
+	if w.will.stretch != nil {
+		return *w.will.stretch, w.isStretched()
+	}
 	if p, ok := w.Map.Pool(name); ok && s.CrushRule == "" {
 		return w.RuleOf(p), true
 	}

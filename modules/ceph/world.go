@@ -50,6 +50,12 @@ type world struct {
 	// promised are the bytes that the task's databases and logs take of a device.
 	promised map[*ceph.Disk]int64
 
+	// stretch is nil unless Ceph is in stretch mode, or the task asks for it. rooms then has the locations of the nodes.
+	stretch *ceph.Stretch
+	rooms   map[string]string
+	// tiebreaker is the node that the task declares, and thirdRoom its declared location.
+	tiebreaker, thirdRoom string
+
 	writes   []precheck.Write
 	warnings []warning
 	findings []finding.Finding
@@ -102,6 +108,11 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 	}
 	if err := w.readCluster(ctx, t); err != nil {
 		return nil, err
+	}
+	if w.Answers && w.Map.Stretch {
+		if err := w.readStretch(ctx, t, w.Map.StretchKind); err != nil {
+			return nil, err
+		}
 	}
 	if first, found := forecast.Of(t).Find(func(c forecast.Change) bool { return c.Does(groundwork) }); found {
 		w.coming = "planned again after this earlier change: " + first.String()

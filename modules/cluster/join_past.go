@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -64,7 +65,9 @@ func (p *nodePast) addCeph(cluster frame.Answers) {
 	p.cephSilent = err != nil
 	for kind, byHost := range byKind {
 		for _, id := range byHost[p.node] {
-			p.daemons = lists.AppendNew(p.daemons, fmt.Sprintf("%s.%v", kind, id))
+			if id != ceph.VacantTiebreaker {
+				p.daemons = lists.AppendNew(p.daemons, fmt.Sprintf("%s.%v", kind, id))
+			}
 		}
 	}
 	slices.Sort(p.daemons)

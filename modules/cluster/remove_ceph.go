@@ -79,7 +79,9 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 	}
 	for _, d := range [][2]string{{"mon", "ceph mon remove "}, {"mgr", "ceph auth rm mgr."}, {"mds", "ceph auth rm mds."}} {
 		for _, id := range c.daemons[d[0]][node] {
-			add(fmt.Sprintf("Ceph still lists %s.%v", d[0], id), fmt.Sprint(d[1], id))
+			if id != ceph.VacantTiebreaker {
+				add(fmt.Sprintf("Ceph still lists %s.%v", d[0], id), fmt.Sprint(d[1], id))
+			}
 		}
 	}
 	why := c.AtRisk(own)

@@ -51,10 +51,11 @@ runbook "retire_node" {
   }
 
   task "ceph_node" "leave_ceph" {
-    step   = "remove"
-    node   = arg.node
-    wipe   = true # this step erases no disk, and keeps a copy of each encryption key
-    within = arg.ceph_within
+    step      = "remove"
+    permanent = true
+    node      = arg.node
+    wipe      = true # this step erases no disk, and keeps a copy of each encryption key
+    within    = arg.ceph_within
   }
 
   task "replacement" "leave_cluster" {

@@ -426,7 +426,7 @@ func argumentPaths(body *schema.Body) (paths []string) {
 // A module's page is the one list of the arguments that declare no state. Every other argument needs an edit above.
 func TestEachCoreArgumentIsEditedOrOnlySteersTheRun(t *testing.T) {
 	steering := regexp.MustCompile(`(?s)These arguments only steer the run[^:]*:(.*?)\.\s`)
-	edits := slices.Concat(clusterEdits, groupEdits(true), cephEdits)
+	edits := slices.Concat(clusterEdits, groupEdits(true), cephEdits, stretchEdits)
 	for _, name := range []string{"cluster_create", "node_join", "qdevice", "ha_group", "ceph_init"} {
 		m, _ := builtIn.Get(name)
 		var edited, listed []string

@@ -388,6 +388,9 @@ func (c *copied) ceph(s *snapshot.Snapshot) *labceph.Formed {
 	in := s.Ceph
 	out := &labceph.Formed{Conf: s.Files["ceph.conf"], Packages: maps.Clone(in.Packages), ActiveManager: in.Active, Flags: in.Flags, NodeFlags: in.NodeFlags, Profiles: map[string]map[string]string{}}
 	out.Health = in.Health
+	if in.Stretch != nil {
+		out.Stretch = labceph.Stretch(*in.Stretch)
+	}
 	daemons := func(list []snapshot.Daemon) (to []labceph.FormedDaemon) {
 		for _, d := range list {
 			to = append(to, labceph.FormedDaemon(d))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/app/snapshot/synthetic"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
@@ -107,4 +108,13 @@ func TestCopyHasTheISOImagesOfItsGuests(t *testing.T) {
 			require.Contains(t, listed, "isos:iso/two words.iso")
 		})
 	}
+}
+
+func TestACopyKeepsStretchMode(t *testing.T) {
+	s := synthetic.Cluster(synthetic.Size{Nodes: 3})
+	stretch := ceph.Stretch{Kind: "room", Tiebreaker: "pve3", Locations: map[string]string{"pve3": "third"}}
+	s.Ceph = &snapshot.Ceph{Stretch: &stretch}
+	c, err := copyOf(s, &inventory.Site{}, 1, 1)
+	require.NoError(t, err)
+	require.EqualValues(t, stretch, c.formed.Ceph.Stretch)
 }

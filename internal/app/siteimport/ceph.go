@@ -1,6 +1,7 @@
 package siteimport
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,7 +91,11 @@ func (w *writer) ceph() {
 	if mds := w.with("mds"); len(mds) > 0 {
 		setList(b, "mds", mds)
 	}
-	w.locations(b)
+	if w.Stretch != nil {
+		w.stretch(b)
+	} else {
+		w.locations(b)
+	}
 	var internal []string
 	for _, fs := range w.Ceph.Filesystems {
 		internal = append(internal, fs.Pools()...)
@@ -134,14 +139,16 @@ func (w *writer) pool(b *hclwrite.Body, p ceph.Pool) {
 		return
 	}
 	block := b.AppendNewBlock("pool", []string{p.Name}).Body()
-	setInt(block, "size", p.Size)
-	setInt(block, "min_size", p.MinSize)
+	if w.Stretch == nil { // stretch mode decides on the replicas and their rule
+		setInt(block, "size", p.Size)
+		setInt(block, "min_size", p.MinSize)
+	}
 	set(block, "autoscale", p.Autoscale)
 	if p.Autoscale != "on" {
 		setInt(block, "pg_num", p.PGs)
 	}
 	for _, r := range w.Ceph.Rules {
-		if r.ID == p.Rule && r.Name != "replicated_rule" {
+		if r.ID == p.Rule && r.Name != "replicated_rule" && w.Stretch == nil {
 			writeRule(block, r)
 		}
 	}
@@ -219,12 +226,32 @@ func (w *writer) locations(b *hclwrite.Body) {
 			}
 		}
 		if len(buckets) > 0 {
-			crush := b.AppendNewBlock("crush", nil).Body()
-			set(crush, "kind", kind)
-			crush.SetAttributeValue("locations", cty.ObjectVal(buckets))
+			writeCrush(b, kind, buckets)
 			return
 		}
 	}
+}
+
+func writeCrush(b *hclwrite.Body, kind string, buckets map[string]cty.Value) {
+	crush := b.AppendNewBlock("crush", nil).Body()
+	set(crush, "kind", kind)
+	crush.SetAttributeValue("locations", cty.ObjectVal(buckets))
+}
+
+// stretch writes the locations of the hosts and of the monitors, and the tie-breaker.
+func (w *writer) stretch(b *hclwrite.Body) {
+	s, buckets := w.Stretch, map[string]cty.Value{}
+	for _, name := range w.nodeNames() {
+		if room := cmp.Or(w.Ceph.Map.Under(name, s.Kind), s.Locations[name]); room != "" {
+			buckets[name] = cty.StringVal(room)
+		}
+	}
+	writeCrush(b, s.Kind, buckets)
+	if !slices.Contains(w.nodeNames(), s.Tiebreaker) {
+		w.note("Ceph's stretch mode is not imported, because its tie-breaker %s does not have the name of a cluster node", s.Tiebreaker)
+		return
+	}
+	set(b.AppendNewBlock("stretch", nil).Body(), "tiebreaker", s.Tiebreaker)
 }
 
 // erasurePool writes a pair of pools as pveceph makes it.

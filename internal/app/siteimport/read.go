@@ -34,6 +34,7 @@ type Found struct {
 	Ceph    *ceph.Cluster // nil without Ceph
 	// CephProblem says why Ceph is nil although it is set up.
 	CephProblem string
+	Stretch     *ceph.Stretch // nil unless Ceph is in stretch mode
 	// CephNodes are what each node says of its disks, by name; only with Ceph.
 	CephNodes map[string]*ceph.Node
 	// Rest is what readRest has read.
@@ -156,7 +157,10 @@ func (f *Found) askCeph(ctx context.Context) error {
 	} else if cluster.Conf.Inited() {
 		f.CephProblem = "it is set up but is not responding: " + cluster.Silence
 	}
-	return nil
+	if f.Ceph != nil && cluster.Map.Stretch {
+		f.Stretch, err = ceph.ReadStretch(ctx, conns[cluster.From], cluster.Map.StretchKind)
+	}
+	return err
 }
 
 // others reads the other members at once.

@@ -30,6 +30,8 @@ type Ceph struct {
 	Flags       []string            `json:"flags,omitempty"`
 	NodeFlags   map[string][]string `json:"node_flags,omitempty"`
 	Health      []string            `json:"health,omitempty"`
+	// Stretch is nil unless Ceph is in stretch mode.
+	Stretch *ceph.Stretch `json:"stretch,omitempty"`
 }
 
 // Daemon is a monitor, a manager or a metadata server on a node.

@@ -280,6 +280,11 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 			r.note("the active Ceph manager could not be determined: %v", err)
 		}
 		r.Ceph = cephOf(c, r.ceph, manager)
+		if c.Map.Stretch {
+			if r.Ceph.Stretch, err = ceph.ReadStretch(ctx, conns[c.From], c.Map.StretchKind); err != nil {
+				return err
+			}
+		}
 		for _, o := range r.Ceph.OSDs {
 			if o.Device == "" {
 				r.note("the disk of osd.%d could not be determined", o.ID)

@@ -60,6 +60,8 @@ type OSDMap struct {
 	Profiles   map[string]Profile
 	// Stretch says that Ceph's stretch mode is enabled.
 	Stretch bool
+	// StretchKind is the type of the two buckets between which it divides the cluster.
+	StretchKind string
 }
 
 // Bucket is a node of the CRUSH map above the OSDs.
@@ -112,6 +114,7 @@ func ParseDump(text []byte) (*OSDMap, error) {
 		Profiles map[string]Profile `json:"erasure_code_profiles"`
 		Stretch  struct {
 			Enabled bool `json:"stretch_mode_enabled"`
+			Bucket  int  `json:"stretch_mode_bucket"`
 		} `json:"stretch_mode"`
 	}
 	if err := unread.DecodeJSON("ceph osd dump -f json", text, &raw); err != nil {
@@ -119,6 +122,9 @@ func ParseDump(text []byte) (*OSDMap, error) {
 	}
 	m := &OSDMap{NodeFlags: raw.NodeFlags, ClassFlags: raw.ClassFlags, Profiles: raw.Profiles, Flags: raw.FlagsSet}
 	m.Stretch = raw.Stretch.Enabled
+	if id := raw.Stretch.Bucket; id > 0 && id <= len(Kinds) { // the type 0 is the OSD
+		m.StretchKind = Kinds[id-1]
+	}
 	if raw.FlagsSet == nil {
 		m.Flags = strings.FieldsFunc(raw.Flags, func(r rune) bool { return r == ',' })
 	}

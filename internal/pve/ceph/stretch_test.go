@@ -1,6 +1,10 @@
 package ceph
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 func TestParseDumpReadsStretchMode(t *testing.T) {
 	for text, want := range map[string]bool{
@@ -13,4 +17,33 @@ func TestParseDumpReadsStretchMode(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want Stretch = %v", text, m, err, want)
 		}
 	}
+}
+
+func TestParseStretchFindsTheLocationsOfOneKind(t *testing.T) {
+	s, err := parseStretch([]byte(`{"tiebreaker_mon":"c","mons":[{"name":"a","crush_location":"{datacenter=x,room=north}"},
+		{"name":"b","crush_location":"{}"},{"name":"c","crush_location":"{room=third}"}]}`), "room")
+	require.NoError(t, err)
+	require.Equal(t, &Stretch{Kind: "room", Tiebreaker: "c", Locations: map[string]string{"a": "north", "b": "", "c": "third"}}, s)
+}
+
+func TestOnlyNewerReleasesCanLeaveStretchMode(t *testing.T) {
+	for version, want := range map[string]bool{
+		"": false, "17.2.8-pve2": false, "18.2.7-pve1": false, "18.2.8-pve1": true, "19.2.2-pve5": false, "19.2.3-pve1": true, "20.2.0-pve1": true,
+	} {
+		require.Equal(t, want, CanLeaveStretch(version), version)
+	}
+}
+
+func TestStretchModeKeepsAnOSDInEachLocation(t *testing.T) {
+	m := &OSDMap{Stretch: true, StretchKind: "room"}
+	for id, room := range []string{"a", "a", "b", "b"} {
+		m.OSDs = append(m.OSDs, OSD{ID: id, Up: true, Above: map[string]string{"room": room}})
+	}
+	require.Empty(t, m.StretchForbidsStop([]string{"0", "2"}, []string{"one"}))
+	require.NotEmpty(t, m.StretchForbidsStop([]string{"0", "1"}, nil))
+	require.NotEmpty(t, m.StretchForbidsStop(nil, []string{"one", "two"}))
+	m.OSDs[1].Up = false
+	require.NotEmpty(t, m.StretchForbidsStop([]string{"0"}, nil))
+	m.Stretch = false
+	require.Empty(t, m.StretchForbidsStop([]string{"0"}, []string{"one", "two"}))
 }
