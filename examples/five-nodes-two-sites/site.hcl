@@ -22,6 +22,8 @@
 # Without the QDevice, the loss of site a would leave three of six votes, and the cluster would lose quorum.
 # A seventh node would replace the QDevice. Add it to site b: if site a had four of the seven votes, the loss of site a would stop the cluster.
 #
+# The network must never separate sites a and b while the witness still reaches both: see docs/guides/choose-architecture.md.
+#
 # The witness runs corosync, so the round-trip time to the third site must be below 10 ms, and ideally below 5 ms. If the latency is higher, use
 # 2 + 2 nodes and a QDevice, which tolerates far more latency. Use storage replication instead of Ceph in that case.
 
