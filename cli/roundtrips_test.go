@@ -100,7 +100,10 @@ func countTripsOfFailures(t *testing.T, f *faraway) {
 		got[h.Name] = len(withReadiness.took("exchange", h.Name))
 		require.Len(t, alone.took("exchange", h.Name), 2, h.Name)
 	}
-	require.Equal(t, map[string]int{"pve1": 9, "pve2": 7, "pve3": 7}, got, "the exchanges of health and readiness alone")
+	require.Equal(t, map[string]int{"pve1": 10, "pve2": 7, "pve3": 7}, got, "the exchanges of health and readiness, and one for Ceph's placement groups")
+	_, plain, withoutTable := f.pxrun(0, 0, "status", f.path("site.hcl"), "--json")
+	require.Contains(t, plain, `"failures":[`)
+	require.Len(t, withoutTable.took("exchange", "pve1"), 9, "plain status adds none")
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.

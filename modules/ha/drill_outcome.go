@@ -25,7 +25,7 @@ func (w *world) predictDrill(ctx context.Context, t module.Target, node string, 
 // refuseUnstartable refuses a drill that would leave an HA guest on a node that lacks its disks or devices.
 func refuseUnstartable(t module.Target, node string, o failure.Outcome) (refusals module.Refusals) {
 	for _, g := range o.Down {
-		if g.Cause != failure.LocalPart {
+		if !g.LacksPart() {
 			continue
 		}
 		problem := checks.Problem{Check: health.CheckFailover, Subject: pve.HAProblem(g.SID).Subject}

@@ -56,8 +56,8 @@ func (c *cluster) mismatches(r row, a aftermath) (all []string) {
 			continue
 		}
 		predicted, entry := r.fateOf(g.id)
-		if predicted == down && entry.Cause == "fencing_order" && a.fates[g.id] == restarted {
-			continue // the table has the worst order
+		if predicted == down && (entry.Cause == "fencing_order" || entry.Cause == "ha_choice") && a.fates[g.id] == restarted {
+			continue // the table has the worst order, and the worst node
 		}
 		misplaced := predicted == restarted && !entry.mayRunOn(a.places[g.id])
 		if actual := a.fates[g.id]; actual != predicted || misplaced {

@@ -8,8 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/zclconf/go-cty/cty"
-
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
@@ -17,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -37,22 +36,29 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	if !pve.Standalone(members) { // leave out the declared nodes that have not joined the cluster
 		members = pve.MembersOf(members, pve.WantedCluster(cluster, s.doc.Site).Cluster)
 	}
-	c, err := reads.readFailureModel(ctx, cluster, members)
+	c, err := reads.readFailureModel(ctx, cluster, members, m.Failures)
 	if err != nil {
 		return failure.Forecast{FailuresUnknown: err.Error()}
+	}
+	stored, _ = s.rawReports.Load(cluster.Name)
+	report, _ := stored.(health.Report)
+	c.Syncs = map[string]failure.Syncs{}
+	for _, member := range members {
+		c.Syncs[member.Hostname] = report.Syncs[member.Host]
 	}
 	c.SetLocations(declaredBuckets(s.doc, cluster), groupBySiteVariable(s.doc.Site, cluster))
 	return c.Forecast()
 }
 
-// readFailureModel builds the model of a cluster from the members that have quorum.
-func (r *sharedReads) readFailureModel(ctx context.Context, cluster *inventory.Cluster, members []pve.NodeState) (failure.Cluster, error) {
+// readFailureModel builds the model of a cluster from the members that have quorum. askCeph permits the round trip for Ceph's
+// placement groups.
+func (r *sharedReads) readFailureModel(ctx context.Context, cluster *inventory.Cluster, members []pve.NodeState, askCeph bool) (failure.Cluster, error) {
 	quorate := lists.Filter(members, func(s pve.NodeState) bool { return s.Writable })
 	hosts := lists.Map(quorate, func(s pve.NodeState) string { return s.Host })
 	if len(hosts) == 0 {
 		return failure.Cluster{}, errors.New("no reachable member has quorum")
 	}
-	nodes := wait.All(hosts, 64, func(host string) nodeReading { return r.readNode(ctx, host, host == hosts[0]) })
+	nodes := wait.All(hosts, 64, func(host string) nodeReading { return r.readNode(ctx, host, host == hosts[0], askCeph) })
 	guests, err := r.readGuests(ctx, hosts[0])
 	if err != nil {
 		return failure.Cluster{}, err
@@ -69,7 +75,17 @@ func (r *sharedReads) readFailureModel(ctx context.Context, cluster *inventory.C
 	if err != nil {
 		return failure.Cluster{}, err
 	}
+	guests.ReadFiles(ctx, func(ctx context.Context, name string) (transport.Conn, error) {
+		member, _ := lists.Find(quorate, func(s pve.NodeState) bool { return s.Hostname == name })
+		return r.connectCached(ctx, member.Host)
+	})
 	c := failure.Observed(members, guests, cephCluster)
+	c.SetHops(infra.FirstHops(guests, services), members)
+	if askCeph && cephCluster != nil {
+		if c.Ceph.Groups, err = r.readGroups(ctx, cephCluster.From); err != nil {
+			c.Ceph.Unsettled = err.Error()
+		}
+	}
 	// Add what the cluster itself depends on. First the guests that provide a service, as detected or as declared.
 	const connectsByHostName = false // whether pxrun itself needs DNS does not matter to the cluster
 	c.Roles = infra.Find(guests, services, connectsByHostName)
@@ -91,7 +107,7 @@ type nodeReading struct {
 }
 
 // readNode takes one round trip at most. The first node is also asked for what all nodes have alike.
-func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nodeReading {
+func (r *sharedReads) readNode(ctx context.Context, host string, first, askCeph bool) nodeReading {
 	commands := []transport.Command{infra.Probe, guest.NodeProbe()}
 	if first {
 		commands = append(commands, guest.Probe(), ceph.ProbeCluster())
@@ -102,6 +118,9 @@ func (r *sharedReads) readNode(ctx context.Context, host string, first bool) nod
 	})
 	conn, err := r.connectCached(ctx, host)
 	if err == nil && len(missing) > 0 {
+		if first && askCeph {
+			missing = append(missing, ceph.GroupsProbe)
+		}
 		_, err = conn.Batch(ctx, missing) // fills the cache for the reads below
 	}
 	if err != nil {
@@ -123,6 +142,14 @@ func (r *sharedReads) readGuests(ctx context.Context, host string) (*guest.Site,
 		err = fmt.Errorf("cannot read the %s on %s: %s", what, host, guests.Unread[what])
 	}
 	return guests, err
+}
+
+func (r *sharedReads) readGroups(ctx context.Context, host string) ([]ceph.Group, error) {
+	conn, err := r.connectCached(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	return ceph.ReadGroups(ctx, conn)
 }
 
 // readCeph returns nil for a cluster without Ceph.
@@ -166,14 +193,8 @@ func declaredBuckets(doc *runbooks.Document, cluster *inventory.Cluster) map[str
 // groupBySiteVariable groups the nodes by their host variable "site", with which users name a physical location.
 func groupBySiteVariable(site *inventory.Site, cluster *inventory.Cluster) map[string][]string {
 	groups := map[string][]string{}
-	for _, node := range cluster.Nodes {
-		host, _ := site.Host(node)
-		v, set := host.Vars["site"]
-		plain := set && v.IsKnown() && !v.IsNull() && !v.IsMarked()
-		if plain && v.Type() == cty.String && v.AsString() != "" {
-			name := "site " + v.AsString()
-			groups[name] = append(groups[name], node)
-		}
+	for node, name := range failure.SitesOf(site, cluster.Nodes) {
+		groups["site "+name] = append(groups["site "+name], node)
 	}
 	return groups
 }

@@ -8,11 +8,8 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
-	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -37,7 +34,7 @@ type sharedReads struct {
 
 type sharedRead struct{ host, script string }
 
-// connectRecording returns a connection that runs every command, and caches the results that predictFailures needs.
+// connectRecording returns a connection that runs every command, and caches the results for predictFailures.
 func (r *sharedReads) connectRecording(ctx context.Context, host string) (transport.Conn, error) {
 	conn, err := r.dial(ctx, host)
 	if err != nil {
@@ -53,8 +50,7 @@ func (r *sharedReads) answer(host string, c transport.Command) (transport.Result
 }
 
 func (r *sharedReads) keepAnswer(host string, c transport.Command, result transport.Result) {
-	shared := []string{guest.Probe().Script, guest.NodeProbe().Script, infra.Probe.Script, ceph.ProbeCluster().Script}
-	if slices.Contains(shared, c.Script) {
+	if len(c.Argv) == 0 && c.Stdin == nil {
 		r.answers.Store(sharedRead{host, c.Script}, result)
 	}
 }

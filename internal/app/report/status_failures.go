@@ -19,7 +19,7 @@ import (
 // failureRow is a row of the table of failures, for the terminal and for pages.
 type failureRow struct {
 	Lost, Quorum, Storage string
-	Survived              bool
+	Survived, Undecided   bool
 	Effects               []string
 }
 
@@ -42,7 +42,8 @@ func Failures(w io.Writer, clusters []Cluster, l Look) error {
 		notes = lists.AppendNew(notes, c.Report.FailureNotes...)
 	}
 	if len(notes) > 0 {
-		legend := l.failureMark(true) + " means that quorum and storage hold, and that all HA guests run afterwards."
+		legend := l.failureMark(failureRow{Survived: true}) + " means that quorum and storage hold, and that all HA guests run afterwards. " +
+			"For a row with ?, pxrun cannot tell."
 		lines = append(lines, "", l.Fold(legend), l.Fold(Clean(strings.Join(notes, " "))))
 	}
 	return writeLines(w, lines)
@@ -60,9 +61,12 @@ func (l Look) failuresOf(r health.Report) []string {
 	return append(lines, l.failureTable(l.failureRows(r.Failures))...)
 }
 
-func (l Look) failureMark(survived bool) string {
-	if survived {
+func (l Look) failureMark(row failureRow) string {
+	switch {
+	case row.Survived:
 		return l.paint(good, l.pick("✓", "+"))
+	case row.Undecided:
+		return l.paint(caution, "?")
 	}
 	return l.paint(bad, l.pick("✗", "x"))
 }
@@ -83,29 +87,40 @@ func (l Look) failureTable(rows []failureRow) []string {
 	for _, row := range rows {
 		effects := lists.Map(row.Effects, func(text string) string { return strings.Join(wrap(text, width[3]-gap), "\n  ") })
 		cells := l.cells(plain, columns, []string{row.Lost, row.Quorum, row.Storage, strings.Join(effects, "\n")}, shown, width)
-		cells[0] = l.failureMark(row.Survived) + cells[0][1:]
+		cells[0] = l.failureMark(row) + cells[0][1:]
 		lines = append(lines, cells...)
 	}
 	return lines
 }
 
 func (l Look) failureRows(rows []failure.Row) []failureRow {
-	state := map[bool]string{true: "holds", false: "LOST"}
 	return lists.Map(rows, func(row failure.Row) failureRow {
 		guests := slices.Concat(
 			l.guestEffects("HA restarts", row.Restarted), l.guestEffects("down:", row.Down),
 			l.guestEffects("hanging:", row.Hung), l.guestEffects("waiting:", row.Paused),
 		)
+		for _, d := range row.Unknown {
+			guests = append(guests, "unknown: "+d.Why)
+		}
 		if len(guests) == 0 {
 			guests = []string{"no guest stops"}
 		}
-		quorum := state[row.Quorum]
+		state := func(holds bool, about failure.Aspect) string {
+			switch {
+			case !holds:
+				return "LOST"
+			case slices.ContainsFunc(row.Unknown, func(d failure.Doubt) bool { return d.About == about }):
+				return "?"
+			}
+			return "holds"
+		}
+		quorum := state(row.Quorum, failure.OfQuorum)
 		if row.Standalone {
 			quorum = "-"
 		}
 		return failureRow{
-			Lost: Clean(strings.Join(lostParts(row), " or ")), Quorum: quorum, Storage: state[row.Storage], Survived: row.Survived,
-			Effects: lists.Map(slices.Concat(row.Reasons, guests), Clean),
+			Lost: Clean(strings.Join(lostParts(row), " or ")), Quorum: quorum, Storage: state(row.Storage, failure.OfStorage),
+			Survived: row.Survived, Undecided: row.Undecided, Effects: lists.Map(slices.Concat(row.Reasons, guests), Clean),
 		}
 	})
 }
@@ -113,6 +128,9 @@ func (l Look) failureRows(rows []failure.Row) []failureRow {
 func lostParts(row failure.Row) []string {
 	if row.Kind == failure.QDevice {
 		return []string{"QDevice"}
+	}
+	if row.Kind == failure.Cut {
+		return []string{"the line between locations"}
 	}
 	prefix := map[failure.Kind]string{failure.Link: "link ", failure.StorageServer: "server "}[row.Kind]
 	return lists.Map(row.Parts, func(part string) string { return prefix + part })
@@ -146,10 +164,12 @@ func (l Look) failureSummary(r health.Report) []string {
 		return l.beside(label, dim, "not predicted: "+r.FailuresUnknown)
 	}
 	total := 0
-	var fatal []string
+	var fatal, unknown []string
 	for _, row := range r.Failures {
-		total += len(row.Parts)
-		if !row.Survived {
+		total += len(lostParts(row))
+		if row.Undecided {
+			unknown = append(unknown, lostParts(row)...)
+		} else if !row.Survived {
 			fatal = append(fatal, lostParts(row)...)
 		}
 	}
@@ -158,6 +178,8 @@ func (l Look) failureSummary(r health.Report) []string {
 		return nil
 	case len(fatal) > 0:
 		return l.beside(label, caution, "does not survive the loss of "+humanize.Few(fatal, 1)+" (see --failures)")
+	case len(unknown) > 0:
+		return l.beside(label, caution, "unknown for the loss of "+humanize.Few(unknown, 1)+" (see --failures)")
 	}
 	return l.beside(label, good, fmt.Sprintf("survives each of %d single failures (see --failures)", total))
 }

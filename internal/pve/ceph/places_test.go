@@ -1,6 +1,7 @@
 package ceph_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -75,4 +76,23 @@ func TestRulesOfSeveralSteps(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []ceph.Rule{{ID: 5, Name: "per_site", Root: "default", Class: "ssd", Domain: "datacenter", Per: 2}}, rules)
 	require.Equal(t, "2 hosts of each datacenter", rules[0].Over())
+}
+
+func TestOnlyTheUsualRulesAreInterpreted(t *testing.T) {
+	const take, emit = `{"op":"take","item_name":"default"},`, `{"op":"emit"}`
+	choose := func(op string, num int, kind string) string {
+		return fmt.Sprintf(`{"op":%q,"num":%d,"type":%q},`, op, num, kind)
+	}
+	hosts := func(num int) string { return choose("chooseleaf_firstn", num, "host") }
+	for steps, custom := range map[string]bool{
+		take + hosts(0) + emit: false,
+		`{"op":"set_choose_tries","num":100},` + take + choose("chooseleaf_indep", 0, "host") + emit: false,
+		take + choose("choose_firstn", 0, "room") + hosts(2) + emit:                                  false,
+		take + hosts(1) + emit + "," + take + hosts(-1) + emit:                                       true,
+		take + choose("choose_firstn", 2, "room") + choose("choose_firstn", 2, "osd") + emit:         true,
+	} {
+		rules, err := ceph.ParseRules([]byte(`[{"steps":[` + steps + `]}]`))
+		require.NoError(t, err)
+		require.Equal(t, custom, rules[0].Custom, steps)
+	}
 }

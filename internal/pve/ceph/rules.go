@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
@@ -17,6 +18,8 @@ type Rule struct {
 	Root, Class, Domain string
 	// Per is how many copies each of the domains gets, on hosts of their own: 0 for one, which is what most rules do.
 	Per int
+	// Custom says that its steps are not those of a rule that Ceph or pxrun writes, so the fields above may not describe it.
+	Custom bool
 }
 
 // Over says what the rule spreads copies over: "host", "2 hosts of each datacenter".
@@ -28,6 +31,9 @@ func (r Rule) Over() string {
 }
 
 const ruleErasure = 3
+
+// usualSteps matches a rule with one copy in each failure domain, or with several hosts in each.
+var usualSteps = lazy.Compile(`^take 0 ;(choose\w+ 0 \w+;|choose_firstn 0 \w+;chooseleaf_firstn [1-9] host;)emit 0 ;$`)
 
 // ParseRules reads the output of ceph osd crush rule dump -f json.
 func ParseRules(text []byte) ([]Rule, error) {
@@ -48,7 +54,11 @@ func ParseRules(text []byte) ([]Rule, error) {
 	rules := make([]Rule, 0, len(raw))
 	for _, r := range raw {
 		rule := Rule{ID: r.ID, Name: r.Name, Erasure: r.Type == ruleErasure}
+		shape := ""
 		for _, s := range r.Steps {
+			if !strings.HasPrefix(s.Op, "set_") {
+				shape += fmt.Sprintf("%s %d %s;", s.Op, s.Num, s.Type)
+			}
 			switch {
 			case s.Op == "take":
 				rule.Root, rule.Class, _ = strings.Cut(s.Item, "~")
@@ -60,6 +70,7 @@ func ParseRules(text []byte) ([]Rule, error) {
 				rule.Domain = s.Type // of other steps the last says where copies lie
 			}
 		}
+		rule.Custom = !usualSteps.MatchString(shape)
 		rules = append(rules, rule)
 	}
 	return rules, nil

@@ -84,6 +84,12 @@ func (c *Cluster) space(gone func(OSD) bool) string {
 	return ""
 }
 
+// MonitorsWithout counts the working monitors that are not lost, and those that a quorum needs.
+func MonitorsWithout(all int, working, lost []string) (left, needed int) {
+	rest := lists.Filter(working, func(name string) bool { return !slices.Contains(lost, name) })
+	return len(rest), min(all/2+1, all)
+}
+
 // MonAdvice is what to know about a number of monitors; "" if it is a good one.
 func MonAdvice(n int) string {
 	switch {

@@ -3,10 +3,12 @@ package failure
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -22,33 +24,53 @@ type Ceph struct {
 	Map         ceph.OSDMap
 	Rules       []ceph.Rule
 	Filesystems []ceph.Filesystem
-}
-
-// MonitorsWithout is the step of the prediction that counts the monitors.
-func (c *Ceph) MonitorsWithout(nodes []string) Count {
-	count := Count{Needed: min(pve.Quorum(c.Monitors), c.Monitors)}
-	for _, node := range c.Quorum {
-		if !slices.Contains(nodes, node) {
-			count.Left++
-		}
-	}
-	return count
+	// Networks are the public and the cluster networks.
+	Networks []netip.Prefix
+	// Groups are Ceph's own answer to where the copies are. Without them the rules decide, and Unsettled says why copies may be missing.
+	Groups    []ceph.Group
+	Unsettled string
 }
 
 // copiesWithout counts the copies of the placement group that loses the most, before Ceph has rebuilt any.
-func (c *Ceph) copiesWithout(pool ceph.Pool, nodes []string) Count {
+// If doubt is set, there may be fewer.
+func (c *Ceph) copiesWithout(pool ceph.Pool, nodes []string) (left int, doubt string) {
+	lost := func(o ceph.OSD) bool { return !o.Up || slices.Contains(nodes, o.Node()) }
 	rule := (&ceph.Cluster{Rules: c.Rules}).RuleOf(pool)
-	root, rooted := c.Map.Bucket(rule.Root)
-	if rooted && rule.Domain == "host" && rule.Per > 0 { // a stretch rule that takes each location by name
-		rule.Domain = root.Kind
-		rooted = false
+	switch {
+	case c.Groups != nil:
+		return c.actingCopies(pool, lost)
+	case rule.Custom && !slices.ContainsFunc(c.Map.OSDs, lost):
+		return pool.Size, c.Unsettled
+	case rule.Custom:
+		return pool.Size, "pool " + pool.Name + " has the custom CRUSH rule " + rule.Name
 	}
+	root, rooted := c.Map.Bucket(rule.Root)
 	eligible := func(o ceph.OSD) bool { return !rooted || o.Above[root.Kind] == root.Name }
 	placed := min(pool.Size, c.Map.Places(rule, eligible))
-	lost := c.Map.Places(rule, func(o ceph.OSD) bool {
-		return eligible(o) && (!o.Up || slices.Contains(nodes, cmp.Or(o.NodeName, o.Host)))
-	})
-	return Count{Left: max(placed-lost, 0), Needed: pool.MinSize}
+	return max(placed-c.Map.Places(rule, func(o ceph.OSD) bool { return eligible(o) && lost(o) }), 0), c.Unsettled
+}
+
+func (c *Ceph) actingCopies(pool ceph.Pool, lost func(ceph.OSD) bool) (left int, doubt string) {
+	remains := map[int]bool{}
+	for _, o := range c.Map.OSDs {
+		remains[o.ID] = !lost(o)
+	}
+	prefix := strconv.Itoa(pool.ID) + "."
+	groups := lists.Filter(c.Groups, func(g ceph.Group) bool { return strings.HasPrefix(g.ID, prefix) })
+	if len(groups) == 0 {
+		doubt = "Ceph lists no placement group of pool " + pool.Name
+	}
+	left = pool.Size
+	for _, g := range groups {
+		copies := len(lists.Filter(g.Acting, func(id int) bool { return remains[id] }))
+		left = min(left, copies)
+		// During a recovery, an acting OSD may lack objects.
+		recovers := strings.Contains(g.State, "recover") && copies < len(g.Acting)
+		if recovers || !strings.Contains(g.State, "active") || strings.Contains(g.State, "stale") {
+			doubt = "pool " + pool.Name + " has placement groups that are " + g.State
+		}
+	}
+	return left, doubt
 }
 
 // poolsOf returns the pools of a storage, if it is on this Ceph.
@@ -75,32 +97,41 @@ func (p *prediction) countCeph() {
 	if p.Ceph == nil {
 		return
 	}
-	p.Monitors = p.Ceph.MonitorsWithout(p.loss.Nodes)
+	if p.loss.CephNetwork {
+		p.Storage = false
+		p.addReason("Ceph uses the same network")
+	}
+	p.Monitors.Left, p.Monitors.Needed = ceph.MonitorsWithout(p.Ceph.Monitors, p.Ceph.Quorum, p.gone)
 	if !p.Monitors.Holds() {
 		p.Storage = false
 		p.addReason(fmt.Sprintf("%d of %d Ceph monitors left, %d needed", p.Monitors.Left, p.Ceph.Monitors, p.Monitors.Needed))
 	}
 	p.Copies = map[string]Count{}
 	for _, pool := range p.Ceph.Map.Pools {
-		copies := p.Ceph.copiesWithout(pool, p.loss.Nodes)
+		left, doubt := p.Ceph.copiesWithout(pool, p.gone)
+		copies := Count{Left: left, Needed: pool.MinSize}
 		p.Copies[pool.Name] = copies
+		if doubt != "" && pool.Name != managerPool {
+			p.addDoubt(OfStorage, doubt)
+		}
 		if !copies.Holds() && pool.Name != managerPool {
 			p.Storage = false
 			p.addReason(fmt.Sprintf("pool %s: %d of %d copies left, %d needed", pool.Name, copies.Left, pool.Size, copies.Needed))
 		}
 	}
 	if len(p.Ceph.Filesystems) > 0 && p.lacksMetadataServer() {
+		p.Storage = false
 		p.addReason("no CephFS metadata server is left")
 	}
 }
 
 func (p *prediction) lacksMetadataServer() bool {
-	remaining := onlineNodes(p.Ballot.Without(p.loss.Nodes...))
+	remaining := onlineNodes(p.Ballot.Without(p.gone...))
 	servers := p.Ceph.MetadataServers
 	return len(servers) > 0 && !slices.ContainsFunc(servers, func(node string) bool { return slices.Contains(remaining, node) })
 }
 
 func (p *prediction) cephStops(s provider) bool {
 	blocked := slices.ContainsFunc(s.pools, func(pool string) bool { return !p.Copies[pool].Holds() })
-	return blocked || !p.Monitors.Holds() || (s.cephFS && p.lacksMetadataServer())
+	return blocked || p.loss.CephNetwork || !p.Monitors.Holds() || (s.cephFS && p.lacksMetadataServer())
 }

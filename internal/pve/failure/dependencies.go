@@ -46,11 +46,14 @@ func (p *prediction) disturbedProviders() (disturbed []provider) {
 
 func (p *prediction) isLost(s provider, lost []provider) bool {
 	switch {
+	case slices.ContainsFunc(s.roles, func(r infra.Role) bool { return slices.Contains(p.loss.Unreachable, r) }):
+		return true
 	case s.guest != nil:
 		staysDown := p.stops(s.guest) && p.stopped[s.guest.ID].staysDown()
+		staysDown = staysDown || !p.stops(s.guest) && slices.Contains(p.gone, s.guest.Node)
 		return staysDown || p.neededAmong(lost, s.guest) != ""
 	case s.host != "":
-		return slices.Contains(p.loss.Nodes, s.host) || slices.Contains(p.loss.Servers, s.host)
+		return slices.Contains(p.gone, s.host) || slices.Contains(p.loss.Servers, s.host)
 	}
 	return p.cephStops(s)
 }

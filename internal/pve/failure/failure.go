@@ -2,12 +2,14 @@
 package failure
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // Cluster is a cluster as it is, or as a plan would build it. Only Ballot is required.
@@ -25,7 +27,17 @@ type Cluster struct {
 	// Roles are those of the infrastructure guests, Servers the other machines that provide something.
 	Roles   infra.Roles
 	Servers []Server
+	// Networks are those on the interface of each link. Hops are the addresses through which the nodes reach each server.
+	Networks map[int][]netip.Prefix
+	Hops     map[infra.Role][]netip.Addr
+	// Syncs has the state of the replicas, by the node of their guest. If it is nil, each enabled job counts as a replica.
+	Syncs map[string]Syncs
+	// Units has the services of the nodes that were read.
+	Units map[string]map[string]pve.Unit
 }
+
+// Syncs has the state of a node's replication jobs, by guest and target.
+type Syncs map[int]map[string]storage.Sync
 
 // Server is a node or an external machine that provides storage or the QDevice.
 type Server struct {
@@ -43,6 +55,11 @@ type Loss struct {
 	// Servers are names of external servers, Guests the IDs of infrastructure guests.
 	Servers []string
 	Guests  []int
+	// Unreachable are what the nodes no longer reach. CephNetwork says that Ceph's daemons no longer reach each other.
+	Unreachable []infra.Role
+	CephNetwork bool
+	// Cut are nodes that keep running, but lose their connection to all other nodes.
+	Cut []string
 }
 
 // Outcome is the state in which the cluster settles. Guests that it does not list are unaffected.
@@ -65,7 +82,25 @@ type Outcome struct {
 	Paused []Guest `json:"paused,omitempty"`
 	// Reasons explain what happens to quorum, storage and other services.
 	Reasons []string `json:"reasons,omitempty"`
+	// Unknown is what pxrun cannot predict. The other fields assume that it ends well.
+	Unknown []Doubt `json:"unknown,omitempty"`
 }
+
+// Doubt is a reason why a part of an outcome is unknown.
+type Doubt struct {
+	About Aspect `json:"about"`
+	Why   string `json:"why"`
+}
+
+// Aspect is a part of an outcome.
+type Aspect string
+
+// The aspects.
+const (
+	OfQuorum  Aspect = "quorum"
+	OfStorage Aspect = "storage"
+	OfGuests  Aspect = "guests"
+)
 
 // Count compares the remaining votes, monitors or copies with their minimum.
 type Count struct {
@@ -89,6 +124,9 @@ type Guest struct {
 	Why             string   `json:"why,omitempty"`
 }
 
+// LacksPart reports whether a node that HA may choose lacks something that the guest needs to start.
+func (g Guest) LacksPart() bool { return g.Cause == LocalPart || g.Cause == Choice }
+
 // Cause classifies why a guest does not run, or why its restart is at risk.
 type Cause string
 
@@ -102,12 +140,16 @@ const (
 	LocalPart Cause = "local_resource"
 	NoMemory  Cause = "memory"
 	NoServer  Cause = "dependency"
+	// Choice marks a guest that can start on only some of the nodes that HA may choose.
+	Choice Cause = "ha_choice"
 	// FencingOrder marks the worst case of a guest that fares better if HA fences the lost nodes in another order.
 	FencingOrder Cause = "fencing_order"
 )
 
-// Survives reports whether quorum and storage hold, and every HA guest runs afterwards.
-func (o Outcome) Survives() bool {
+// Survives reports whether pxrun knows that quorum and storage hold, and that every HA guest runs afterwards.
+func (o Outcome) Survives() bool { return o.mayHold() && len(o.Unknown) == 0 }
+
+func (o Outcome) mayHold() bool {
 	stranded := slices.ContainsFunc(o.Down, func(g Guest) bool { return g.Cause != NoHA && g.Cause != Failed })
 	atRisk := slices.ContainsFunc(o.Restarted, func(g Guest) bool { return g.Cause != "" })
 	guestsRun := !stranded && !atRisk && len(o.Hung) == 0
@@ -124,6 +166,8 @@ type prediction struct {
 	loss Loss
 	// quorate are the nodes that keep quorum.
 	quorate []string
+	// gone are the lost nodes, and those on the far side of a cut.
+	gone []string
 	// stopped has the guests that went down. Those that HA restarts have a Target or PossibleTargets.
 	stopped map[int]Guest
 }
@@ -138,6 +182,10 @@ func (m *model) predict(loss Loss) Outcome {
 }
 
 func (p *prediction) addReason(text string) { p.Reasons = lists.AppendNew(p.Reasons, text) }
+
+func (o *Outcome) addDoubt(about Aspect, why string) {
+	o.Unknown = lists.AppendNew(o.Unknown, Doubt{about, why})
+}
 
 // interrupts reports whether a node fails or resets itself.
 func (p *prediction) interrupts(node string) bool {

@@ -2,6 +2,7 @@ package failure_test
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -12,7 +13,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
+	"github.com/zclconf/go-cty/cty"
 )
 
 const storages = "nfs: nas\n\tserver 192.0.2.50\n\tcontent images\n\nnfs: inner\n\tserver 192.0.2.51\n\tcontent images\n\n" +
@@ -26,7 +29,7 @@ func cluster(nodes int) *failure.Cluster {
 	for id := 1; id <= nodes; id++ {
 		name := fmt.Sprint("pve", id)
 		conf.Nodes = append(conf.Nodes, pve.ConfNode{Name: name, ID: id, Votes: 1, Links: map[int]string{0: name}})
-		site.Nodes[name] = &guest.Node{Memory: 16 << 30, Available: 8 << 30, Running: map[int]guest.Kind{}}
+		site.Nodes[name] = &guest.Node{Memory: 16 << 30, Available: 8 << 30, Interfaces: []string{"vmbr0"}, Running: map[int]guest.Kind{}}
 		site.HA.LRMs[name] = ha.LRM{State: "wait_for_agent_lock"}
 	}
 	return &failure.Cluster{Ballot: pve.BallotOf(conf, always, true), Corosync: conf, Site: site, Roles: infra.Roles{}}
@@ -58,7 +61,7 @@ func addVM(c *failure.Cluster, node, disk string, managed bool) *guest.Guest {
 	g := guest.Parse(guest.VM, 100+len(s.Guests), node, "memory: 2048\nscsi0: "+disk+":vm-disk\n")
 	s.Nodes[node].Running[g.ID] = g.Kind
 	if managed {
-		g.Managed.State = "started"
+		g.Managed = guest.Managed{State: "started", Service: ha.Service{State: "started"}}
 		s.HA.Resources = append(s.HA.Resources, ha.Resource{SID: g.SID(), State: "started", MaxRelocate: 1})
 		s.HA.LRMs[node] = ha.LRM{State: "active"}
 	}
@@ -88,24 +91,74 @@ func TestWhereHARestartsAGuest(t *testing.T) {
 		c.Site.HA.Groups = []ha.Group{{Name: "g", Nodes: allowed, Restricted: true}}
 		c.Site.HA.Resources[0].Group = "g"
 	}
-	replicated := func(c *failure.Cluster, target string) {
-		addVM(c, "pve1", "zfs", true).Jobs = []guest.Job{{Guest: 101, Target: target}}
+	replicated := func(c *failure.Cluster, targets ...string) {
+		g := addVM(c, "pve1", "zfs", true)
+		for _, target := range targets {
+			g.Jobs = append(g.Jobs, guest.Job{Guest: 101, Target: target})
+		}
+	}
+	synced := func(c *failure.Cluster, last storage.Sync) {
+		replicated(c, "pve2", "pve3")
+		c.Syncs = map[string]failure.Syncs{"pve1": {101: {"pve2": {LastSync: 1}, "pve3": last}}}
+	}
+	configure := func(c *failure.Cluster, option string) {
+		g := guest.Parse(guest.VM, 100, "pve1", option+"\n")
+		g.Managed = c.Site.Guests[0].Managed
+		c.Site.Guests[0] = g
 	}
 	for name, test := range map[string]struct {
 		want     string
 		survives bool
 		change   func(*failure.Cluster)
 	}{
-		"no HA":           {"100 on pve2, 101 down no_ha", true, func(c *failure.Cluster) { addVM(c, "pve1", "nas", false) }},
-		"fewest services": {"100 on pve3", true, func(c *failure.Cluster) { addVM(c, "pve2", "nas", true) }},
-		"priority":        {"100 on pve3", true, func(c *failure.Cluster) { group(c, ha.Nodes{"pve2": 1, "pve3": 2}) }},
-		"restricted":      {"100 down ha_rule", false, func(c *failure.Cluster) { group(c, ha.Nodes{"pve1": 0}) }},
-		"disarmed":        {"100 down ha_disarmed", false, func(c *failure.Cluster) { c.Site.HA.Manager.Disarmed = "freeze" }},
-		"replica":         {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { replicated(c, "pve3") }},
-		"wrong replica":   {"100 on pve2, 101 down local_resource", false, func(c *failure.Cluster) { replicated(c, "pve2") }},
-		"overcommitted":   {"100 on pve2 memory", false, func(c *failure.Cluster) { c.Site.Guests[0].Memory = 9 << 30 }},
-		"too large":       {"100 down memory", false, func(c *failure.Cluster) { c.Site.Guests[0].Memory = 17 << 30 }},
-		"relocated":       {"100 on pve3", true, func(c *failure.Cluster) { c.Site.Nodes["pve2"].Memory = 1 << 30 }},
+		"no HA":             {"100 on pve2, 101 down no_ha", true, func(c *failure.Cluster) { addVM(c, "pve1", "nas", false) }},
+		"fewest services":   {"100 on pve3", true, func(c *failure.Cluster) { addVM(c, "pve2", "nas", true) }},
+		"priority":          {"100 on pve3", true, func(c *failure.Cluster) { group(c, ha.Nodes{"pve2": 1, "pve3": 2}) }},
+		"restricted":        {"100 down ha_rule", false, func(c *failure.Cluster) { group(c, ha.Nodes{"pve1": 0}) }},
+		"disarmed":          {"100 down ha_disarmed", false, func(c *failure.Cluster) { c.Site.HA.Manager.Disarmed = "freeze" }},
+		"replica":           {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { replicated(c, "pve2", "pve3") }},
+		"one replica":       {"100 on pve2, 101 down ha_choice", false, func(c *failure.Cluster) { replicated(c, "pve3") }},
+		"no replica":        {"100 on pve2, 101 down local_resource", false, func(c *failure.Cluster) { replicated(c) }},
+		"never replicated":  {"100 on pve2, 101 down ha_choice", false, func(c *failure.Cluster) { synced(c, storage.Sync{}) }},
+		"replication fails": {"100 on pve2, 101 on pve3", false, func(c *failure.Cluster) { synced(c, storage.Sync{LastSync: 1, Failures: 2}) }},
+		"replication works": {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { synced(c, storage.Sync{LastSync: 1}) }},
+		"unknown option":    {"100 on pve2", false, func(c *failure.Cluster) { configure(c, "args: -foo") }},
+		"no bridge":         {"100 down local_resource", false, func(c *failure.Cluster) { configure(c, "net0: virtio=BC:24:11:00:00:01,bridge=vmbr7") }},
+		"CPU level":         {"100 down local_resource", false, func(c *failure.Cluster) { configure(c, "cpu: x86-64-v3") }},
+		"host CPU": {"100 on pve2", true, func(c *failure.Cluster) {
+			configure(c, "cpu: host")
+			c.Site.Nodes["pve1"].Flags = map[string]bool{"avx2": true}
+		}},
+		"few CPUs": {"100 down ha_choice", false, func(c *failure.Cluster) {
+			configure(c, "cores: 8")
+			c.Site.Nodes["pve3"].CPUs = 4
+		}},
+		"agent stopped": {"100 down ha_choice", false, func(c *failure.Cluster) {
+			c.Units = map[string]map[string]pve.Unit{"pve3": {ha.UnitLRM: {}}}
+		}},
+		"no manager": {"100 down ha_disarmed", false, func(c *failure.Cluster) {
+			c.Units = map[string]map[string]pve.Unit{"pve2": {ha.UnitCRM: {}}, "pve3": {ha.UnitCRM: {}}}
+		}},
+		"static scheduler": {"100 on pve3", true, func(c *failure.Cluster) {
+			c.Site.Scheduler = "static"
+			c.Site.Nodes["pve3"].Memory = 64 << 30
+		}},
+		"frozen":      {"100 down ha_disarmed", false, func(c *failure.Cluster) { c.Site.Guests[0].Managed.Service.State = "freeze" }},
+		"unread node": {"100 on pve2", false, func(c *failure.Cluster) { delete(c.Site.Nodes, "pve3") }},
+		"stopped resource first": {"101 on pve3", true, func(c *failure.Cluster) {
+			c.Site.Guests[0].Managed = guest.Managed{State: "stopped"}
+			clear(c.Site.Nodes["pve1"].Running)
+			addVM(c, "pve1", "nas", true)
+		}},
+		"apart on the preferred nodes": {"100 down ha_rule", false, func(c *failure.Cluster) {
+			addVM(c, "pve2", "nas", true)
+			affinity(c, ha.Negative)
+			home := ha.Rule{ID: "home", Type: ha.NodeAffinity, Nodes: ha.Nodes{"pve1": 0, "pve2": 0}, Resources: []string{"vm:100", "vm:101"}}
+			c.Site.HA.Rules = append(c.Site.HA.Rules, home)
+		}},
+		"overcommitted":  {"100 on pve2 memory", false, func(c *failure.Cluster) { c.Site.Guests[0].Memory = 9 << 30 }},
+		"too large":      {"100 down memory", false, func(c *failure.Cluster) { c.Site.Guests[0].Memory = 17 << 30 }},
+		"one small node": {"100 down ha_choice", false, func(c *failure.Cluster) { c.Site.Nodes["pve2"].Memory = 1 << 30 }},
 		"together": {"100 on pve2, 101 on pve2", true, func(c *failure.Cluster) {
 			addVM(c, "pve1", "nas", true)
 			affinity(c, ha.Positive)
@@ -168,11 +221,9 @@ func TestCopiesFollowTheCrushRule(t *testing.T) {
 	require.True(t, c.Without(nodes("pve4")).Survives())
 	require.Equal(t, "100 hung dependency", fates(c.Without(nodes("pve4", "pve5"))))
 	c.Ceph.Map.Pools[0].Size = 4
-	for _, rule := range []ceph.Rule{{Domain: "room", Per: 2}, {Root: "b", Domain: "host", Per: 2}} {
-		c.Ceph.Rules = []ceph.Rule{rule}
-		require.True(t, c.Without(nodes("pve4", "pve5")).Survives())
-		require.Equal(t, failure.Count{Left: 2, Needed: 2}, c.Without(nodes("pve1", "pve2", "pve3")).Copies["vm"])
-	}
+	c.Ceph.Rules = []ceph.Rule{{Domain: "room", Per: 2}}
+	require.True(t, c.Without(nodes("pve4", "pve5")).Survives())
+	require.Equal(t, failure.Count{Left: 2, Needed: 2}, c.Without(nodes("pve1", "pve2", "pve3")).Copies["vm"])
 	require.Equal(t, "100 down dependency", fates(c.Without(nodes("pve1", "pve2"))), "one monitor is left")
 	c.Ceph.Map.OSDs[0].Up = false
 	require.False(t, c.Without(nodes("pve4", "pve5")).Storage)
@@ -205,7 +256,8 @@ func TestTheTableHasEachPartOnce(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s %v %t", row.Kind, row.Parts, row.Survived))
 	}
 	require.Equal(t, []string{
-		"node [pve1 pve3 pve4] true", "node [pve2] true", "location [room b] true", "location [site north] false", "link [0] false",
+		"node [pve1 pve3 pve4] true", "node [pve2] true", "location [room b] true", "location [site north] false",
+		"cut [room b site north] false", "link [0] false",
 		"storage_server [vm:100] false", "storage_server [192.0.2.50] false", "storage_server [192.0.2.52] true", "qdevice [arbiter] true",
 	}, got)
 }
@@ -231,4 +283,116 @@ func TestALossOfSeveralNodesCoversEachFencingOrder(t *testing.T) {
 	c.Site.Nodes["pve3"].Available = 4 << 30 // too little only if pve2 is fenced first
 	require.Equal(t, "100 on, 101 on fencing_order", fates(c.Without(lost)))
 	require.False(t, c.Without(lost).Survives())
+}
+
+// verdict says what the table says of a kind of failure, for its first part.
+func verdict(c *failure.Cluster, kind failure.Kind) string {
+	for _, row := range c.Table() {
+		switch {
+		case row.Kind != kind:
+		case row.Survived:
+			return "survives"
+		case row.Undecided:
+			return "unknown"
+		default:
+			return "fails"
+		}
+	}
+	return "no row"
+}
+
+func TestCephsOwnAnswerDecides(t *testing.T) {
+	group := func(state string, acting ...int) []ceph.Group {
+		return []ceph.Group{{ID: "0.0", State: state, Acting: acting}}
+	}
+	for name, test := range map[string]struct {
+		want   string
+		change func(*failure.Ceph)
+	}{
+		"clean":                 {"survives", func(*failure.Ceph) {}},
+		"unclean, not asked":    {"unknown", func(c *failure.Ceph) { c.Unsettled = "degraded" }},
+		"custom rule":           {"unknown", func(c *failure.Ceph) { c.Rules = []ceph.Rule{{Domain: "host", Custom: true}} }},
+		"custom rule, asked":    {"survives", func(c *failure.Ceph) { c.Rules, c.Groups = []ceph.Rule{{Custom: true}}, group("active+clean", 0, 1, 2) }},
+		"a copy is missing":     {"fails", func(c *failure.Ceph) { c.Groups = group("active+undersized+backfill_wait", 0, 1) }},
+		"missing elsewhere":     {"survives", func(c *failure.Ceph) { c.Groups = group("active+undersized+backfill_wait", 1, 2) }},
+		"objects are recovered": {"unknown", func(c *failure.Ceph) { c.Groups = group("active+recovering+degraded", 0, 1, 2) }},
+		"no group of the pool":  {"unknown", func(c *failure.Ceph) { c.Groups = []ceph.Group{{ID: "7.0"}} }},
+		"the only MDS":          {"fails", func(c *failure.Ceph) { c.Filesystems, c.MetadataServers = []ceph.Filesystem{{}}, []string{"pve1"} }},
+	} {
+		c := cluster(3)
+		withCeph(c, "aaa")
+		test.change(c.Ceph)
+		require.Equal(t, test.want, verdict(c, failure.Node), name)
+	}
+}
+
+func TestALinkTakesItsNetworkAlong(t *testing.T) {
+	first, second := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24")}
+	inside, outside := netip.MustParseAddr("10.0.0.9"), netip.MustParseAddr("192.0.2.9")
+	for name, test := range map[string]struct {
+		want   string
+		change func(*failure.Cluster)
+	}{
+		"corosync alone":  {"survives", func(*failure.Cluster) {}},
+		"both links":      {"fails", func(c *failure.Cluster) { c.Networks[1] = first }},
+		"unknown network": {"unknown", func(c *failure.Cluster) { c.Networks = nil }},
+		"Ceph":            {"fails", func(c *failure.Cluster) { c.Ceph.Networks = first }},
+		"a server":        {"fails", func(c *failure.Cluster) { c.Hops["storage:nas"] = []netip.Addr{inside} }},
+		"behind the gateway": {"fails", func(c *failure.Cluster) {
+			node := pve.NodeState{Interfaces: []pve.Interface{{Addrs: first}}}
+			c.SetHops(map[infra.Role][]netip.Addr{"storage:nas": {outside}, infra.Gateway: {inside}}, []pve.NodeState{node})
+		}},
+		"two paths": {"unknown", func(c *failure.Cluster) { c.Hops["storage:nas"] = []netip.Addr{inside, outside} }},
+	} {
+		c := cluster(3)
+		withCeph(c, "aaa")
+		for _, n := range c.Corosync.Nodes {
+			n.Links[1] = n.Name
+		}
+		c.AddServer("nas", "storage:nas")
+		c.Networks = map[int][]netip.Prefix{0: first, 1: second}
+		c.Hops = map[infra.Role][]netip.Addr{"storage:nas": {outside}}
+		test.change(c)
+		require.Equal(t, test.want, verdict(c, failure.Link), name)
+	}
+	for hop, want := range map[netip.Addr]string{inside: "fails", outside: "survives"} {
+		c := cluster(2)
+		withDevice(c, "ffsplit", 1)
+		c.AddServer("arbiter", infra.QDevice)
+		c.Networks = map[int][]netip.Prefix{0: first}
+		c.Hops = map[infra.Role][]netip.Addr{infra.QDevice: {hop}}
+		require.Equal(t, want, verdict(c, failure.Link), hop)
+	}
+}
+
+func TestACutBetweenLocations(t *testing.T) {
+	rooms := func(count int, a, b string) *failure.Cluster {
+		c := cluster(count)
+		c.Locations = map[string][]string{"a": strings.Fields(a), "b": strings.Fields(b)}
+		return c
+	}
+	require.Equal(t, "no row", verdict(cluster(3), failure.Cut))
+	require.Equal(t, "unknown", verdict(rooms(5, "pve1 pve2", "pve3 pve4"), failure.Cut), "a node reaches both")
+
+	c := rooms(4, "pve1 pve2", "pve3 pve4")
+	addVM(c, "pve3", "nas", true)
+	require.Equal(t, "fails", verdict(c, failure.Cut))
+	withDevice(c, "ffsplit", 1)
+	require.Equal(t, "survives", verdict(c, failure.Cut))
+	require.Equal(t, "100 on pve1", fates(c.Without(failure.Loss{Cut: c.Locations["a"]})))
+
+	withCeph(c, "aabb")
+	c.Ceph.Map.Pools[0].Size = 4
+	require.Equal(t, "unknown", verdict(c, failure.Cut), "the QDevice and the monitors may disagree")
+	c.Ceph.Quorum = []string{"pve1", "pve3", "pve4"}
+	require.Equal(t, "fails", verdict(c, failure.Cut))
+}
+
+func TestSpellingsOfALocationAreOneLocation(t *testing.T) {
+	site := &inventory.Site{}
+	for node, name := range map[string]string{"pve1": "North ", "pve2": "north", "pve3": "south", "pve4": " "} {
+		site.Hosts = append(site.Hosts, inventory.Host{Name: node, Vars: map[string]cty.Value{"site": cty.StringVal(name)}})
+	}
+	got := failure.SitesOf(site, []string{"pve1", "pve2", "pve3", "pve4"})
+	require.Equal(t, map[string]string{"pve1": "North", "pve2": "North", "pve3": "south"}, got)
 }

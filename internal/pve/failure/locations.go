@@ -4,9 +4,31 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/zclconf/go-cty/cty"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/inventory"
 )
+
+// SitesOf returns the variable "site" of the nodes that have it. Names that differ only in case or spaces get the first spelling.
+func SitesOf(site *inventory.Site, nodes []string) map[string]string {
+	byNode, spellings := map[string]string{}, map[string]string{}
+	for _, node := range nodes {
+		host, _ := site.Host(node)
+		v, set := host.Vars["site"]
+		if !set || !v.IsKnown() || v.IsNull() || v.IsMarked() || v.Type() != cty.String {
+			continue
+		}
+		words := strings.Fields(v.AsString())
+		if key := strings.ToLower(strings.Join(words, "")); key != "" {
+			spellings[key] = cmp.Or(spellings[key], strings.Join(words, " "))
+			byNode[node] = spellings[key]
+		}
+	}
+	return byNode
+}
 
 // SetLocations combines three sources: the CRUSH map, the buckets that the site declares for nodes that are not in that
 // map, and the nodes' variable "site". Both arguments have the nodes by the name of their location.

@@ -8,20 +8,18 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 // model is a cluster with the indexes that all its predictions share.
 type model struct {
 	Cluster
-	nodes   []string
-	running []*guest.Guest
-	// managed are the running HA guests by service ID.
-	managed map[string]*guest.Guest
-	// relocations has max_relocate by service ID.
-	relocations map[string]int
-	ha          *ha.State
-	recovery    ha.Recovery
-	providers   []provider
+	nodes     []string
+	running   []*guest.Guest
+	ha        *ha.State
+	failover  rolling.Failover
+	index     *guest.Index
+	providers []provider
 }
 
 // provider is something that guests or the cluster depend on. One of guest, host and pools is set.
@@ -40,7 +38,7 @@ type provider struct {
 }
 
 func newModel(c Cluster) *model {
-	m := &model{Cluster: c, ha: &ha.State{}, managed: map[string]*guest.Guest{}}
+	m := &model{Cluster: c, ha: &ha.State{}}
 	m.nodes = lists.Map(c.Ballot.Nodes, func(v pve.Voter) string { return v.Name })
 	slices.Sort(m.nodes)
 	if m.Site == nil {
@@ -49,11 +47,13 @@ func newModel(c Cluster) *model {
 	if m.Site.HA != nil {
 		m.ha = m.Site.HA
 	}
-	m.recovery = m.ha.Recovery(m.nodes)
-	m.relocations = map[string]int{}
-	for _, r := range m.ha.Resources {
-		m.relocations[r.SID] = r.MaxRelocate
+	site := *m.Site // with the members of the ballot, which a plan may have changed
+	site.Members = &pve.Members{Cluster: &pve.MemberCluster{}}
+	for _, v := range c.Ballot.Nodes {
+		site.Members.Nodes = append(site.Members.Nodes, pve.Member{Name: v.Name, Online: v.Online})
 	}
+	m.failover = rolling.NewFailover(&site)
+	m.index = site.Index()
 	online := onlineNodes(c.Ballot)
 	for i := range m.Site.Guests {
 		g := &m.Site.Guests[i]
@@ -63,9 +63,6 @@ func newModel(c Cluster) *model {
 			continue
 		}
 		m.running = append(m.running, g)
-		if g.ByHA() {
-			m.managed[g.SID()] = g
-		}
 	}
 	m.addProviders()
 	return m

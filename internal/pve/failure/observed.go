@@ -37,12 +37,21 @@ func Observed(members []pve.NodeState, site *guest.Site, own *ceph.Cluster) Clus
 	if c.Corosync == nil {
 		c.Ballot.Nodes = lists.Map(site.Names(), func(name string) pve.Voter { return pve.Voter{Name: name, Votes: 1, Online: true} })
 	} else {
+		c.Networks = linkNetworks(c.Corosync, members)
 		for _, dead := range pve.DeadLinks(c.Corosync, pve.Witnesses(members)) {
 			c.DeadLinks[dead.Node] = append(c.DeadLinks[dead.Node], dead.Link)
 		}
 	}
+	c.Units = map[string]map[string]pve.Unit{}
+	for _, s := range members {
+		c.Units[s.Hostname] = s.Units
+	}
 	if own != nil {
 		c.Ceph = &Ceph{Monitors: own.Status.MonMap.NumMons, Map: *own.Map, Rules: own.Rules, Filesystems: own.Filesystems}
+		c.Ceph.Unsettled = own.Status.Clean()
+		if own.Conf != nil {
+			c.Ceph.Networks = ceph.Networks(own.Conf.PublicNetwork + "," + own.Conf.ClusterNetwork)
+		}
 		c.Ceph.Quorum = lists.Map(own.Status.QuorumNames, func(id string) string { return nodeOfDaemon(own.Conf, "mon", id, site) })
 		c.Ceph.MetadataServers = lists.Map(own.Conf.Daemons("mds"), func(id string) string { return nodeOfDaemon(own.Conf, "mds", id, site) })
 	}

@@ -26,6 +26,10 @@ func (p *prediction) settleQuorum() {
 		p.countVotes(partitions) // a node that has reset itself may have run the QDevice
 		p.addReason("the QDevice goes down with " + arbiter)
 	}
+	p.gone = p.loss.Nodes
+	if len(p.loss.Cut) > 0 && p.Quorum {
+		p.gone = lists.Filter(p.nodes, func(node string) bool { return !slices.Contains(p.quorate, node) })
+	}
 	switch {
 	case len(partitions) == 0:
 		p.addReason("no node is left")
@@ -37,7 +41,7 @@ func (p *prediction) settleQuorum() {
 		p.addReason("split brain: with two_node, each node keeps quorum alone, and HA may start guests twice")
 	case p.Quorum:
 		p.addReason("the cluster splits, and quorum stays with " + humanize.Few(p.quorate, 5))
-	default:
+	case len(p.loss.Cut) == 0:
 		p.addReason("no other link connects all nodes")
 	}
 	if !p.Votes.Holds() {
@@ -98,7 +102,7 @@ func (p *prediction) partitions() (all [][]string) {
 
 func (p *prediction) connected(a, b string) bool {
 	if len(p.loss.Links) == 0 {
-		return true
+		return slices.Contains(p.loss.Cut, a) == slices.Contains(p.loss.Cut, b)
 	}
 	one, _ := p.Corosync.Node(a)
 	other, _ := p.Corosync.Node(b)

@@ -2,19 +2,19 @@ package failure
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
 // recoverGuests decides about each guest that stops, as if all servers were available.
 func (p *prediction) recoverGuests() {
-	waiting := map[string]*guest.Guest{}
+	var waiting []*guest.Guest
 	for _, g := range p.running {
-		switch {
+		switch state := g.Managed.Service.State; {
 		case !p.stops(g):
 		case slices.Contains(p.loss.Guests, g.ID):
 			p.stopped[g.ID] = affected(g, Failed, "the failed server")
@@ -26,164 +26,126 @@ func (p *prediction) recoverGuests() {
 			p.stopped[g.ID] = affected(g, NoQuorum, "no quorum")
 		case p.ha.Manager != nil && p.ha.Manager.Disarmed != "":
 			p.stopped[g.ID] = affected(g, Disarmed, "HA is disarmed")
+		case state == "freeze", state == "error":
+			p.stopped[g.ID] = affected(g, Disarmed, "HA does not recover a resource in the state "+state)
+		case !slices.ContainsFunc(p.quorate, func(node string) bool { return p.runs(ha.UnitCRM, node) }):
+			p.stopped[g.ID] = affected(g, Disarmed, ha.UnitCRM+" runs on no remaining node")
 		default:
-			waiting[g.SID()] = g
+			waiting = append(waiting, g)
 		}
 	}
 	if len(waiting) > 0 {
-		sids := slices.Sorted(maps.Keys(waiting)) // the HA manager's order within a round
-		p.recoverInEachOrder(lists.Map(sids, func(sid string) *guest.Guest { return waiting[sid] }))
+		p.recoverInEachOrder(waiting)
 	}
+}
+
+// runs is false only for a service that is known to be stopped.
+func (m *model) runs(unit, node string) bool {
+	state, known := m.Units[node][unit]
+	return !known || state.Running()
 }
 
 // recoverInEachOrder covers the timing of a loss of several nodes: HA recovers a node's guests when that node's lock expires.
 func (p *prediction) recoverInEachOrder(waiting []*guest.Guest) {
-	var nodes, untried []string
-	for _, g := range waiting {
-		nodes = lists.AppendNew(nodes, g.Node)
+	manager := cmp.Or(p.ha.Manager, &ha.Manager{})
+	online := lists.Filter(p.quorate, func(node string) bool {
+		return manager.Nodes[node] != "maintenance" && !slices.Contains(manager.Maintenance, node)
+	})
+	var nodes, sids []string
+	place := map[string]int{}
+	for _, g := range p.Site.Guests { // HA also recovers stopped resources, which changes its later choices
+		if p.interrupts(g.Node) && (g.Managed.State == "started" || g.Managed.State == "stopped") {
+			nodes = lists.AppendNew(nodes, g.Node)
+			sids = append(sids, g.SID())
+			place[g.SID()] = slices.Index(nodes, g.Node)
+		}
 	}
+	starts := map[int]Guest{}
 	fates := map[int][]Guest{}
+	untried := map[int][]string{}
 	for _, rounds := range fencingOrders(len(nodes)) {
-		byRound := func(a, b *guest.Guest) int {
-			return rounds[slices.Index(nodes, a.Node)] - rounds[slices.Index(nodes, b.Node)]
-		}
-		s := p.newScheduler()
-		for _, g := range slices.SortedStableFunc(slices.Values(waiting), byRound) {
-			fates[g.ID] = append(fates[g.ID], s.recoverGuest(g))
-		}
-		if len(nodes) > mostOrderedNodes {
-			untried = s.online
+		slices.SortFunc(sids, func(a, b string) int { return cmp.Or(rounds[place[a]]-rounds[place[b]], cmp.Compare(a, b)) })
+		recovered := p.failover.Recover(sids, online)
+		taken := map[string]int64{}
+		for _, g := range waiting {
+			r := recovered[g.SID()]
+			if _, judged := starts[g.ID]; !judged && r.Target != "" {
+				starts[g.ID] = p.judgeChoices(g, r.Choices)
+			}
+			fates[g.ID] = append(fates[g.ID], p.fateOf(g, r, starts[g.ID], taken))
+			if len(nodes) > mostOrderedNodes {
+				untried[g.ID] = r.Choices
+			}
 		}
 	}
 	for id, all := range fates {
-		p.stopped[id] = mergeFates(all, untried)
+		p.stopped[id] = mergeFates(all, untried[id])
 	}
 }
 
-// scheduler is the HA manager's view of the nodes that can take guests. Its lists have the order of online.
-type scheduler struct {
-	*prediction
-	online []string
-	guests []int
-	usage  []ha.Usage
-	// taken is the memory of the guests that have restarted on each node.
-	taken map[string]int64
-	// assigned has the node of each recovered guest, whether or not it starts there.
-	assigned map[string]string
+// judgeChoices returns a guest with a cause if it cannot start on one of the nodes. HA checks neither disks nor hardware.
+func (p *prediction) judgeChoices(g *guest.Guest, choices []string) Guest {
+	judged := lists.Map(choices, func(node string) Guest { return p.judgeStart(g, node) })
+	failed := lists.Filter(judged, func(start Guest) bool { return start.Cause != "" })
+	switch len(failed) {
+	case 0:
+		return judged[0]
+	case len(judged):
+		return failed[0]
+	}
+	return affected(g, Choice, "HA may choose a node where it cannot start: "+failed[0].Why)
 }
 
-func (p *prediction) newScheduler() *scheduler {
-	s := &scheduler{prediction: p, taken: map[string]int64{}, assigned: map[string]string{}}
-	manager := cmp.Or(p.ha.Manager, &ha.Manager{})
-	s.online = lists.Filter(p.quorate, func(node string) bool {
-		return manager.Nodes[node] != "maintenance" && !slices.Contains(manager.Maintenance, node)
-	})
-	s.guests = make([]int, len(s.online))
-	s.usage = lists.Map(s.online, func(node string) ha.Usage { return ha.Usage{Max: p.ha.NodeUsage[node].Max} })
-	master := cmp.Or(p.Site.Nodes[manager.Master], &guest.Node{})
-	countsAll := ha.CountsAllGuests.In(map[string]string{ha.Package: master.HAManager})
-	for _, g := range p.running {
-		if countsAll || g.ByHA() {
-			s.addLoad(g, g.Node)
-		}
+func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
+	why, certain := p.index.StartObstacle(*g, node)
+	n := cmp.Or(p.Site.Nodes[node], &guest.Node{})
+	replicated := p.Syncs != nil && slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == node || j.Source == node })
+	sync := p.Syncs[g.Node][g.ID][node]
+	switch {
+	case certain:
+		return affected(g, LocalPart, why)
+	case replicated && sync.LastSync == 0:
+		return affected(g, LocalPart, "no replication to "+node+" is known to have succeeded")
+	case !p.runs(ha.UnitLRM, node):
+		return affected(g, Disarmed, ha.UnitLRM+" does not run on "+node)
+	case g.Kind == guest.VM && n.Memory > 0 && g.Memory > n.Memory+n.Swap:
+		return affected(g, NoMemory, "larger than the memory of "+node)
+	case why != "":
+		p.addDoubt(OfGuests, g.SID()+": "+why)
+	case replicated && sync.Failures > 0:
+		p.addDoubt(OfGuests, g.SID()+": its replication to "+node+" fails, so the replica may be incomplete")
+	case n.Memory == 0:
+		p.addDoubt(OfGuests, node+" could not be read")
 	}
-	if p.Site.Scheduler == "dynamic" {
-		s.usage = lists.Map(s.online, func(node string) ha.Usage { return p.ha.NodeUsage[node] })
-	}
-	return s
+	return affected(g, "", "")
 }
 
-func (s *scheduler) limits(g *guest.Guest) ha.Load {
-	return ha.Load{CPUs: cmp.Or(s.ha.GuestUsage[g.ID].Max.CPUs, float64(g.Cores)), Memory: float64(g.Memory)}
-}
-
-func (s *scheduler) addLoad(g *guest.Guest, node string) {
-	if i, online := slices.BinarySearch(s.online, node); online {
-		load := s.limits(g)
-		s.guests[i]++
-		s.usage[i].Used.CPUs += load.CPUs
-		s.usage[i].Used.Memory += load.Memory
+// fateOf adds a guest's memory to what the earlier guests have taken of its target. A VM's memory counts in full. A
+// container's memory is only a limit, so its present use counts. The kernel overcommits: a guest that does not fit still starts.
+func (p *prediction) fateOf(g *guest.Guest, r rolling.Recovery, start Guest, taken map[string]int64) Guest {
+	switch {
+	case r.Unknown:
+		p.addDoubt(OfGuests, g.SID()+": "+r.Why)
+		start = affected(g, "", "")
+		start.PossibleTargets = p.quorate
+		return start
+	case r.Target == "":
+		return affected(g, NoTarget, r.Why)
+	case start.Cause != "":
+		return start
 	}
-}
-
-func (s *scheduler) nodeOf(sid string) string {
-	if g := s.managed[sid]; g != nil && !s.stops(g) {
-		return g.Node
-	}
-	return s.assigned[sid]
-}
-
-// targets returns the nodes that the rules allow, in the order of the scheduler's preference.
-func (s *scheduler) targets(g *guest.Guest) (nodes []string, why string) {
-	if len(s.online) == 0 {
-		return nil, "all remaining nodes are in maintenance"
-	}
-	nodes, why = s.recovery.TargetsAmong(g.SID(), s.online, s.nodeOf)
-	for _, partner := range s.recovery.Partners(g.SID()) {
-		if node := s.nodeOf(partner); slices.Contains(nodes, node) {
-			return []string{node}, ""
-		}
-	}
-	scores := lists.Map(s.guests, func(count int) float64 { return -float64(count) })
-	if s.Site.Scheduler == "static" || s.Site.Scheduler == "dynamic" {
-		scores = ha.Scores(s.usage, s.limits(g))
-	}
-	score := func(node string) float64 {
-		i, _ := slices.BinarySearch(s.online, node)
-		return scores[i]
-	}
-	slices.SortStableFunc(nodes, func(a, b string) int { return cmp.Compare(score(b), score(a)) })
-	return nodes, why
-}
-
-// recoverGuest follows the HA manager, which checks neither disks nor memory. After a failed start it tries
-// max_relocate further nodes, but a guest cannot migrate away from a node that lacks its disks.
-func (s *scheduler) recoverGuest(g *guest.Guest) Guest {
-	targets, why := s.targets(g)
-	if len(targets) == 0 {
-		return affected(g, NoTarget, why)
-	}
-	s.assigned[g.SID()] = targets[0]
-	s.addLoad(g, targets[0])
-	failover := guest.Failover{Storages: s.Site.Storages, Jobs: g.Jobs, Mappings: s.Site.Mappings}
-	disksOnly := guest.Guest{ID: g.ID, Node: g.Node, Volumes: g.Volumes}
-	var failed Guest
-	for attempt, node := range targets {
-		if attempt > s.relocations[g.SID()] {
-			break
-		}
-		n := cmp.Or(s.Site.Nodes[node], &guest.Node{})
-		switch why := failover.Obstacle(*g, node); {
-		case why != "" && failover.Obstacle(disksOnly, node) != "":
-			return affected(g, LocalPart, why)
-		case why != "":
-			failed = affected(g, LocalPart, why)
-		case g.Kind == guest.VM && n.Memory > 0 && g.Memory > n.Memory+n.Swap:
-			failed = affected(g, NoMemory, "larger than the memory of "+node)
-		default:
-			return s.startGuest(g, node, n)
-		}
-	}
-	return failed
-}
-
-// startGuest counts a VM's memory in full. A container's memory is only a limit, so its present use counts.
-// The kernel overcommits: a guest that does not fit still starts.
-func (s *scheduler) startGuest(g *guest.Guest, node string, n *guest.Node) Guest {
-	started := affected(g, "", "")
-	started.Target = node
-	s.assigned[started.SID] = node
+	start.Target = r.Target
 	need := g.Memory
 	if g.Kind == guest.CT {
-		need = cmp.Or(int64(s.ha.GuestUsage[g.ID].Used.Memory), need)
+		need = cmp.Or(int64(p.ha.GuestUsage[g.ID].Used.Memory), need)
 	}
-	s.taken[node] += need
-	switch {
-	case n.Memory > 0 && s.taken[node] > n.Available:
-		started.Cause = NoMemory
-		started.Why = node + " lacks the free memory, and may kill guests"
+	taken[r.Target] += need
+	switch n := p.Site.Nodes[r.Target]; {
+	case n != nil && n.Memory > 0 && taken[r.Target] > n.Available:
+		start.Cause = NoMemory
+		start.Why = r.Target + " lacks the free memory, and may kill guests"
 	case len(g.Jobs) > 0:
-		started.Why = "from the last replica"
+		start.Why = "from the last replica"
 	}
-	return started
+	return start
 }

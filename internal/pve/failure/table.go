@@ -17,16 +17,19 @@ type Kind string
 const (
 	Node          Kind = "node"
 	Location      Kind = "location"
+	Cut           Kind = "cut"
 	Link          Kind = "link"
 	StorageServer Kind = "storage_server"
 	QDevice       Kind = "qdevice"
 )
 
-// Row is the outcome of losing any one of its parts.
+// Row is the outcome of losing any one of its parts. The parts of a cut are the locations between which a line fails.
 type Row struct {
 	Kind     Kind     `json:"kind"`
 	Parts    []string `json:"parts"`
 	Survived bool     `json:"survives"`
+	// Undecided says that only what is unknown keeps the failure from being survived.
+	Undecided bool `json:"undecided,omitempty"`
 	// Standalone says that the node is in no cluster, so quorum does not apply.
 	Standalone bool `json:"standalone,omitempty"`
 	Outcome
@@ -35,37 +38,42 @@ type Row struct {
 // Table predicts each single failure. Parts of one kind with the same outcome share a row.
 func (c Cluster) Table() (rows []Row) {
 	m := newModel(c)
-	add := func(kind Kind, part string, loss Loss) {
-		o := m.predict(loss)
+	add := func(kind Kind, o Outcome, parts ...string) {
 		o.Monitors = Count{} // the reasons have the counts that fall short
 		o.Copies = nil
 		i := slices.IndexFunc(rows, func(r Row) bool { return r.Kind == kind && reflect.DeepEqual(r.Outcome, o) })
 		if i < 0 {
-			rows = append(rows, Row{Kind: kind, Parts: []string{part}, Survived: o.Survives(), Standalone: c.Corosync == nil, Outcome: o})
+			rows = append(rows, Row{
+				Kind: kind, Parts: parts, Survived: o.Survives(), Undecided: o.mayHold() && !o.Survives(), Standalone: c.Corosync == nil, Outcome: o,
+			})
 		} else {
-			rows[i].Parts = append(rows[i].Parts, part)
+			rows[i].Parts = append(rows[i].Parts, parts...)
 		}
 	}
 	for _, node := range onlineNodes(c.Ballot) {
-		add(Node, node, Loss{Nodes: []string{node}})
+		add(Node, m.predict(Loss{Nodes: []string{node}}), node)
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.Locations)) {
-		add(Location, name, Loss{Nodes: c.Locations[name]})
+	locations := slices.Sorted(maps.Keys(c.Locations))
+	for _, name := range locations {
+		add(Location, m.predict(Loss{Nodes: c.Locations[name]}), name)
+	}
+	if len(locations) > 1 {
+		add(Cut, m.withCut(), locations...)
 	}
 	for _, link := range c.links() {
-		add(Link, strconv.Itoa(link), Loss{Links: []int{link}})
+		add(Link, m.withoutNetwork(link), strconv.Itoa(link))
 	}
 	for _, s := range m.providers {
 		switch {
 		case len(s.storages)+len(s.toStart) == 0:
 		case s.guest != nil:
-			add(StorageServer, s.guest.SID(), Loss{Guests: []int{s.guest.ID}})
+			add(StorageServer, m.predict(Loss{Guests: []int{s.guest.ID}}), s.guest.SID())
 		case s.host != "" && !slices.Contains(m.nodes, s.host):
-			add(StorageServer, s.host, Loss{Servers: []string{s.host}})
+			add(StorageServer, m.predict(Loss{Servers: []string{s.host}}), s.host)
 		}
 	}
 	if c.Corosync != nil && c.Corosync.Device != nil {
-		add(QDevice, c.Corosync.Device.Host, Loss{QDevice: true})
+		add(QDevice, m.predict(Loss{QDevice: true}), c.Corosync.Device.Host)
 	}
 	return rows
 }
@@ -93,16 +101,10 @@ type Forecast struct {
 func (c Cluster) Forecast() Forecast {
 	notes := []string{"pxrun cannot see shared switches, cables or power, or redundancy inside a server."}
 	if len(c.links()) > 0 {
-		notes = append(notes, "A link's row assumes that only corosync uses its network.")
+		notes = append(notes, "A link's row is the loss of its whole network. Networks without a link have no row.")
 	}
 	if len(c.Locations) > 0 {
 		notes = append(notes, c.locationNotes()...)
-	}
-	unread := lists.Filter(onlineNodes(c.Ballot), func(node string) bool {
-		return c.Site != nil && (c.Site.Nodes[node] == nil || c.Site.Nodes[node].Memory == 0)
-	})
-	if len(unread) > 0 {
-		notes = append(notes, "The free memory of "+humanize.Few(unread, 5)+" is unknown, and is assumed to suffice.")
 	}
 	return Forecast{Failures: c.Table(), FailureNotes: notes}
 }

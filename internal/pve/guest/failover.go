@@ -125,14 +125,51 @@ func (f *Failover) gapsOf(g Guest, recovery ha.Recovery, nodes []string) (gaps [
 	return gaps
 }
 
-// Obstacle returns why a guest of a failed node cannot start on a target, or "".
-func (f *Failover) Obstacle(g Guest, target string) string {
-	for _, need := range f.requirements(g, []string{target}) {
-		if !slices.Contains(need.nodes, target) {
-			return need.why
+// StartObstacle applies the checks of a migration to a guest of a failed node, which starts anew on the target and
+// can take nothing along. Only enabled jobs count as replicas. why is empty if the guest can start, and certain is
+// false if pxrun cannot tell.
+func (x *Index) StartObstacle(g Guest, target string) (why string, certain bool) {
+	g.Volumes = lists.Filter(g.Volumes, func(v Volume) bool { return !v.Unused && !v.Detached })
+	g.Devices = lists.Filter(g.Devices, deviceKey.MatchString)
+	g.Ties = lists.Filter(g.Ties, func(t Tie) bool { return t.need != needStop && t.need != needCPUDesign })
+	g.Jobs = lists.Map((&Failover{Jobs: g.Jobs}).replicas(g), func(node string) Job { return Job{Target: node} })
+	d := decision{s: x.site, x: x, g: g, to: target, o: Options{LocalDisks: true}, m: &Move{}}
+	d.devices()
+	d.volumes()
+	if v, found := lists.Find(d.m.New, func(v Volume) bool { return !v.CloudInit }); found { // a start creates a cloud-init drive
+		return "a disk on the local storage " + v.Storage + " has no replica on " + target, true
+	}
+	d.running = true
+	d.ties()
+	from, to := x.site.Nodes[g.Node], x.site.Nodes[target]
+	if from != nil && to != nil && to.Interfaces != nil { // a plan knows only the memory of the nodes
+		d.freshHardware(from, to)
+	}
+	for _, r := range d.m.Reasons {
+		switch r.Code {
+		case HasSnapshot, HasClones, ForeignVolume: // these only prevent a copy
+		case UnknownOption, StateUnknown, PrivateBridge:
+			why = r.Saw
+		default:
+			return r.Saw, r.Code != TargetLacks || to == nil || to.FilesErr == nil
 		}
 	}
-	return ""
+	return why, false
+}
+
+// freshHardware is hardware for a guest that boots on the target, where "cpu: host" takes whatever the target has.
+func (d *decision) freshHardware(from, to *Node) {
+	d.bridges(to)
+	d.machine(from, to)
+	d.checkPrivateBridges(from, to)
+	if d.g.Kind != VM || d.g.CPU == "host" || d.g.CPU == "max" {
+		return
+	}
+	if why := d.processor(from, to); why != "" {
+		d.no(CPUDiffers, why, "", "", "")
+	} else if flag := lostFlag(from, to); flag != "" && namedModel(d.g.CPU) {
+		d.no(StateUnknown, fmt.Sprintf("%s lacks CPU flags such as %s, which the type %s may need", d.to, flag, d.g.CPU), "", "", "")
+	}
 }
 
 // requirement is something that a guest needs to start, and the nodes that have it.

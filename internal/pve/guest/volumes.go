@@ -254,13 +254,7 @@ func (d *decision) hardware() {
 		d.no(StateUnknown, to.Err.Error(), "the hardware details of "+d.to, "ssh "+d.to, "")
 		return
 	}
-	for _, bridge := range d.g.Bridges {
-		if !slices.Contains(to.Interfaces, bridge) {
-			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "all bridges that the guest's network devices use",
-				"ip link show "+bridge,
-				"create the bridge").orElsewhere()
-		}
-	}
+	d.bridges(to)
 	capacity := max(to.Memory-to.Kept, d.o.Allowance)
 	if free := capacity - d.committed(d.to) - d.o.Promised; d.g.Memory > free && !d.o.Overcommit {
 		d.no(MemoryShort, fmt.Sprintf("%s has only %s of its %s of memory available, and the guest needs %s more", d.to, FormatBytes(max(free, 0)), FormatBytes(capacity),
@@ -285,6 +279,16 @@ func (d *decision) hardware() {
 	} else if namedModel(d.g.CPU) {
 		if flag := lostFlag(from, to); flag != "" {
 			d.note(CPUDiffers, fmt.Sprintf("%s lacks CPU flags such as %s: the migration fails if the type %s needs one", d.to, flag, d.g.CPU))
+		}
+	}
+}
+
+func (d *decision) bridges(to *Node) {
+	for _, bridge := range d.g.Bridges {
+		if !slices.Contains(to.Interfaces, bridge) {
+			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "all bridges that the guest's network devices use",
+				"ip link show "+bridge,
+				"create the bridge").orElsewhere()
 		}
 	}
 }

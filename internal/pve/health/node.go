@@ -1,7 +1,6 @@
 package health
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,8 +10,10 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
 )
 
@@ -181,24 +182,25 @@ func (r *Report) replication(n Node) {
 	if err != nil {
 		return
 	}
-	var guests map[string]map[string]struct {
-		FailCount int    `json:"fail_count"`
-		Error     string `json:"error"`
-	}
-	if json.Unmarshal([]byte(text), &guests) != nil {
+	guests, err := storage.ParseSyncs([]byte(text))
+	if err != nil {
 		return
 	}
+	if r.Syncs == nil {
+		r.Syncs = map[string]failure.Syncs{}
+	}
+	r.Syncs[n.Host] = guests
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {
 		f := pve.Finding{
-			Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: guest, Look: "pvesr status",
+			Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: strconv.Itoa(guest), Look: "pvesr status",
 			Remedy: "fix the cause; an enabled job is retried within 30 minutes. To retry now, use pvesr schedule-now",
 		}
 		var saw, targets []string
 		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
-			if state := guests[guest][target]; state.FailCount > 0 {
-				targets = append(targets, strings.TrimPrefix(target, "local/"))
-				saw = append(saw, fmt.Sprintf("replication of guest %s to %s has failed %d times: %s",
-					guest, target, state.FailCount, state.Error))
+			if state := guests[guest][target]; state.Failures > 0 {
+				targets = append(targets, target)
+				saw = append(saw, fmt.Sprintf("replication of guest %d to local/%s has failed %d times: %s",
+					guest, target, state.Failures, state.Error))
 			}
 		}
 		off := r.Offline(targets...)

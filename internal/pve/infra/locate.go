@@ -172,6 +172,23 @@ func (l Location) isNamedBy(s config.Section) bool {
 	return s.Values["server"] == l.host || s.Values["portal"] == l.host
 }
 
+// FirstHops returns, for the QDevice, the gateway and each storage, the addresses to which the nodes send its packets: those of the
+// servers, or of the routers on the way. A name that does not resolve has the zero address.
+func FirstHops(site *guest.Site, locations []Location) map[Role][]netip.Addr {
+	hops := map[Role][]netip.Addr{}
+	for _, l := range locations {
+		isRouter := func(r Location) bool { return r.routed && r.node == l.node && r.kind == l.kind && r.host == l.host }
+		wanted := slices.Contains([]string{string(QDevice), string(Gateway), serverKind, mountKind, targetKind, monitorKind}, l.kind)
+		if !wanted || !l.routed && slices.ContainsFunc(locations, isRouter) {
+			continue
+		}
+		for _, role := range l.roles(site) {
+			hops[role] = lists.AppendNew(hops[role], l.address)
+		}
+	}
+	return hops
+}
+
 // Find returns the running guests at the locations. byName says that pxrun reaches the nodes by their host names.
 func Find(site *guest.Site, locations []Location, byName bool) Roles {
 	found := Roles{}

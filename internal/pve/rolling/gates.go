@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -92,10 +91,10 @@ func (m *sim) votes(set []int) Votes {
 	}
 	ballot := m.s.Ballot
 	ballot.DeviceOnline = ballot.DeviceOnline || m.arbiterBack
-	loss := failure.Loss{Nodes: m.without(set), QDevice: m.lostArbiter() != ""}
-	count := failure.VotesWithout(ballot, loss)
-	v := Votes{Left: count.Left, Needed: count.Needed}
-	if ballot.DeviceOnline && !loss.QDevice && v.Left > 0 {
+	ballot = ballot.Without(m.without(set)...)
+	ballot.DeviceOnline = ballot.DeviceOnline && m.lostArbiter() == ""
+	v := Votes{Left: ballot.Total(), Needed: ballot.Quorum()}
+	if ballot.DeviceOnline && v.Left > 0 {
 		v.Device = ballot.Device
 	}
 	return v
@@ -189,9 +188,8 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 	block := func(saw, want, look string) *Block {
 		return &Block{Gate: CephGate, Saw: saw, Want: want, Look: look, Fix: "wait, or repair Ceph first"}
 	}
-	monitors := (&failure.Ceph{Monitors: len(c.Monitors), Quorum: c.Quorum}).MonitorsWithout(m.without(set))
-	left, needed := monitors.Left, monitors.Needed
-	if !monitors.Holds() {
+	left, needed := ceph.MonitorsWithout(len(c.Monitors), c.Quorum, m.without(set))
+	if left < needed {
 		return "", block(fmt.Sprintf("without %s, only %d of %d monitors would be left, %d short", names, left, len(c.Monitors), needed-left), fmt.Sprintf("%d monitors", needed), "ceph quorum_status")
 	}
 	said = fmt.Sprintf("%d of %d monitors left", left, len(c.Monitors))

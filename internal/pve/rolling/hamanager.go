@@ -150,12 +150,7 @@ func (p *placement) choose(m *sim, i, home int) (at int, why string) {
 	if home >= 0 && !p.failback[sid] && p.allowed(m, sid, now) && stays {
 		return now, "its failback is off"
 	}
-	homes, bound := p.homes[sid]
-	c := candidates{homes: homes, bound: bound, strict: p.strict[sid], avoid: avoid, most: -1}
-	top, some := c.top(m)
-	// Companions on nodes that are ruled out do not count (pve-ha-manager 5.2.0, apply_positive_resource_affinity).
-	maps.DeleteFunc(beside, func(at, _ int) bool { return !c.good(m, at, top) })
-	c.most = majority(beside)
+	c, top, some := p.candidates(m, sid, beside, avoid)
 	if home >= 0 && c.good(m, home, top) {
 		return home, "the HA manager migrates it back"
 	}
@@ -175,6 +170,17 @@ func (p *placement) choose(m *sim, i, home int) (at int, why string) {
 		return now, "it is on the HA manager's preferred node"
 	}
 	return at, c.reason(top, m.criterion())
+}
+
+// candidates applies the rules to a service with these neighbours. top and some are the results of candidates.top.
+func (p *placement) candidates(m *sim, sid string, beside map[int]int, avoid map[int]bool) (c candidates, top int, some bool) {
+	homes, bound := p.homes[sid]
+	c = candidates{homes: homes, bound: bound, strict: p.strict[sid], avoid: avoid, most: -1}
+	top, some = c.top(m)
+	// Companions on nodes that are ruled out do not count (pve-ha-manager 5.2.0, apply_positive_resource_affinity).
+	maps.DeleteFunc(beside, func(at, _ int) bool { return !c.good(m, at, top) })
+	c.most = majority(beside)
+	return c, top, some
 }
 
 // allowed reports whether a service may be on a node at all.

@@ -73,7 +73,7 @@ func guestFix(cause failure.Cause) string {
 		return "add an HA group or rule that prefers nodes with the guests' disks and enough memory"
 	case failure.NoTarget:
 		return "allow nodes of another location in the HA group or rule"
-	case failure.LocalPart:
+	case failure.LocalPart, failure.Choice:
 		return "make the guests' disks and devices available at another location"
 	default:
 		return "use a storage or server that does not depend on one node or location"

@@ -60,6 +60,7 @@ func (l *Layout) SetHA(s *ha.State) {
 
 // AddOSD gives a node another OSD.
 func (l *Layout) AddOSD(node, class string) {
+	l.ceph.Unsettled = "" // the new OSD may provide the missing place
 	id := 0
 	for _, o := range l.ceph.Map.OSDs {
 		id = max(id, o.ID+1)
@@ -110,7 +111,18 @@ func (l *Layout) settleCeph() {
 		}
 		return ceph.OSD{ID: o.ID, Up: true, In: true, Host: o.Host, NodeName: o.NodeName, Class: o.Class, Above: above}
 	})
+	if l.Stretch {
+		l.stretchPools()
+	}
 	l.cluster.Ceph = &l.ceph
+}
+
+// stretchPools gives all pools what stretch mode requires: two copies in each of two locations.
+func (l *Layout) stretchPools() {
+	kind, _ := lists.Find(l.Locations.Kinds(), func(kind string) bool { return kind != siteKind })
+	for _, pool := range slices.Clone(l.ceph.Map.Pools) {
+		l.SetPool(ceph.Pool{Name: pool.Name, Size: 4, MinSize: 2}, ceph.Rule{Name: "stretch mode", Domain: kind, Per: 2})
+	}
 }
 
 // settleGuests starts the guests that HA will start, and charges the VMs that do not run yet to their node's memory.
@@ -123,7 +135,7 @@ func (l *Layout) settleGuests(states []pve.NodeState, runningNow map[int]bool) {
 	for i := range site.Guests {
 		g := &site.Guests[i]
 		resource, _ := site.HA.Resource(g.SID())
-		g.Managed = guest.Managed{State: resource.State}
+		g.Managed = guest.Managed{State: resource.State, Service: ha.Service{State: resource.State}}
 		node := site.Nodes[g.Node]
 		runs := resource.State == "started" || g.Status == "running"
 		if node == nil || !runs {

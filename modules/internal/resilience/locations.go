@@ -8,7 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/zclconf/go-cty/cty"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 )
 
 // Locations are the CRUSH buckets of the nodes: by kind, such as "datacenter", and then by node.
@@ -32,14 +32,7 @@ func LocationsOf(t module.Target, crush *ceph.OSDMap) Locations {
 			}
 		}
 	}
-	for _, node := range t.Cluster().Nodes {
-		host, _ := t.Site().Host(node)
-		v, set := host.Vars[siteKind]
-		plain := set && v.IsKnown() && !v.IsNull() && !v.IsMarked()
-		if plain && v.Type() == cty.String && v.AsString() != "" {
-			l.Place(siteKind, map[string]string{node: v.AsString()})
-		}
-	}
+	l.Place(siteKind, failure.SitesOf(t.Site(), t.Cluster().Nodes))
 	if declarer, ok := t.(depends.Declarer); ok {
 		for _, args := range declarer.Declarations("", isLocator) {
 			l.Place(args.(locator).Locations())

@@ -102,7 +102,12 @@ func (l *Layout) addCeph(c *ceph.Cluster) {
 		l.Monitors[cmp.Or(node, id)] = true
 	}
 	if c.Answers {
-		l.ceph.Map = ceph.OSDMap{OSDs: slices.Clone(c.Map.OSDs), Buckets: c.Map.Buckets, Pools: c.Map.Pools}
+		weighted := lists.Filter(c.Map.OSDs, func(o ceph.OSD) bool { return o.Weight > 0 }) // the others get no data
+		l.ceph.Map = ceph.OSDMap{OSDs: weighted, Buckets: c.Map.Buckets, Pools: c.Map.Pools}
+		l.Stretch = c.Map.Stretch
+		if c.Status.OSDs.Up == c.Status.OSDs.Total && c.Status.Moving() == "" { // so CRUSH finds too few places, as for very uneven hosts
+			l.ceph.Unsettled = c.Status.InState("undersized")
+		}
 		l.ceph.Rules = slices.Clone(c.Rules)
 		l.ceph.Filesystems = c.Filesystems
 	}

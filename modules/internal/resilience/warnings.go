@@ -38,6 +38,9 @@ func (l *Layout) warnings() (texts []string) {
 	}
 	if l.expectsFailures() {
 		texts = append(texts, lists.Map(l.weaknesses(), weakness.String)...)
+		for _, d := range l.cluster.Without(failure.Loss{Nodes: l.nodes()}).Unknown {
+			texts = append(texts, "cannot check which failures Ceph would survive: "+d.Why+". After the run, pxrun status --failures asks Ceph")
+		}
 	}
 	return texts
 }
@@ -60,7 +63,7 @@ func (l *Layout) weaknesses() (all []weakness) {
 	for _, node := range l.nodes() {
 		o := l.cluster.Without(failure.Loss{Nodes: []string{node}})
 		for _, g := range o.Down {
-			tied[g.ID] = tied[g.ID] || g.Cause == failure.LocalPart || g.Cause == failure.NoTarget
+			tied[g.ID] = tied[g.ID] || g.LacksPart() || g.Cause == failure.NoTarget
 		}
 		add(node, l.judge(o, nodeFixes, tied))
 	}
