@@ -42,7 +42,7 @@ func (w *world) locateMonitors() (changes []module.Change) {
 		location := w.stretch.Kind + "=" + room
 		changes = append(changes, module.Change{
 			ID: host + "/ceph-mon-location", Host: host, AboutHost: true, Action: module.Update,
-			Summary: "set the location of monitor " + id, After: map[string]any{"location": location},
+			Summary: "set the location of the monitor on " + host, After: map[string]any{"location": location},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return tellMonitors(ctx, t, actor, "mon", "set_location", id, location)
 			},
