@@ -28,8 +28,9 @@ const (
 )
 
 var furtherNodes = map[string]furtherNode{
-	"everyday":             {runbooks: "form"},
-	"five-nodes-two-sites": {block: twoLinks + twoOSDs + `vars = { site = "b", ceph = "10.0.3.9", ceph_cluster = "10.0.4.9" }`},
+	"everyday": {runbooks: "form"},
+	// Stretch mode needs the same capacity in both locations, so this node has no OSDs.
+	"five-nodes-two-sites": {block: twoLinks + `vars = { site = "b", ceph = "10.0.3.9", ceph_cluster = "10.0.4.9" }`},
 	"fleet":                {},
 	"four-nodes-pve8":      {block: twoLinks + `vars = { rack = "left", migration = "10.0.5.9" }`, release: "8.4.14"},
 	"home-lab":             {block: `vars = { disks = ["/dev/disk/by-id/ata-NEW_A", "/dev/disk/by-id/ata-NEW_B"] }`},
