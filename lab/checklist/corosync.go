@@ -5,13 +5,18 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/cluster"
 )
 
 var (
-	transport = regexp.MustCompile(`(?m)^\s*transport: (\S+)`)
-	encrypted = regexp.MustCompile(`(?m)^\s*(secauth: on|crypto_cipher: aes)`)
+	transport = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?m)^\s*transport: (\S+)`)
+	})
+	encrypted = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?m)^\s*(secauth: on|crypto_cipher: aes)`)
+	})
 )
 
 func (r *run) corosync() {
@@ -36,10 +41,10 @@ func (r *run) corosync() {
 	}
 	r.p.Println("\nChecking totem settings..")
 	text = conf.String()
-	if t := transport.FindStringSubmatch(text); t != nil && t[1] != "knet" {
+	if t := transport().FindStringSubmatch(text); t != nil && t[1] != "knet" {
 		r.log(fail, "Corosync transport explicitly set to '%s'", t[1])
 	}
-	r.logIf(!encrypted.MatchString(text), fail, "Corosync authentication/encryption is not explicitly enabled")
+	r.logIf(!encrypted().MatchString(text), fail, "Corosync authentication/encryption is not explicitly enabled")
 }
 
 func (r *run) votes(conf *cluster.Conf, view cluster.View) {

@@ -2,16 +2,21 @@ package checklist
 
 import (
 	"regexp"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 var (
 	maxfilesSetting = regexp.MustCompile(`(?m)^maxfiles:`)
-	maxfilesOption  = regexp.MustCompile(`(?m)^[^#\n]*vzdump.* --?maxfiles\b`)
-	monitorRole     = regexp.MustCompile(`(?m)^role:[^:]+:.*\bVM\.Monitor\b`)
-	legacySection   = regexp.MustCompile(`(?m)^(filter|group).*`)
-	sysctlSetting   = regexp.MustCompile(`(?m)^\s*[^\s#;]`)
+	maxfilesOption  = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?m)^[^#\n]*vzdump.* --?maxfiles\b`)
+	})
+	monitorRole = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?m)^role:[^:]+:.*\bVM\.Monitor\b`)
+	})
+	legacySection = regexp.MustCompile(`(?m)^(filter|group).*`)
+	sysctlSetting = regexp.MustCompile(`(?m)^\s*[^\s#;]`)
 )
 
 // legacySettings looks for settings that Proxmox VE 9 no longer reads.
@@ -21,11 +26,11 @@ func (r *run) legacySettings() {
 	for _, s := range r.storageConfig() {
 		r.logIf(s.Values["maxfiles"] != "", fail, maxfiles, "storage '"+s.ID+"'")
 	}
-	r.logIf(maxfilesOption.MatchString(r.read("/etc/pve/vzdump.cron")), fail, maxfiles, "/etc/pve/vzdump.cron")
+	r.logIf(maxfilesOption().MatchString(r.read("/etc/pve/vzdump.cron")), fail, maxfiles, "/etc/pve/vzdump.cron")
 	for _, file := range r.files("/etc/pve/priv", ".cred") {
 		r.log(warn, "CIFS credentials '%s' will be moved", file)
 	}
-	if roles := monitorRole.FindAllString(r.read("/etc/pve/user.cfg"), -1); roles != nil {
+	if roles := monitorRole().FindAllString(r.read("/etc/pve/user.cfg"), -1); roles != nil {
 		r.log(notice, "Proxmox VE 9 replaced the ambiguously named 'VM.Monitor' privilege")
 		r.log(fail, "%d custom role(s) use the to-be-dropped 'VM.Monitor' privilege", len(roles))
 	}

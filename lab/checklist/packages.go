@@ -54,7 +54,9 @@ func (r *run) kernel() {
 }
 
 var (
-	sourceLine  = regexp.MustCompile(`^deb\s+(?:\[.*?\]\s+)?\w+://\S+\s+([^\s#]+)\s*([^\s#]*)`)
+	sourceLine = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^deb\s+(?:\[.*?\]\s+)?\w+://\S+\s+([^\s#]+)\s*([^\s#]*)`)
+	})
 	debianSuite = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(trixie|bookworm|bullseye|buster|stretch|jessie)(-(proposed|updates|backports|debug|security))*$`)
 	})
@@ -64,7 +66,7 @@ func (r *run) repositories() {
 	var first, unusual, mixed, testSuite, testName string
 	for _, file := range append([]string{"/etc/apt/sources.list"}, r.files("/etc/apt/sources.list.d", ".list")...) {
 		for i, line := range strings.Split(r.read(file), "\n") {
-			source := sourceLine.FindStringSubmatch(line)
+			source := sourceLine().FindStringSubmatch(line)
 			if source == nil {
 				continue
 			}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/storage"
@@ -51,7 +52,9 @@ func (r *run) storages(ctx context.Context, guests []localGuest) (active []pveto
 	return active
 }
 
-var guestVolume = regexp.MustCompile(`^([\w.-]+):(?:\d+/)?(?:vm|base|subvol)-\d+-[^,]+`)
+var guestVolume = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([\w.-]+):(?:\d+/)?(?:vm|base|subvol)-\d+-[^,]+`)
+})
 
 func (r *run) contentTypes(all []pvetool.Section, guests []localGuest) {
 	contents := map[string]string{"local": ""}
@@ -64,7 +67,7 @@ func (r *run) contentTypes(all []pvetool.Section, guests []localGuest) {
 	for _, g := range guests {
 		needed := map[string]string{vm: "images", ct: "rootdir"}[g.kind]
 		for _, key := range slices.Sorted(maps.Keys(g.Values)) {
-			volume := guestVolume.FindStringSubmatch(g.Values[key])
+			volume := guestVolume().FindStringSubmatch(g.Values[key])
 			if volume == nil {
 				continue
 			}
@@ -130,7 +133,9 @@ func (r *run) configureKeyrings(context.Context) int {
 	return 0
 }
 
-var thinCheck = regexp.MustCompile(`(?m)^\s*thin_check_options\b[^#\n]*`)
+var thinCheck = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^\s*thin_check_options\b[^#\n]*`)
+})
 
 func (r *run) lvm(active []pvetool.Section) {
 	found, severity, where := false, notice, "reside on local storage"
@@ -145,7 +150,7 @@ func (r *run) lvm(active []pvetool.Section) {
 		}
 	}
 	r.logIf(found, severity, "Starting with PVE 9, autoactivation will be disabled; volumes %s\n\n\t/usr/share/pve-manager/migrations/pve-lvm-disable-autoactivation\n", where)
-	options := thinCheck.FindString(r.read("/etc/lvm/lvmlocal.conf") + r.read("/etc/lvm/lvm.conf"))
+	options := thinCheck().FindString(r.read("/etc/lvm/lvmlocal.conf") + r.read("/etc/lvm/lvm.conf"))
 	r.logIf(options != "" && !strings.Contains(options, "--clear-needs-check-flag"), fail, "detected override for 'thin_check_options' in 'global' section")
 }
 

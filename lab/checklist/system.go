@@ -9,14 +9,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-var weakCipher = regexp.MustCompile(`(?m)^Ciphers .*(3des|arcfour|blowfish)`)
+var weakCipher = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^Ciphers .*(3des|arcfour|blowfish)`)
+})
 
 func (r *run) system(ctx context.Context) {
-	if cipher := weakCipher.FindStringSubmatch(r.read("/root/.ssh/config")); cipher != nil {
+	if cipher := weakCipher().FindStringSubmatch(r.read("/root/.ssh/config")); cipher != nil {
 		r.log(fail, "Unsupported SSH Cipher configured for root in /root/.ssh/config: %s", cipher[1])
 	}
 	r.units("pveproxy", "pvedaemon", "pvescheduler", "pvestatd")
