@@ -75,7 +75,7 @@ func TestDisks(t *testing.T) {
 		}, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "databases of OSDs, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:0" }, saw: []string{"the disk contains the block.db of osd.0", "a disk that no OSD of this cluster needs"}},
 		{name: "databases of OSDs that are no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "db:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
-		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `wipe = "ext4-00000000" does not match the current content of the disk`, `if you do not need the data on the disk: wipe = "ext4-`}},
+		{name: "a permission of other days", args: one(sdc, `wipe = "ext4-00000000"`), given: func(_ *site, n *fake) { n.disks["sdc"] = "ext4" }, saw: []string{"ext4 on sdc", `the wipe token "ext4-00000000" does not match the current content of the disk`, `if you do not need the data on the disk: wipe = "ext4-`}},
 		{name: "a permission for an empty disk", args: one(sdc, `wipe = "ext4-00000000"`), plan: "create an OSD from ata-ACME_pve1-sdc on pve1"},
 		{name: "a database on a disk that is in use", args: one(sdc, dbLine), given: func(_ *site, n *fake) { n.disks["nvme0n1"] = "ext4" }, saw: []string{"for the OSD's database: ext4 on nvme0n1", "never wiped"}},
 		{name: "a database on an OSD's disk", args: one(sdc, fmt.Sprintf("db_device = %q", byIDOf("pve1", "sdb"))), saw: []string{"osd-block"}},
