@@ -364,7 +364,10 @@ func (s *goSource) advice(names *regexp.Regexp) []adviceText {
 	return all
 }
 
-// reach is every declaration that a module can use.
+// dropsAdvice is the method that runs the checks of a migration for a failover, and returns what they saw without their advice.
+const dropsAdvice = "StartObstacle"
+
+// reach is every declaration whose advice a module can show.
 func (s *goSource) reach(module string) map[types.Object]bool {
 	seen := map[types.Object]bool{}
 	var visit func(types.Object)
@@ -372,7 +375,7 @@ func (s *goSource) reach(module string) map[types.Object]bool {
 		if f, ok := o.(*types.Func); ok {
 			o = f.Origin()
 		}
-		if o != nil && !seen[o] {
+		if o != nil && !seen[o] && o.Name() != dropsAdvice {
 			seen[o] = true
 			for _, used := range s.uses[o] {
 				visit(used)
