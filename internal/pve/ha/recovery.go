@@ -87,7 +87,14 @@ func (r Recovery) Targets(sid, from string) (targets []string, why string) {
 			from = allowed[0] // the manager moves the guest there
 		}
 	}
-	return r.targetsAmong(sid, lists.Filter(r.nodes, func(node string) bool { return node != from }))
+	others := lists.Filter(r.nodes, func(node string) bool { return node != from })
+	return r.TargetsAmong(sid, others, func(other string) string {
+		if resource, _ := r.state.Resource(other); resource.State != "started" {
+			return ""
+		}
+		g, _ := r.state.Guest(other)
+		return g.Node
+	})
 }
 
 // Partners returns the guests that must run on one node with a guest, including that guest.
@@ -109,7 +116,8 @@ func (r Recovery) Separated(sid string) (others []string) {
 	return others
 }
 
-func (r Recovery) targetsAmong(sid string, online []string) (targets []string, why string) {
+// TargetsAmong is Targets when only some nodes are online. nodeOf returns the node that runs an HA guest, or "".
+func (r Recovery) TargetsAmong(sid string, online []string, nodeOf func(sid string) string) (targets []string, why string) {
 	home := r.home[sid]
 	preferred := home.Preferred(r.nodes)
 	allowed := online
@@ -135,7 +143,7 @@ func (r Recovery) targetsAmong(sid string, online []string) (targets []string, w
 		best := slices.Max(lists.Map(listed, func(node string) int { return preferred[node] }))
 		allowed = lists.Filter(listed, func(node string) bool { return preferred[node] == best })
 	}
-	taken, rules := r.taken(sid)
+	taken, rules := r.taken(sid, nodeOf)
 	free := lists.Filter(allowed, func(node string) bool { return !taken[node] })
 	if len(free) == 0 {
 		return nil, "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(rules, " and ")
@@ -144,16 +152,13 @@ func (r Recovery) targetsAmong(sid string, online []string) (targets []string, w
 }
 
 // taken returns the nodes that run a guest from which sid must stay apart, and the rules that say so.
-func (r Recovery) taken(sid string) (nodes map[string]bool, rules []string) {
+func (r Recovery) taken(sid string, nodeOf func(string) string) (nodes map[string]bool, rules []string) {
 	nodes = map[string]bool{}
 	for _, rule := range r.apart[sid] {
 		rules = lists.AppendNew(rules, rule.ID)
 	}
 	for _, other := range r.Separated(sid) {
-		if resource, _ := r.state.Resource(other); resource.State == "started" {
-			g, _ := r.state.Guest(other)
-			nodes[g.Node] = true
-		}
+		nodes[nodeOf(other)] = true
 	}
 	return nodes, rules
 }
