@@ -223,7 +223,7 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		switch {
 		case m.Found == ceph.HasOSD:
 			matched[m.OSD] = true
-			mends = append(mends, w.mend(d, m.OSD, wishes.startStopped)...)
+			mends = append(mends, w.planOSDFixes(d, m.OSD, wishes.startStopped)...)
 		case (m.Found == ceph.Free || m.Found == ceph.Carries || m.Found == ceph.Cut) && !w.unused(d.host, gate, m.Disk):
 		case m.Found == ceph.Carries && !w.apart(d.host, gate, m.Disk, disks):
 		case m.Found == ceph.Free, mayWipe(m, d.Wipe):

@@ -10,8 +10,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
-// mend plans what an OSD on its disk lacks: that it runs, and its device class.
-func (w *world) mend(d disk, id int, startStopped bool) []module.Change {
+// planOSDFixes plans what an OSD on its disk lacks: that it runs, and its device class.
+func (w *world) planOSDFixes(d disk, id int, startStopped bool) []module.Change {
 	var changes []module.Change
 	o, _ := w.Map.OSD(id)
 	daemon, here := w.local[d.host].Daemon("osd", fmt.Sprint(id))

@@ -206,7 +206,7 @@ func (x *exchange) planCreation() {
 	switch {
 	case m.Found == ceph.HasOSD && !x.inPlace:
 		d.Class = "" // it may be an OSD that the site has created
-		x.creation = x.mend(d, m.OSD, true)
+		x.creation = x.planOSDFixes(d, m.OSD, true)
 	case !x.inPlace && m.Found != ceph.Free && !mayWipe(m, d.Wipe):
 		x.refuseDisk(d, m, x.gate)
 	case x.inPlace || x.unused(d.host, x.gate, m.Disk):
