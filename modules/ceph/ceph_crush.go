@@ -115,7 +115,10 @@ func (w *world) crush(a crushSettings) []module.Change {
 	if len(before) > 0 && !w.mayMove(&c, p, gate) {
 		return nil
 	}
-	resilience.Attach(&c, func(l *resilience.Layout) { l.Locations.Place(a.Locations()) })
+	resilience.Attach(&c, func(l *resilience.Layout) {
+		l.Unplaced = true
+		l.Locations.Place(a.Locations())
+	})
 	actor := c.Host
 	c.Apply = func(ctx context.Context, t module.Target) error { return p.move(ctx, t, actor) }
 	return w.plan([]module.Change{c})

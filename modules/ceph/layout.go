@@ -27,15 +27,17 @@ func attachEdit(c *module.Change) {
 	node := c.Host
 	made, _ := forecast.Carried[makes](*c)
 	class, _ := forecast.Carried[deviceClass](*c)
+	tib, _ := forecast.Carried[weight](*c)
 	pools, _ := forecast.Carried[loads](*c)
 	_, stretches := forecast.Carried[stretchRule](*c)
 	switch {
 	case made.kind == kindMon:
 		resilience.Attach(c, func(l *resilience.Layout) { l.Monitors[node] = true })
 	case made.kind == kindOSD:
-		resilience.Attach(c, func(l *resilience.Layout) { l.AddOSD(node, string(class)) })
+		resilience.Attach(c, func(l *resilience.Layout) { l.AddOSD(node, string(class), float64(tib)) })
 	case len(pools) > 0 || stretches:
 		resilience.Attach(c, func(l *resilience.Layout) {
+			l.Unplaced = true
 			l.Stretch = l.Stretch || stretches
 			for _, p := range pools {
 				l.SetPool(ceph.Pool{Name: p.pool, Size: p.size, MinSize: p.minSize}, p.rule)

@@ -73,7 +73,7 @@ func (w *world) admitsNew(gate, name string, s poolSettings) (after loads, ok bo
 	first := w.firstLoad(name, *cmp.Or(s.PGNum, new(proxmoxPGs)))
 	if e := s.Erasure; e != nil {
 		data := name + "-data"
-		rule := ceph.Rule{Name: data, Class: e.DeviceClass, Domain: e.FailureDomain}
+		rule := ceph.Rule{Name: data, Erasure: true, Class: e.DeviceClass, Domain: e.FailureDomain}
 		after = loads{{pool: data, rule: rule, pgs: first.pgs, size: e.K + e.M, minSize: e.K + min(1, e.M-1)}}
 		first = w.firstLoad(name+"-metadata", codedMetadataPGs)
 	}

@@ -44,6 +44,17 @@ func (o OSD) DescribeDisk() string {
 	return strings.ReplaceAll(id[:cut], "_", " ") + ", serial " + id[cut+1:]
 }
 
+// Bucket names the OSD's failure domain of a kind; "" if it has none.
+func (o OSD) Bucket(kind string) string {
+	switch kind {
+	case "host":
+		return o.Host
+	case "osd":
+		return fmt.Sprint(o.ID)
+	}
+	return o.Above[kind]
+}
+
 // NeverIn reports whether the OSD was allocated and has never been in: only then it is certain that it holds no data.
 func (o OSD) NeverIn() bool { return slices.Contains(o.State, "new") && !o.In }
 
@@ -265,13 +276,7 @@ func (m *OSDMap) Places(r Rule, keep func(OSD) bool) int {
 		if !o.In || o.Host == "" || r.Class != "" && o.Class != r.Class || !keep(o) {
 			continue
 		}
-		domain := o.Above[r.Domain]
-		switch r.Domain {
-		case "host":
-			domain = o.Host
-		case "osd":
-			domain = fmt.Sprint(o.ID)
-		}
+		domain := o.Bucket(r.Domain)
 		if domain == "" {
 			continue // it hangs beside the domains: the rule does not find it
 		}

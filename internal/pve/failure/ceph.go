@@ -3,6 +3,7 @@ package failure
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -29,6 +30,8 @@ type Ceph struct {
 	// Groups are Ceph's own answer to where the copies are. Without them the rules decide, and Unsettled says why copies may be missing.
 	Groups    []ceph.Group
 	Unsettled string
+	// Unplaced says that Ceph has yet to place the copies, so the OSDs' weights matter.
+	Unplaced bool
 }
 
 // copiesWithout counts the copies of the placement group that loses the most, before Ceph has rebuilt any.
@@ -47,7 +50,45 @@ func (c *Ceph) copiesWithout(pool ceph.Pool, nodes []string) (left int, doubt st
 	root, rooted := c.Map.Bucket(rule.Root)
 	eligible := func(o ceph.OSD) bool { return !rooted || o.Above[root.Kind] == root.Name }
 	placed := min(pool.Size, c.Map.Places(rule, eligible))
-	return max(placed-c.Map.Places(rule, func(o ceph.OSD) bool { return eligible(o) && lost(o) }), 0), c.Unsettled
+	left = max(placed-c.Map.Places(rule, func(o ceph.OSD) bool { return eligible(o) && lost(o) }), 0)
+	if c.Unplaced && placed > 0 && !placesAll(rule, pool.Size, lists.Filter(c.Map.OSDs, eligible)) {
+		return left, "CRUSH may not place all copies of pool " + pool.Name + ", because the disks are not spread evenly over its failure domains"
+	}
+	return left, c.Unsettled
+}
+
+// placesAll reports whether CRUSH can be trusted to find the places that a rule has (ADR 136).
+func placesAll(rule ceph.Rule, size int, osds []ceph.OSD) bool {
+	osds = lists.Filter(osds, func(o ceph.OSD) bool { return rule.Class == "" || o.Class == rule.Class })
+	limit := 0.81
+	if rule.Erasure {
+		limit = 0.901
+	}
+	domains := map[string][]ceph.OSD{}
+	for _, o := range osds {
+		domain := o.Bucket(rule.Domain)
+		domains[domain] = append(domains[domain], o)
+	}
+	for domain, peers := range domains {
+		if domain == "" || takenShare(peers, "host", max(rule.Per, 1)) > limit {
+			return false
+		}
+	}
+	return takenShare(osds, rule.Domain, size) <= limit
+}
+
+// takenShare is the largest share of the weight that is taken when CRUSH draws a bucket for the last copy.
+func takenShare(osds []ceph.OSD, kind string, copies int) float64 {
+	weights := map[string]float64{}
+	var total, taken float64
+	for _, o := range osds {
+		weights[o.Bucket(kind)] += o.Weight
+		total += o.Weight
+	}
+	for _, weight := range slices.Sorted(maps.Values(weights))[max(len(weights)-copies, 0)+1:] {
+		taken += weight
+	}
+	return taken / total
 }
 
 func (c *Ceph) actingCopies(pool ceph.Pool, lost func(ceph.OSD) bool) (left int, doubt string) {

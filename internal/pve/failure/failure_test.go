@@ -133,6 +133,10 @@ func TestWhereHARestartsAGuest(t *testing.T) {
 			configure(c, "cores: 8")
 			c.Site.Nodes["pve3"].CPUs = 4
 		}},
+		"few CPUs in a plan": {"100 on pve2", false, func(c *failure.Cluster) {
+			configure(c, "cores: 8")
+			c.Site.Nodes["pve3"] = &guest.Node{CPUs: 4, Memory: 16 << 30}
+		}},
 		"agent stopped": {"100 down ha_choice", false, func(c *failure.Cluster) {
 			c.Units = map[string]map[string]pve.Unit{"pve3": {ha.UnitLRM: {}}}
 		}},
@@ -395,4 +399,65 @@ func TestSpellingsOfALocationAreOneLocation(t *testing.T) {
 	}
 	got := failure.SitesOf(site, []string{"pve1", "pve2", "pve3", "pve4"})
 	require.Equal(t, map[string]string{"pve1": "North", "pve2": "North", "pve3": "south"}, got)
+}
+
+func TestUnevenDisksAreUnknownUntilCephHasPlacedTheCopies(t *testing.T) {
+	hosts, rooms := ceph.Rule{Domain: "host"}, ceph.Rule{Domain: "room", Per: 2}
+	for name, test := range map[string]struct {
+		rule    ceph.Rule
+		size    int
+		weights []float64
+		want    string
+	}{
+		"even":                 {hosts, 3, []float64{1, 1, 1}, "survives"},
+		"half the size":        {hosts, 3, []float64{2, 2, 1}, "survives"},
+		"a small host":         {hosts, 3, []float64{4, 4, 1}, "unknown"},
+		"a small spare host":   {hosts, 3, []float64{9, 9, 9, 1}, "survives"},
+		"a large host":         {hosts, 3, []float64{20, 1, 1, 1}, "unknown"},
+		"unknown sizes":        {hosts, 3, []float64{0, 0, 0}, "unknown"},
+		"erasure code":         {ceph.Rule{Domain: "host", Erasure: true}, 4, []float64{2, 2, 2, 1}, "survives"},
+		"even rooms":           {rooms, 4, []float64{1, 2, 2, 1}, "survives"},
+		"a small room":         {rooms, 4, []float64{9, 9, 1, 1}, "unknown"},
+		"uneven inside a room": {rooms, 4, []float64{9, 1, 5, 5}, "unknown"},
+		"a host in no room":    {rooms, 4, []float64{1, 1, 1, 1, 2}, "unknown"},
+	} {
+		c := cluster(len(test.weights))
+		withCeph(c, "aabb-"[:len(test.weights)])
+		c.Ceph.Rules = []ceph.Rule{test.rule}
+		c.Ceph.Map.Pools[0].Size = test.size
+		for i, weight := range test.weights {
+			osd := &c.Ceph.Map.OSDs[i]
+			osd.Weight = weight
+			osd.Above["room"] = strings.Trim(osd.Above["room"], "-")
+		}
+		require.Equal(t, "survives", verdict(c, failure.Node), name)
+		c.Ceph.Unplaced = true
+		require.Equal(t, test.want, verdict(c, failure.Node), name)
+	}
+}
+
+func TestQuorumThatDependsOnCorosyncsOptionsIsUnknown(t *testing.T) {
+	for _, test := range []struct {
+		options string
+		nodes   int
+		down    []string
+		want    string
+	}{
+		{"auto_tie_breaker", 2, nil, "unknown"},
+		{"auto_tie_breaker", 4, nil, "survives"},
+		{"auto_tie_breaker two_node", 2, nil, "unknown"}, // corosync drops two_node
+		{"two_node", 2, nil, "survives"},
+		{"last_man_standing", 2, nil, "fails"},
+		{"last_man_standing", 4, []string{"pve4"}, "unknown"},
+		{"", 4, []string{"pve4"}, "fails"},
+	} {
+		quorum := &pve.Section{Name: "quorum", Settings: map[string]string{}}
+		for option := range strings.FieldsSeq(test.options) {
+			quorum.Settings[option] = "1"
+		}
+		c := cluster(test.nodes)
+		c.Corosync.Root = &pve.Section{Sections: []*pve.Section{quorum}}
+		c.Ballot = pve.BallotOf(c.Corosync, always, true).Without(test.down...)
+		require.Equal(t, test.want, verdict(c, failure.Node), test)
+	}
 }

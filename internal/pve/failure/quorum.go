@@ -62,7 +62,11 @@ func (p *prediction) countVotes(partitions [][]string) {
 		others := lists.Filter(p.nodes, func(node string) bool { return !slices.Contains(members, node) })
 		votes := VotesWithout(p.Ballot, Loss{Nodes: others, QDevice: deviceLost || i > 0})
 		p.Votes.Left = max(p.Votes.Left, votes.Left)
-		if votes.Holds() {
+		undecided := i == 0 && p.optionsDecide(votes.Left)
+		if undecided {
+			p.addDoubt(OfQuorum, "quorum depends on corosync's auto_tie_breaker or last_man_standing")
+		}
+		if votes.Holds() || undecided {
 			p.quorate = append(p.quorate, members...)
 			continue
 		}
@@ -70,6 +74,16 @@ func (p *prediction) countVotes(partitions [][]string) {
 		p.Fenced = lists.AppendNew(p.Fenced, armed...)
 	}
 	p.Quorum = len(p.quorate) > 0
+}
+
+// optionsDecide reports whether votes without a majority may keep quorum, depending on earlier memberships.
+func (p *prediction) optionsDecide(votes int) bool {
+	if p.Corosync == nil || 2*votes > p.Ballot.Expected() {
+		return false
+	}
+	quorum := p.Corosync.Root.Sub("quorum")
+	lead := 2*votes - p.Ballot.Total()
+	return lead >= 0 && quorum.Get("auto_tie_breaker") == "1" || lead > 0 && quorum.Get("last_man_standing") == "1"
 }
 
 // lostArbiter names the machine that runs the QDevice, if it goes down. HA cannot restart it before the votes count.

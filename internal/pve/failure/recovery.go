@@ -114,6 +114,8 @@ func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
 		p.addDoubt(OfGuests, g.SID()+": "+why)
 	case replicated && sync.Failures > 0:
 		p.addDoubt(OfGuests, g.SID()+": its replication to "+node+" fails, so the replica may be incomplete")
+	case g.Kind == guest.VM && n.CPUs > 0 && g.Cores > n.CPUs: // only in a plan, which may yet change the VM
+		p.addDoubt(OfGuests, g.SID()+" has more vCPUs than "+node+" has CPUs")
 	case n.Memory == 0:
 		p.addDoubt(OfGuests, node+" could not be read")
 	}

@@ -20,6 +20,8 @@ type Layout struct {
 	Monitors map[string]bool
 	// Stretch says that Ceph is in stretch mode, or that the plan enables it.
 	Stretch bool
+	// Unplaced says that Ceph will move copies.
+	Unplaced bool
 	// QDeviceMACs are the hardware addresses of the host of a new QDevice.
 	QDeviceMACs []string
 
@@ -59,13 +61,14 @@ func (l *Layout) SetHA(s *ha.State) {
 }
 
 // AddOSD gives a node another OSD.
-func (l *Layout) AddOSD(node, class string) {
+func (l *Layout) AddOSD(node, class string, weight float64) {
+	l.Unplaced = true
 	l.ceph.Unsettled = "" // the new OSD may provide the missing place
 	id := 0
 	for _, o := range l.ceph.Map.OSDs {
 		id = max(id, o.ID+1)
 	}
-	l.ceph.Map.OSDs = append(l.ceph.Map.OSDs, ceph.OSD{ID: id, Host: node, Class: class, Above: map[string]string{"root": "default"}})
+	l.ceph.Map.OSDs = append(l.ceph.Map.OSDs, ceph.OSD{ID: id, Host: node, Class: class, Weight: weight, Above: map[string]string{"root": "default"}})
 }
 
 // SetPool adds or changes a pool, or removes it if its size is 0. As in Ceph, an existing rule keeps its definition.
@@ -101,6 +104,7 @@ func (l *Layout) settleCeph() {
 	if len(l.Monitors) == 0 {
 		return
 	}
+	l.ceph.Unplaced = l.Unplaced
 	l.ceph.Monitors = len(l.Monitors)
 	l.ceph.Quorum = slices.Sorted(maps.Keys(l.Monitors))
 	l.ceph.Map.OSDs = lists.Map(l.ceph.Map.OSDs, func(o ceph.OSD) ceph.OSD {
@@ -109,7 +113,7 @@ func (l *Layout) settleCeph() {
 		for kind, buckets := range l.Locations {
 			above[kind] = cmp.Or(buckets[o.Host], above[kind])
 		}
-		return ceph.OSD{ID: o.ID, Up: true, In: true, Host: o.Host, NodeName: o.NodeName, Class: o.Class, Above: above}
+		return ceph.OSD{ID: o.ID, Up: true, In: true, Host: o.Host, NodeName: o.NodeName, Class: o.Class, Weight: o.Weight, Above: above}
 	})
 	if l.Stretch {
 		l.stretchPools()
@@ -130,7 +134,7 @@ func (l *Layout) settleGuests(states []pve.NodeState, runningNow map[int]bool) {
 	site := l.cluster.Site
 	site.Nodes = map[string]*guest.Node{}
 	for _, s := range states {
-		site.Nodes[s.Host] = &guest.Node{Name: s.Host, Memory: s.MemoryTotal, Available: s.MemoryAvailable, Running: map[int]guest.Kind{}}
+		site.Nodes[s.Host] = &guest.Node{Name: s.Host, CPUs: s.CPUs, Memory: s.MemoryTotal, Available: s.MemoryAvailable, Running: map[int]guest.Kind{}}
 	}
 	for i := range site.Guests {
 		g := &site.Guests[i]

@@ -40,6 +40,7 @@ func readLayout(ctx context.Context, t module.Target, edits []Edit) (*Layout, er
 	}
 	l := &Layout{Locations: LocationsOf(t, storage.Map), Monitors: map[string]bool{}}
 	if source.Conf != nil {
+		l.cluster.Corosync = source.Conf
 		l.cluster.Ballot = pve.BallotOf(source.Conf, func(string) bool { return true }, true)
 	} else {
 		founder, _ := t.Site().Host(source.Host)
@@ -104,6 +105,7 @@ func (l *Layout) addCeph(c *ceph.Cluster) {
 	if c.Answers {
 		weighted := lists.Filter(c.Map.OSDs, func(o ceph.OSD) bool { return o.Weight > 0 }) // the others get no data
 		l.ceph.Map = ceph.OSDMap{OSDs: weighted, Buckets: c.Map.Buckets, Pools: c.Map.Pools}
+		l.Unplaced = c.Status.Clean() != ""
 		l.Stretch = c.Map.Stretch
 		if c.Status.OSDs.Up == c.Status.OSDs.Total && c.Status.Moving() == "" { // so CRUSH finds too few places, as for very uneven hosts
 			l.ceph.Unsettled = c.Status.InState("undersized")

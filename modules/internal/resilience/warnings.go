@@ -37,16 +37,17 @@ func (l *Layout) warnings() (texts []string) {
 		}
 	}
 	if l.expectsFailures() {
-		texts = append(texts, lists.Map(l.weaknesses(), weakness.String)...)
-		for _, d := range l.cluster.Without(failure.Loss{Nodes: l.nodes()}).Unknown {
-			texts = append(texts, "cannot check which failures Ceph would survive: "+d.Why+". After the run, pxrun status --failures asks Ceph")
+		weaknesses, doubts := l.weaknesses()
+		texts = append(texts, lists.Map(weaknesses, weakness.String)...)
+		for _, d := range doubts {
+			texts = append(texts, "cannot check which failures the cluster would survive: "+d.Why+". After the run, see pxrun status --failures")
 		}
 	}
 	return texts
 }
 
 // weaknesses judges the loss of each node and location. Parts with the same problem share a weakness.
-func (l *Layout) weaknesses() (all []weakness) {
+func (l *Layout) weaknesses() (all []weakness, doubts []failure.Doubt) {
 	add := func(part string, w weakness) {
 		i := slices.IndexFunc(all, func(other weakness) bool {
 			return slices.Equal(other.reasons, w.reasons) && slices.Equal(other.fixes, w.fixes)
@@ -65,13 +66,15 @@ func (l *Layout) weaknesses() (all []weakness) {
 		for _, g := range o.Down {
 			tied[g.ID] = tied[g.ID] || g.LacksPart() || g.Cause == failure.NoTarget
 		}
+		doubts = lists.AppendNew(doubts, o.Unknown...)
 		add(node, l.judge(o, nodeFixes, tied))
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.cluster.Locations)) {
 		o := l.cluster.Without(failure.Loss{Nodes: l.cluster.Locations[name]})
+		doubts = lists.AppendNew(doubts, o.Unknown...)
 		add(name, l.judge(o, l.locationFixes(), tied))
 	}
-	return all
+	return all, doubts
 }
 
 func (l *Layout) judge(o failure.Outcome, fix cephFixes, tied map[int]bool) (w weakness) {
