@@ -123,22 +123,25 @@ func TestAPlanWarnsOfAQDeviceThatIsAGuest(t *testing.T) {
 func TestAPlanWarnsOfWhatItCannotKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, dir: t.TempDir(), home: t.TempDir()}
-		tasks := weakShare + haGuest(100, "pve1", "shared", "1G")
+		tasks := weakShare + haGuest(100, "pve1", "shared", "1G") + haGuest(101, "pve1", "shared", "1G")
 		s.declareRooms("aaa", tasks)
 		var disks strings.Builder
 		for i := range 4 {
 			fmt.Fprintf(&disks, `{ device = "/dev/disk/by-id/ata-B%d" }, `, i)
 		}
 		s.inventory = strings.Replace(s.inventory, "osds = [", "osds = ["+disks.String(), 1)
-		s.declare(weakForm + tasks)
+		s.declare(weakForm + tasks + weakCeph)
 		s.install(labsite.DefaultRelease)
 		defer s.close()
+		s.declare(weakForm + tasks)
 		s.expect(0, "apply", "--auto-approve", "-i", s.dir)
 		s.shellOn("pve1", `echo 'args: -foo' >>/etc/pve/qemu-server/100.conf`)
+		s.shellOn("pve1", `echo 'net0: virtio=BC:24:11:00:00:50,bridge=vmbr7' >>/etc/pve/qemu-server/101.conf`)
 		s.declare(weakCeph + `task "ceph_pool" "vm" {}`)
 		out := s.expect(0, "plan", "-i", s.dir)
 		require.Regexp(t, "cannot check which.*CRUSH.*pool vm", out)
 		require.Regexp(t, "cannot check which.*vm:100.*args", out)
+		require.Regexp(t, "cannot check which.*pve2.*vmbr7", out)
 	})
 }
 

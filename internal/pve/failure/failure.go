@@ -32,6 +32,8 @@ type Cluster struct {
 	Hops     map[infra.Role][]netip.Addr
 	// Syncs has the state of the replicas, by the node of their guest. If it is nil, each enabled job counts as a replica.
 	Syncs map[string]Syncs
+	// Interfaces are the nodes' present ones in a plan, where a later task may add more. Nodes without an entry are not compared.
+	Interfaces map[string][]string
 	// Units has the services of the nodes that were read.
 	Units map[string]map[string]pve.Unit
 }

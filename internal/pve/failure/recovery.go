@@ -101,6 +101,7 @@ func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
 	n := cmp.Or(p.Site.Nodes[node], &guest.Node{})
 	replicated := p.Syncs != nil && slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == node || j.Source == node })
 	sync := p.Syncs[g.Node][g.ID][node]
+	bridge, lacksBridge := lists.Find(g.Bridges, func(name string) bool { return !slices.Contains(p.Interfaces[node], name) })
 	switch {
 	case certain:
 		return affected(g, LocalPart, why)
@@ -116,6 +117,8 @@ func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
 		p.addDoubt(OfGuests, g.SID()+": its replication to "+node+" fails, so the replica may be incomplete")
 	case g.Kind == guest.VM && n.CPUs > 0 && g.Cores > n.CPUs: // only in a plan, which may yet change the VM
 		p.addDoubt(OfGuests, g.SID()+" has more vCPUs than "+node+" has CPUs")
+	case lacksBridge && len(p.Interfaces[node]) > 0:
+		p.addDoubt(OfGuests, "HA may choose "+node+", which has no bridge "+bridge+" yet")
 	case n.Memory == 0:
 		p.addDoubt(OfGuests, node+" could not be read")
 	}

@@ -58,10 +58,20 @@ func readLayout(ctx context.Context, t module.Target, edits []Edit) (*Layout, er
 	}
 	l.settleCeph()
 	l.settleGuests(states, running)
+	if !forecast.Of(t).May(forecast.Rewires | forecast.AppliesSDN | forecast.Joins) { // a new member gets the VNets
+		l.addInterfaces(states)
+	}
 	if l.expectsFailures() || l.qdevice != "" {
 		err = l.findServers(ctx, t, source.Host, states)
 	}
 	return l, err
+}
+
+func (l *Layout) addInterfaces(states []pve.NodeState) {
+	l.cluster.Interfaces = map[string][]string{}
+	for _, s := range states {
+		l.cluster.Interfaces[s.Host] = lists.Map(s.Interfaces, func(i pve.Interface) string { return i.Name })
+	}
 }
 
 // sourceOf chooses the node whose /etc/pve is, or will be, that of the cluster.
