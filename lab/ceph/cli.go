@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -85,7 +86,7 @@ func (n *Node) ceph(ctx context.Context, p *machine.Proc) int {
 		k.args = append(strings.Fields(command), strings.ReplaceAll(strings.TrimSuffix(last, "'"), `'\''`, "'"))
 	}
 	handle, words := k.lookup()
-	c, err := n.connect(ctx, p.View(), limit)
+	c, err := n.connectWith(ctx, p.View(), cmp.Or(k.flags["conf"], confLink), limit)
 	if err != nil {
 		return connectFailed(p, err)
 	}

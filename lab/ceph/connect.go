@@ -20,14 +20,18 @@ var (
 // connect finds the cluster of a ceph.conf through one of the monitors that the file names. Without a quorum that can be
 // reached it waits until the limit is over, as every client does.
 func (n *Node) connect(ctx context.Context, v *vfs.View, limit time.Duration) (*Cluster, error) {
+	return n.connectWith(ctx, v, confLink, limit)
+}
+
+func (n *Node) connectWith(ctx context.Context, v *vfs.View, file string, limit time.Duration) (*Cluster, error) {
 	const roundTrips = 250 * time.Millisecond
 	if err := n.m.Sleep(ctx, roundTrips); err != nil {
 		return nil, err
 	}
-	if !exists(v, confLink) {
+	if !exists(v, file) {
 		return nil, errNoConf
 	}
-	c := readConf(v, confLink)
+	c := readConf(v, file)
 	if c["global"]["auth_client_required"] != "none" && !exists(v, adminKeyring) {
 		return nil, errNoKeyring
 	}

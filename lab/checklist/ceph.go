@@ -45,8 +45,9 @@ func (r *run) ceph(ctx context.Context) {
 	r.logIf(global["keyring"] != "", warn, "[global] config section contains 'keyring' option")
 }
 
+// askCeph uses the cluster's configuration, as PVE::RADOS does. A node without Ceph daemons has no link to it in /etc/ceph.
 func (r *run) askCeph(ctx context.Context, into any, words ...string) bool {
-	out, code := pvetool.Output(ctx, r.p, append([]string{"timeout", "5", "ceph", "--format", "json"}, words...)...)
+	out, code := pvetool.Output(ctx, r.p, append([]string{"timeout", "5", "ceph", "--conf", "/etc/pve/ceph.conf", "--format", "json"}, words...)...)
 	return code == 0 && json.Unmarshal([]byte(out), into) == nil
 }
 
