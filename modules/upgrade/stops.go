@@ -65,7 +65,7 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []st
 				mons = append(mons, name)
 			}
 		}
-		if why := w.ceph.Map.StretchForbidsStop(osds, mons); why != "" {
+		if why := w.ceph.Map.StretchForbidsStop(w.ceph.Status, osds, mons); why != "" {
 			c.Stop = append(c.Stop, rolling.StopAnswer{Nodes: group, Said: why})
 		} else if len(osds)+len(mons) > 0 {
 			asked, sets = append(asked, group), append(sets, strings.Join(osds, " ")+"/"+strings.Join(mons, " "))

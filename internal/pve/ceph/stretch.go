@@ -67,12 +67,16 @@ func CanLeaveStretch(version string) bool {
 // StretchForbidsStop says why some OSDs and monitors must not stop together in stretch mode; "" if they may.
 // Ceph's ok-to-stop only counts replicas and monitors. But a placement group needs an OSD in each location, and an OSD
 // needs a monitor of its own location.
-func (m *OSDMap) StretchForbidsStop(osds, mons []string) string {
+func (m *OSDMap) StretchForbidsStop(s *Status, osds, mons []string) string {
 	if m == nil || !m.Stretch {
 		return ""
 	}
+	const oneMonitor = "Ceph is in stretch mode, where pxrun lets only one monitor be down at a time: "
 	if len(mons) > 1 {
-		return "Ceph is in stretch mode, where pxrun lets only one monitor be down at a time: " + strings.Join(mons, ", ")
+		return oneMonitor + strings.Join(mons, ", ")
+	}
+	if slices.ContainsFunc(mons, s.InQuorum) && len(s.QuorumNames) < s.MonMap.NumMons {
+		return oneMonitor + "another monitor is not in the quorum"
 	}
 	stops := func(o OSD) bool { return slices.Contains(osds, strconv.Itoa(o.ID)) }
 	for _, o := range m.OSDs {

@@ -34,16 +34,28 @@ func TestOnlyNewerReleasesCanLeaveStretchMode(t *testing.T) {
 	}
 }
 
+func TestStretchModeCountsAMonitorThatIsAlreadyDown(t *testing.T) {
+	m := &OSDMap{Stretch: true}
+	s := &Status{QuorumNames: []string{"a1", "a2", "b2", "witness"}}
+	s.MonMap.NumMons = 5
+	require.NotEmpty(t, m.StretchForbidsStop(s, nil, []string{"b2"}))
+	require.Empty(t, m.StretchForbidsStop(s, nil, []string{"b1"}), "the node of the failed monitor can be repaired")
+	require.Empty(t, m.StretchForbidsStop(s, nil, nil))
+	s.QuorumNames = append(s.QuorumNames, "b1")
+	require.Empty(t, m.StretchForbidsStop(s, nil, []string{"b2"}))
+}
+
 func TestStretchModeKeepsAnOSDInEachLocation(t *testing.T) {
 	m := &OSDMap{Stretch: true, StretchKind: "room"}
+	s := &Status{}
 	for id, room := range []string{"a", "a", "b", "b"} {
 		m.OSDs = append(m.OSDs, OSD{ID: id, Up: true, Above: map[string]string{"room": room}})
 	}
-	require.Empty(t, m.StretchForbidsStop([]string{"0", "2"}, []string{"one"}))
-	require.NotEmpty(t, m.StretchForbidsStop([]string{"0", "1"}, nil))
-	require.NotEmpty(t, m.StretchForbidsStop(nil, []string{"one", "two"}))
+	require.Empty(t, m.StretchForbidsStop(s, []string{"0", "2"}, []string{"one"}))
+	require.NotEmpty(t, m.StretchForbidsStop(s, []string{"0", "1"}, nil))
+	require.NotEmpty(t, m.StretchForbidsStop(s, nil, []string{"one", "two"}))
 	m.OSDs[1].Up = false
-	require.NotEmpty(t, m.StretchForbidsStop([]string{"0"}, nil))
+	require.NotEmpty(t, m.StretchForbidsStop(s, []string{"0"}, nil))
 	m.Stretch = false
-	require.Empty(t, m.StretchForbidsStop([]string{"0"}, []string{"one", "two"}))
+	require.Empty(t, m.StretchForbidsStop(s, []string{"0"}, []string{"one", "two"}))
 }

@@ -95,8 +95,8 @@ func (f Facts) cephStop(o Options) Verdict {
 		return closed(CephStop, strings.Join(no, "; "), want, look, "restore full Ceph redundancy first (size 3 and min_size 2 across three hosts)").
 			about(rolling.CephStopProblem(f.Node))
 	}
-	if why := c.Map.StretchForbidsStop(c.Asked, c.AskedMons); why != "" {
-		return closed(CephStop, why, want, "ceph osd tree; ceph mon dump", "bring the other nodes back first").about(rolling.CephStopProblem(f.Node))
+	if why := c.Map.StretchForbidsStop(c.Status, c.Asked, c.AskedMons); why != "" {
+		return closed(CephStop, why, want, "ceph osd tree; ceph mon dump", "bring the other nodes and monitors back first").about(rolling.CephStopProblem(f.Node))
 	}
 	saw := "the node has no OSD and no monitor"
 	if len(c.Asked)+len(c.AskedMons) > 0 {
