@@ -109,10 +109,12 @@ func (w *world) stretchMode(kind string) []module.Change {
 	switch {
 	case kind != w.stretch.Kind:
 		w.refuseStretch("the kind that stretch mode was enabled with", "correct the crush block", "stretch mode divides the cluster by %s, not by %s", w.stretch.Kind, kind)
-	case len(rooms) != 2 || slices.Contains(rooms, w.thirdRoom) || w.Map.Hosts("")[w.tiebreaker]+w.will.osds[w.tiebreaker] > 0:
-		w.refuseStretch("exactly two locations, and a tie-breaker without OSDs that is in neither",
+	case w.Map.Hosts("")[w.tiebreaker]+w.will.osds[w.tiebreaker] > 0:
+		w.refuseStretch("a tie-breaker without OSDs", "name another node as the tiebreaker", "the tie-breaker %s has OSDs", w.tiebreaker)
+	case len(rooms) != 2 || slices.Contains(rooms, w.thirdRoom):
+		w.refuseStretch("exactly two locations, and a tie-breaker that is in neither",
 			"correct the crush block or the tie-breaker, and remove unused buckets with ceph osd crush remove",
-			"the locations of the kind %s are %q, and the tie-breaker %s is in %q or has OSDs", kind, rooms, w.tiebreaker, w.thirdRoom)
+			"the locations of the kind %s are %q, and the tie-breaker %s is in %q", kind, rooms, w.tiebreaker, w.thirdRoom)
 	case !w.hasMonitor(w.tiebreaker):
 		w.refuseStretch("a monitor on the tie-breaker", "add the node to mons and to the task's hosts", "the tie-breaker %s has no monitor", w.tiebreaker)
 	case w.isStretched():
