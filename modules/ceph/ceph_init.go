@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -37,7 +38,7 @@ type initArgs struct {
 	Mons      inventory.Refs        `hcl:"mons,optional" doc:"The nodes that should run a monitor (default: three of the task's hosts, spread over the CRUSH locations; in stretch mode, two in each location and the tie-breaker)." example:"cluster.lab.nodes"`
 	Addresses map[string]netip.Addr `hcl:"mon_addresses,optional" doc:"A map from node to monitor address, for nodes with several addresses in the public network." example:"{ pve1 = \"10.0.3.1\" }"`
 	Mgrs      inventory.Refs        `hcl:"mgrs,optional" doc:"The nodes that should run a manager (default: the nodes with a monitor)."`
-	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes that should run a metadata server. By default, if the task has \"fs\" blocks, pxrun creates one server for each file system, plus one standby. It creates these servers on the monitor nodes."`
+	MDS       inventory.Refs        `hcl:"mds,optional" doc:"The nodes that should run a metadata server. By default, if the task has \"fs\" blocks, pxrun creates one server for each file system, plus one standby. It creates these servers on the monitor nodes, spread over the CRUSH locations."`
 	Disks     []diskBlock           `hcl:"disk,block" doc:"A disk to use as an OSD (default: the disks in the inventory)."`
 	Crush     *crushSettings        `hcl:"crush,block" doc:"The CRUSH locations of the hosts, for pools that spread replicas over several datacenters or racks."`
 	Stretch   *stretchBlock         `hcl:"stretch,block" doc:"Enable Ceph's stretch mode between the two locations of the \"crush\" block. Older releases of Ceph cannot leave this mode."`
@@ -177,7 +178,7 @@ func (w *world) monHosts(t module.Target, a initArgs, hosts []string) []string {
 		return w.stretchMonitors(with, without)
 	}
 	missing := max(0, fewestMons-max(w.countMons(), len(with)))
-	return append(with, w.chooseMonitors(t, a.Crush, without, missing)...)
+	return append(with, w.chooseNodes(t, kindMon, a.Crush, lists.Filter(w.nodes, w.hasMonitor), without, missing)...)
 }
 
 // mdsHosts are the nodes for metadata servers. File systems get one each, and one that stands by.
@@ -196,8 +197,11 @@ func (w *world) mdsHosts(t module.Target, a initArgs, mons []string) []string {
 			without = append(without, host)
 		}
 	}
-	all := slices.Concat(with, without)
-	return all[:min(len(all), len(a.FS)+1)]
+	wanted := len(a.FS) + 1
+	if len(with) >= wanted {
+		return with[:wanted]
+	}
+	return append(with, w.chooseNodes(t, kindMDS, a.Crush, with, without, wanted-len(with))...)
 }
 
 // complain passes on what Ceph complains of: a cluster that is as the runbook wants it can still be ill.

@@ -8,18 +8,18 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
-// chooseMonitors selects up to count nodes for new monitors. An approved plan keeps its choice, because the plans of
+// chooseNodes selects up to count nodes for new daemons of a kind. An approved plan keeps its choice, because the plans of
 // earlier releases did not consider locations.
-func (w *world) chooseMonitors(t module.Target, crush *crushSettings, candidates []string, count int) []string {
+func (w *world) chooseNodes(t module.Target, kind string, crush *crushSettings, existing, candidates []string, count int) []string {
 	approved := lists.Filter(candidates, func(node string) bool {
-		return slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool { return c.ID == node+"/"+kindMon })
+		return slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool { return c.ID == node+"/"+kind })
 	})
 	if len(approved) >= count {
 		return approved[:count]
 	}
 	locations := resilience.LocationsOf(t, w.Map)
 	locations.Place(crush.Locations())
-	return spreadMonitors(locations, lists.Filter(w.nodes, w.hasMonitor), candidates, count)
+	return spreadDaemons(locations, existing, candidates, count)
 }
 
 // hasMonitor includes a monitor that is planned, or that must be rebuilt.
@@ -28,9 +28,9 @@ func (w *world) hasMonitor(node string) bool {
 	return exists || w.will.mons[node] || w.hasLost(node, "mon")
 }
 
-// spreadMonitors repeatedly takes the first candidate whose location has the fewest monitors. Nodes without a location
+// spreadDaemons repeatedly takes the first candidate whose location has the fewest daemons. Nodes without a location
 // count as one further location, which loses a tie. The result has the order of the candidates.
-func spreadMonitors(locations resilience.Locations, existing, candidates []string, count int) []string {
+func spreadDaemons(locations resilience.Locations, existing, candidates []string, count int) []string {
 	taken := slices.Clone(existing)
 	isTaken := func(node string) bool { return slices.Contains(taken, node) }
 	crowding := func(node string) (rank []int) {

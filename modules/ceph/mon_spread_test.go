@@ -22,7 +22,7 @@ func TestNewMonitorsAreSpread(t *testing.T) {
 		{"", "a1", "a1"},
 	} {
 		existing := strings.Fields(c.existing)
-		got := spreadMonitors(rooms, existing, strings.Fields(c.candidates), fewestMons-len(existing))
+		got := spreadDaemons(rooms, existing, strings.Fields(c.candidates), fewestMons-len(existing))
 		require.Equal(t, c.want, strings.Join(got, " "), "%+v", c)
 	}
 }
@@ -37,5 +37,5 @@ func (a approvedTarget) Situation() module.Situation { return module.Situation{A
 func TestASavedPlanKeepsItsMonitors(t *testing.T) {
 	crush := &crushSettings{Kind: "room", Hosts: map[inventory.Ref]string{"a1": "a", "a2": "a", "b1": "b"}}
 	target := approvedTarget{approved: []module.Change{{ID: "a1/ceph-mon"}, {ID: "a2/ceph-mon"}}}
-	require.Equal(t, []string{"a1", "a2"}, new(world).chooseMonitors(target, crush, []string{"a1", "a2", "b1"}, 2))
+	require.Equal(t, []string{"a1", "a2"}, new(world).chooseNodes(target, kindMon, crush, nil, []string{"a1", "a2", "b1"}, 2))
 }
