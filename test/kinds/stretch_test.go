@@ -46,7 +46,9 @@ func TestScenarioACephClusterIsStretchedAndItsTiebreakerMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newEditedSite(t, "9.1.8", 6, 6, strings.Replace(cephInTwoRooms, "# more", "mons = [\"pve1\", \"pve3\", \"pve5\"]\n# more", 1))
 		s.replace("mons = [\"pve1\", \"pve3\", \"pve5\"]\n", "")
+		s.shellOn("pve6", `[ ! -e /etc/ceph/ceph.conf ] && pve8to9 | grep 'Ceph health reported'`) // a node without daemons
 		s.play(stretchEdits)
+		s.shell(`grep -F '[mds.pve1]' /etc/pve/ceph.conf && grep -F '[mds.pve3]' /etc/pve/ceph.conf`) // one in each room
 		retire := func(want int, node string) string {
 			return s.expect(want, "apply", "retire_node", "--arg", "node="+node, "--auto-approve", "-i", s.dir)
 		}
@@ -72,6 +74,9 @@ func TestScenarioAStretchedClusterIsMaintained(t *testing.T) {
 			s.shell(`set -e; ceph -s | grep -q HEALTH_OK; ceph mon stat | grep -q "5 mons"; ceph osd tree | grep -A4 'datacenter b' | grep -q pve4; ` + tiebreakerIs("pve5"))
 			s.requireSettled()
 		}
+		requireCephVersion := func(version string) {
+			s.shell(`ceph versions >/tmp/versions && ! grep 'ceph version' /tmp/versions | grep -vF 'ceph version ` + version + `'`)
+		}
 		requireHealthy()
 		s.expect(0, "status", "-i", s.dir)
 
@@ -87,8 +92,20 @@ func TestScenarioAStretchedClusterIsMaintained(t *testing.T) {
 		byRebuilding(s)
 		requireHealthy()
 
-		apply("rolling_reboot", "reboot=always")
+		require.NoError(t, s.lab.AddUpdates(nil, "kernel", "ceph=19.2.5-pve1"))
+		apply("rolling_upgrade", "soak=0s", "max_unavailable=2")
+		requireCephVersion("19.2.5")
 		requireHealthy()
+
+		s.replace(`"squid"`, `"tentacle"`)
+		apply("ceph_upgrade", "to=tentacle", "soak=0s")
+		requireCephVersion("20.")
+		requireHealthy()
+
+		// An accepted failure of a monitor must not cost its room the other monitor.
+		s.shellOn("pve3", "systemctl stop ceph-mon@pve3; sleep 20")
+		require.Contains(t, s.expect(engine.ExitRefused, "plan", "maintenance", "--arg", "node=pve4", "--accept", "ceph:MON_DOWN:mon.pve3", "-i", s.dir),
+			"ceph_stop:pve4")
 
 		// Ceph's ok-to-stop would allow the second node of a room.
 		powerOn := s.strike("power-off", "pve3")
