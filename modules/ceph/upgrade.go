@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,13 +180,13 @@ func (u *upgrade) until(ctx context.Context, t module.Target, kind, name string,
 // lastHealth is what the plan has read.
 func (u *upgrade) lastHealth() *gates.CephFacts { return gates.CephOf(u.running.Status, u.Map, u.Conf) }
 
-// readHealth reads the map of the OSDs only if some are down.
+// readHealth reads the map of the OSDs only if some are down, or in stretch mode.
 func (u *upgrade) readHealth(ctx context.Context, t module.Target) (*gates.CephFacts, error) {
 	s, err := status(ctx, t, u.admin)
 	if err != nil {
 		return nil, err
 	}
-	if s.OSDs.Up == s.OSDs.Total {
+	if s.OSDs.Up == s.OSDs.Total && !u.isStretched() {
 		return gates.CephOf(s, nil, u.Conf), nil
 	}
 	c, err := readCluster(ctx, t, u.admin)
@@ -213,11 +214,20 @@ func (u *upgrade) awaitHealthy(ctx context.Context, t module.Target, spare ...ce
 		if err != nil {
 			return err
 		}
-		if why := u.unhealthy(now); why != "" {
+		if why := cmp.Or(u.unhealthy(now), stretchForbidsStop(now, spare)); why != "" {
 			return fmt.Errorf("%s (check: %s)", why, healthLook)
 		}
 		return u.okToStop(ctx, t, spare)
 	}})
+}
+
+// stretchForbidsStop says why stretch mode needs daemons that Ceph's ok-to-stop would release; "" if it does not.
+func stretchForbidsStop(now *gates.CephFacts, batch []ceph.Process) string {
+	ids := map[string][]string{}
+	for _, p := range batch {
+		ids[p.Kind] = append(ids[p.Kind], p.ID)
+	}
+	return now.Map.StretchForbidsStop(now.Status, ids["osd"], ids["mon"])
 }
 
 var errNeeded = errors.New("cannot stop safely")
@@ -288,6 +298,10 @@ func (u *upgrade) refuseUnready(ctx context.Context, t module.Target, now *gates
 		}
 	}
 	for _, batch := range u.batches() {
+		if why := stretchForbidsStop(now, batch); why != "" {
+			u.refuse("", u.gate, why, "a monitor and OSDs in each location during every restart", healthLook, "start the daemons that are down")
+			return
+		}
 		switch err := u.okToStop(ctx, t, batch); {
 		case errors.Is(err, errNeeded):
 			u.refusals.Add(accept.Named(&module.Refusal{

@@ -97,15 +97,21 @@ func TestScenarioAStretchedClusterIsMaintained(t *testing.T) {
 		requireCephVersion("19.2.5")
 		requireHealthy()
 
+		// An accepted failure must not cost a room its last monitor or OSD.
+		osd := strings.TrimSpace(s.shell("ceph osd ls-tree pve3"))
+		for unit, problem := range map[string]string{"ceph-mon.target": "ceph:MON_DOWN:mon.pve3", "ceph-osd.target": "ceph:OSD_DOWN:osd." + osd} {
+			s.shellOn("pve3", "systemctl stop "+unit+"; sleep 20")
+			for runbook, argument := range map[string]string{"maintenance": "node=pve4", "ceph_upgrade": "to=tentacle"} {
+				out := s.expect(engine.ExitRefused, "plan", runbook, "--arg", argument, "--accept", problem, "-i", s.dir)
+				require.Contains(t, strings.Join(strings.Fields(out), " "), "stretch mode")
+			}
+			s.shellOn("pve3", "systemctl start "+unit+"; sleep 120")
+		}
+
 		s.replace(`"squid"`, `"tentacle"`)
 		apply("ceph_upgrade", "to=tentacle", "soak=0s")
 		requireCephVersion("20.")
 		requireHealthy()
-
-		// An accepted failure of a monitor must not cost its room the other monitor.
-		s.shellOn("pve3", "systemctl stop ceph-mon@pve3; sleep 20")
-		require.Contains(t, s.expect(engine.ExitRefused, "plan", "maintenance", "--arg", "node=pve4", "--accept", "ceph:MON_DOWN:mon.pve3", "-i", s.dir),
-			"ceph_stop:pve4")
 
 		// Ceph's ok-to-stop would allow the second node of a room.
 		powerOn := s.strike("power-off", "pve3")
