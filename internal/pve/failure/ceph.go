@@ -164,6 +164,28 @@ func (p *prediction) countCeph() {
 		p.Storage = false
 		p.addReason("no CephFS metadata server is left")
 	}
+	if location := p.Ceph.halfLostLocation(p.gone); location != "" {
+		p.addDoubt(OfStorage, "Ceph's stretch mode may block writes, because "+location+" keeps only monitors or only OSDs")
+	}
+}
+
+// halfLostLocation names a location of stretch mode that keeps monitors without OSDs, or the reverse.
+// Ceph continues with one location only after all daemons of the other are down.
+func (c *Ceph) halfLostLocation(gone []string) string {
+	if !c.Map.Stretch {
+		return ""
+	}
+	hasOSD, hasMonitor := map[string]bool{}, map[string]bool{}
+	for _, o := range c.Map.OSDs {
+		location := o.Above[c.Map.StretchKind]
+		hasOSD[location] = hasOSD[location] || o.Up && !slices.Contains(gone, o.Node())
+	}
+	for _, node := range c.Quorum {
+		if !slices.Contains(gone, node) {
+			hasMonitor[c.Map.Under(node, c.Map.StretchKind)] = true
+		}
+	}
+	return lists.First(slices.Sorted(maps.Keys(hasOSD)), func(location string) bool { return hasOSD[location] != hasMonitor[location] })
 }
 
 func (p *prediction) lacksMetadataServer() bool {

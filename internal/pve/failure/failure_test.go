@@ -461,3 +461,26 @@ func TestQuorumThatDependsOnCorosyncsOptionsIsUnknown(t *testing.T) {
 		require.Equal(t, test.want, verdict(c, failure.Node), test)
 	}
 }
+
+func TestAHalfLostLocationOfStretchModeIsUnknown(t *testing.T) {
+	for name, test := range map[string]struct {
+		loss   failure.Loss
+		known  bool
+		change func(*failure.Ceph)
+	}{
+		"one node":         {nodes("pve1"), true, func(*failure.Ceph) {}},
+		"the whole room":   {nodes("pve1", "pve2"), true, func(*failure.Ceph) {}},
+		"its last OSD":     {nodes("pve2"), false, func(c *failure.Ceph) { c.Map.OSDs[0].Up = false }},
+		"its last monitor": {nodes("pve2"), false, func(c *failure.Ceph) { c.Quorum = c.Quorum[1:] }},
+	} {
+		c := cluster(5)
+		withCeph(c, "aabb")
+		c.Ceph.Monitors = 5
+		c.Ceph.Quorum = []string{"pve1", "pve2", "pve3", "pve4", "pve5"}
+		c.Ceph.Map.Stretch = true
+		c.Ceph.Map.StretchKind = "room"
+		c.Ceph.Groups = []ceph.Group{{ID: "0.0", State: "active+clean", Acting: []int{0, 1, 2, 3}}}
+		test.change(c.Ceph)
+		require.Equal(t, test.known, c.Without(test.loss).Survives(), name)
+	}
+}
