@@ -36,6 +36,8 @@ const (
 	ChangesAfterFailure Reason = "changes_after_failure"  // The run continued after a failure, and may have reverted it.
 	RetryMayRevert      Reason = "retry_may_revert"       // It ran after a failed task, whose retry may revert it.
 	MayHavePrepared     Reason = "may_have_prepared"      // Later work runs again and may need it, as a copy needs a mount.
+	HostBooted          Reason = "host_booted"            // Its host has booted unexpectedly, which may have reverted it.
+	EditedCommand       Reason = "edited_command"         // It is a command that was edited after it had succeeded.
 	EditOfFinishedHost  Reason = "edit_of_finished_host"  // It was edited after its rolling block had finished the host.
 	EditOfFinishedBlock Reason = "edit_of_finished_block" // It was edited, and stands between finished commands of its block.
 )

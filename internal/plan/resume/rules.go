@@ -22,9 +22,11 @@ type History struct {
 	ChangesAfterFailure bool // the run went on after a failure, and may have cleaned it up
 	RetryMayRevert      bool // it ran after a failed task that is now retried, like a start after a failed stop
 	MayHavePrepared     bool // work that runs again may need it, as a copy needs a mount
+	Booted              bool // its host has booted since, and the run did not ask for that
 
-	// These two facts turn an edit into a question.
+	// These facts turn an edit into a question.
 
+	Command       bool // it is a raw command, which may do harm if it runs twice
 	HostFinished  bool // a rolling block has finished the host
 	BlockFinished bool // the work stands between finished commands of a block with a rescue
 }
@@ -50,11 +52,13 @@ var Rules = []Rule{
 		Decision{Ask, EditOfFinishedBlock}, "it was edited, but its block is finished and can only start over as a whole",
 		func(h History) bool { return h.Edited && h.BlockFinished },
 	},
+	{Decision{Ask, EditedCommand}, "the command has succeeded, and was edited since", func(h History) bool { return h.Edited && h.Command }},
 	{Decision{StartOver, Edited}, "its arguments were edited", func(h History) bool { return h.Edited }},
 	{Decision{Ask, MayFollow}, "it has run, but an earlier task was added or restores a state", func(h History) bool { return h.MayFollow }},
 	{Decision{StartOver, FollowsChange}, "earlier work changes the host again", func(h History) bool { return h.FollowsChange }},
 	{Decision{StartOver, OutputLost}, "its output is needed, but is secret or on another controller", func(h History) bool { return h.OutputLost }},
 	{Decision{Ask, EditUnknown}, "the run's records cannot show whether the edit concerns it", func(h History) bool { return h.EditUnknown }},
+	{Decision{Ask, HostBooted}, "its host has booted unexpectedly, which may have reverted it", func(h History) bool { return h.Booted }},
 	{Decision{Ask, WorkReverted}, "somebody has changed or reverted it", func(h History) bool { return h.WorkReverted }},
 	{Decision{Ask, AnswerChanged}, "a new answer alters the remaining work", func(h History) bool { return h.AnswerChanged }},
 	{
