@@ -93,8 +93,14 @@ func takenShare(osds []ceph.OSD, kind string, copies int) float64 {
 
 func (c *Ceph) actingCopies(pool ceph.Pool, lost func(ceph.OSD) bool) (left int, doubt string) {
 	remains := map[int]bool{}
+	locationOf := map[int]string{} // of the remaining OSDs, in stretch mode
+	var locations []string
 	for _, o := range c.Map.OSDs {
 		remains[o.ID] = !lost(o)
+		if remains[o.ID] && c.Map.Stretch {
+			locationOf[o.ID] = o.Above[c.Map.StretchKind]
+			locations = lists.AppendNew(locations, locationOf[o.ID])
+		}
 	}
 	prefix := strconv.Itoa(pool.ID) + "."
 	groups := lists.Filter(c.Groups, func(g ceph.Group) bool { return strings.HasPrefix(g.ID, prefix) })
@@ -105,6 +111,11 @@ func (c *Ceph) actingCopies(pool ceph.Pool, lost func(ceph.OSD) bool) (left int,
 	for _, g := range groups {
 		copies := len(lists.Filter(g.Acting, func(id int) bool { return remains[id] }))
 		left = min(left, copies)
+		for _, location := range locations {
+			if !slices.ContainsFunc(g.Acting, func(id int) bool { return locationOf[id] == location }) {
+				doubt = "Ceph's stretch mode may block writes, because part of pool " + pool.Name + " keeps no copy in " + location
+			}
+		}
 		// During a recovery, an acting OSD may lack objects.
 		recovers := strings.Contains(g.State, "recover") && copies < len(g.Acting)
 		if recovers || !strings.Contains(g.State, "active") || strings.Contains(g.State, "stale") {

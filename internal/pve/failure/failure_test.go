@@ -471,6 +471,7 @@ func TestAHalfLostLocationOfStretchModeIsUnknown(t *testing.T) {
 		"one node":         {nodes("pve1"), true, func(*failure.Ceph) {}},
 		"the whole room":   {nodes("pve1", "pve2"), true, func(*failure.Ceph) {}},
 		"its last OSD":     {nodes("pve2"), false, func(c *failure.Ceph) { c.Map.OSDs[0].Up = false }},
+		"its last copy":    {nodes("pve2"), false, func(c *failure.Ceph) { c.Groups[0].Acting = []int{1, 2, 3} }},
 		"its last monitor": {nodes("pve2"), false, func(c *failure.Ceph) { c.Quorum = c.Quorum[1:] }},
 	} {
 		c := cluster(5)
