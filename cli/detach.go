@@ -113,7 +113,7 @@ func (a *app) runWorker(ctx context.Context, o runOptions) error {
 	outcome := background.Outcome{Run: v.run}
 	if err = a.offerRunbooks(err, o); err != nil {
 		outcome.Exit, outcome.Error = exitCode(err), a.secrets.Redact(explain(err))
-		outcome.Doubts = controller.DoubtsOf(err)
+		outcome.Question = controller.QuestionOf(err)
 	}
 	w.Finish(outcome)
 	return err

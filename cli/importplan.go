@@ -7,9 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/siteimport"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/runbooks"
@@ -41,7 +39,7 @@ func (a *app) importPlanner(o importOptions, net *network) siteimport.Planner {
 			return nil, nil, err
 		}
 		c := a.controller(o.network)
-		c.View, c.Environ = silentView{}, slices.Concat(c.Environ, env)
+		c.View, c.Environ = controller.SilentView(), slices.Concat(c.Environ, env)
 		c.Connect = func(context.Context, *runbooks.Document, controller.Request, func(string)) (controller.Network, error) {
 			return borrowedNetwork{net}, nil
 		}
@@ -57,14 +55,3 @@ func (a *app) importPlanner(o importOptions, net *network) siteimport.Planner {
 type borrowedNetwork struct{ *network }
 
 func (borrowedNetwork) Close() error { return nil }
-
-type silentView struct{}
-
-func (silentView) Report(*journal.Run) event.Sink            { return silentView{} }
-func (silentView) Handle(context.Context, event.Event) error { return nil }
-func (silentView) Close() error                              { return nil }
-func (silentView) Suspend(f func() error) error              { return f() }
-func (silentView) Plan(*engine.Plan) error                   { return nil }
-func (silentView) Problems(diag.List) error                  { return nil }
-func (silentView) Info(string)                               {}
-func (silentView) Warn(string)                               {}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/firstnight"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -20,7 +21,7 @@ import (
 // chooseSettings finds the upgrade settings of a site that is not written yet.
 func (a *app) chooseSettings(ctx context.Context, o networkOptions, net *network, site []byte) (firstnight.Settings, []string, error) {
 	c := a.controller(o)
-	c.View = silentView{}
+	c.View = controller.SilentView()
 	hosts := withoutRunbooks(site)
 	nodes := &importedNetwork{network: net}
 	defer nodes.opened.close()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/runbooks"
@@ -36,7 +37,7 @@ func (a *app) listLosses(ctx context.Context, o rehearseOptions, old *snapshot.S
 		return !strings.HasPrefix(arg, "runbook=")
 	})
 	c := a.controller(o.run.network)
-	c.View = silentView{}
+	c.View = controller.SilentView()
 	if _, err := c.Apply(ctx, r, o.signals); err != nil {
 		result.Incomplete = err.Error()
 	}

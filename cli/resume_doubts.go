@@ -5,31 +5,29 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/spf13/cobra"
 )
 
-const doubtQuestion = `
-  c  continue: the work in doubt stays finished (exceptions are noted above)
-  s  start over: that work and the later work on its host run again
-  q  quit without a change
-`
-
 // ChooseOnDoubt has no default choice, so a "y" that was meant for the plan decides nothing.
-func (p prompter) ChooseOnDoubt(ctx context.Context, doubts []resume.Item) (resume.Choice, error) {
-	introduction := p.resumeText(doubts, p.ErrTerminal) + resume.Advice(doubts) + doubtQuestion
+func (p prompter) ChooseOnDoubt(ctx context.Context, question *resume.DoubtError) (resume.Choice, error) {
+	introduction := p.resumeLook(p.ErrTerminal).Question(question) + "\n"
+	offered := lists.Map(question.Choices(), func(choice resume.Choice) string { return string(choice) })
 	for {
-		answer, err := p.ask(ctx, introduction+p.question("Continue or start over?")+" [c/s/Q]")
+		answer, err := p.ask(ctx, introduction+p.question("How should the run resume?")+" ["+strings.Join(offered, "/")+"/Quit]")
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", err
 		}
+		for _, choice := range offered {
+			if answer == choice[:1] || strings.ReplaceAll(answer, " ", "-") == choice {
+				return resume.Choice(choice), nil
+			}
+		}
 		switch answer {
-		case "c", "continue":
-			return resume.ChoiceContinue, nil
-		case "s", "start over", "start-over":
-			return resume.ChoiceStartOver, nil
 		case "", "q", "quit", "n", "no":
 			_, _ = fmt.Fprintln(p.Err, "Not resumed; nothing was changed.")
 			return "", exitWith(exitRefused)
@@ -38,10 +36,10 @@ func (p prompter) ChooseOnDoubt(ctx context.Context, doubts []resume.Item) (resu
 	}
 }
 
-func (a *app) resumeText(items []resume.Item, terminal bool) string {
+func (a *app) resumeLook(terminal bool) report.Look {
 	look := a.lookOn(terminal)
 	look.Whole = a.level() >= report.Verbose
-	return look.Resume(items, "")
+	return look
 }
 
 // resumeObject has the decisions of a resume, in the JSON form.
@@ -64,7 +62,7 @@ func (v *view) showResume(items []resume.Item) error {
 		return nil
 	}
 	return v.Suspend(func() error {
-		_, err := fmt.Fprintln(v.Out, v.resumeText(items, v.OutTerminal))
+		_, err := fmt.Fprintln(v.Out, v.resumeLook(v.OutTerminal).Resume(items, ""))
 		return err
 	})
 }

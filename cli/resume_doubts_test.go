@@ -13,9 +13,10 @@ import (
 )
 
 func TestADoubtNeedsAnExplicitChoice(t *testing.T) {
-	for typed, want := range map[string]resume.Choice{"c\n": resume.ChoiceContinue, "y\ns\n": resume.ChoiceStartOver, "\n": "", "y\n": ""} {
+	question := &resume.DoubtError{Answers: []resume.Answer{{Choice: resume.ChoiceContinue, Refusal: "a check fails"}, {Choice: resume.ChoiceStartOver}}}
+	for typed, want := range map[string]resume.Choice{"c\n": "", "start over\n": resume.ChoiceStartOver, "y\ns\n": resume.ChoiceStartOver, "\n": "", "y\n": ""} {
 		a := &app{Streams: Streams{In: iotest.OneByteReader(strings.NewReader(typed)), InTerminal: true, Err: io.Discard}}
-		got, err := prompter{app: a}.ChooseOnDoubt(t.Context(), nil)
+		got, err := prompter{app: a}.ChooseOnDoubt(t.Context(), question)
 		require.Equal(t, want, got, "typed %q", typed)
 		require.Equal(t, want == "", exitCode(err) == exitRefused)
 	}

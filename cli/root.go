@@ -224,7 +224,8 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 	}
 	if a.global.json {
 		if code := exitCode(err); code != exitChanges {
-			_ = report.WriteObject(a.Out, errorObject{"error", commandName(cmd), code, a.secrets.Redact(explain(err)), controller.DoubtsOf(err)})
+			question := cmp.Or(controller.QuestionOf(err), &resume.DoubtError{})
+			_ = report.WriteObject(a.Out, errorObject{"error", commandName(cmd), code, a.secrets.Redact(explain(err)), question.Doubts, question.Answers})
 		}
 		return
 	}
@@ -243,8 +244,8 @@ func (a *app) fail(cmd *cobra.Command, err error) {
 	if errors.As(err, &diagnostics) {
 		return // told by whoever read the files
 	}
-	if doubts := controller.DoubtsOf(err); len(doubts) > 0 {
-		_, _ = fmt.Fprintln(a.Err, a.resumeText(doubts, a.ErrTerminal))
+	if question := controller.QuestionOf(err); question != nil {
+		_, _ = fmt.Fprintln(a.Err, a.resumeLook(a.ErrTerminal).Question(question))
 	}
 	look := a.lookOn(a.ErrTerminal)
 	look.Lab, look.CommandFlags = false, nil // failureText sees to the commands
@@ -257,8 +258,9 @@ type errorObject struct {
 	Command string `json:"command"`
 	Exit    int    `json:"exit"`
 	Error   string `json:"error"`
-	// Doubts are those of a refused resume.
-	Doubts []resume.Item `json:"doubts,omitempty"`
+	// Doubts and Answers are those of a refused resume.
+	Doubts  []resume.Item   `json:"doubts,omitempty"`
+	Answers []resume.Answer `json:"answers,omitempty"`
 }
 
 // commandName is the command as it is written: "modules show".

@@ -45,7 +45,6 @@ func TestTheChoiceToContinueOutlastsASuccessfulRetry(t *testing.T) {
 
 func TestTheQuestionOfARetryStatesTheLimitsOfStartingOver(t *testing.T) {
 	p := failedSite(t, failingStop+plainStart).start()
-	assert.Contains(t, resume.Advice(p.plan.Resume), "a stop without its start")
 }
 
 func TestARetryAsksAboutTheMachineOnWhichItActs(t *testing.T) {

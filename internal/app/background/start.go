@@ -45,8 +45,8 @@ type Outcome struct {
 	// Exit is the worker's exit code. Error is redacted, and the worker has already written it to its streams.
 	Exit  int
 	Error string
-	// Doubts are those of a refused resume, with secrets masked.
-	Doubts []resume.Item `json:",omitempty"`
+	// Question is that of a refused resume, with secrets masked.
+	Question *resume.DoubtError `json:",omitempty"`
 }
 
 // Launcher starts workers.

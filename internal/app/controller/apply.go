@@ -75,6 +75,7 @@ func (s *session) newRunMeta() (journal.Meta, error) {
 func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	defer s.noteHandover()     // If the run restarts this machine, the server must find the run afterwards.
 	if s.req.Script.Stepwise { // There is no overall plan. Each change is approved when the script reaches it.
+		s.warnOfUnfinishedRun()
 		return s.runScript(ctx, nil)
 	}
 	if err := s.rejectChangedGuests(ctx, run); err != nil { // A resume must not act on a guest that was replaced.
@@ -85,7 +86,7 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	if err == nil {
 		err = doubtError(plan.Resume)
 	}
-	if len(DoubtsOf(err)) > 0 {
+	if QuestionOf(err) != nil {
 		return err // Do not abandon the run: the resume discards this attempt, asks the user, and plans again.
 	}
 	if err != nil {

@@ -116,7 +116,7 @@ type Prompter interface {
 	// ApproveTask shows the plan of a script's task, and returns an error unless it may be applied. all approves the following ones too.
 	ApproveTask(ctx context.Context, p *engine.Plan) (all bool, err error)
 	// ChooseOnDoubt shows the doubts of a resume, and returns an error unless the person makes a choice.
-	ChooseOnDoubt(ctx context.Context, doubts []resume.Item) (resume.Choice, error)
+	ChooseOnDoubt(ctx context.Context, question *resume.DoubtError) (resume.Choice, error)
 	// ChooseRun picks the run to resume.
 	ChooseRun(ctx context.Context, unfinished []journal.Info) (string, error)
 }

@@ -38,8 +38,14 @@ func (s *session) attemptResume(ctx context.Context, store *journal.Store, known
 	if err != nil {
 		return WithJournalExitCode(err)
 	}
+	if s.answer != nil {
+		run.DiscardAttempt()
+	}
 	if err := s.startResumedEngine(ctx, run, record, signals); err != nil {
 		return err
+	}
+	if s.answer != nil {
+		return s.planAnswer(ctx)
 	}
 	if run.Meta().Extra[extraDigest] != s.scriptDigest {
 		s.warn(s.book.Name + " has changed since the run started; finished calls keep their results")

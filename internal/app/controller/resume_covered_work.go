@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -28,7 +29,7 @@ func coversWork(later, old *journal.Record) bool {
 		return false
 	}
 	before, after := inputsOfRun(old.Meta), inputsOfRun(later.Meta)
-	if maps.Equal(before, after) {
+	if maps.Equal(before, after) || old.Runbook == rollbacks.UpgradeRunbook { // the latest upgrade of a node counts
 		return true
 	}
 	if runbooks.IsBuiltIn(old.Runbook) {

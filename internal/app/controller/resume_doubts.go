@@ -23,13 +23,15 @@ import (
 // resumeOrAsk continues a run, with a copy of the session for each attempt. typed is the request as the user gave it, whereas
 // s.req also has the settings that the journal recorded for the run.
 func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run journal.Info, typed Request, signals *Interrupts) error {
-	err := s.c.resolveDoubts(ctx, s.req, func(choice resume.Choice) error {
+	try := func(choice resume.Choice) error {
 		attempt := *s
 		attempt.req.OnDoubt = choice
 		err := attempt.attemptResume(ctx, store, run, signals)
 		return closeSession(&attempt, attempt.discardOnDoubt(err))
-	})
-	if len(DoubtsOf(err)) > 0 {
+	}
+	explain := func(question *resume.DoubtError) error { return s.addAnswers(ctx, question, store, run, signals) }
+	err := s.c.resolveDoubts(ctx, s.req, try, explain)
+	if QuestionOf(err) != nil {
 		return s.refuseDoubts(run.ID, typed, err)
 	}
 	return err
@@ -37,27 +39,31 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 
 // resolveDoubts calls try, which attempts the resume, until no doubt is unanswered. The hosts may change while a question
 // is open, so an answer is used only after a further attempt without it has found no other doubts. The usual sequence is:
-// try without an answer, ask, try without an answer again, try with the answer.
+// try without an answer, explain the answers, ask, try without an answer again, try with the answer.
 //
 // The request may already have an answer, r.OnDoubt. If r.Question is set, that answer is only for the doubts with this QuestionID.
-func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error) error {
+func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error, explain func(*resume.DoubtError) error) error {
 	if answersAnyDoubt := r.OnDoubt != noDoubtChoice && r.Question == ""; answersAnyDoubt {
 		return try(r.OnDoubt)
 	}
 	answer := doubtAnswer{choice: r.OnDoubt, questionID: r.Question}
 	for {
 		err := try(noDoubtChoice)
-		doubts := DoubtsOf(err)
-		if len(doubts) == 0 {
+		question := QuestionOf(err)
+		if question == nil {
 			return err
 		}
+		doubts := question.Doubts
 		if answer.choice != noDoubtChoice && answer.covers(doubts) {
 			return try(answer.choice)
 		}
-		if c.Prompter == nil || r.AutoApprove || r.unattended() { // nobody can be asked
+		if err := explain(question); err != nil {
 			return err
 		}
-		choice, err := c.Prompter.ChooseOnDoubt(ctx, doubts)
+		if c.Prompter == nil || r.AutoApprove || r.unattended() || len(question.Choices()) == 0 {
+			return err
+		}
+		choice, err := c.Prompter.ChooseOnDoubt(ctx, question)
 		if err != nil {
 			return err
 		}
@@ -96,12 +102,10 @@ func containsWork(shown, now []resume.Item) bool {
 	return true
 }
 
-// DoubtsOf gives the doubts that have stopped a resume; nil for any other error.
-func DoubtsOf(err error) []resume.Item {
-	if doubt, ok := errors.AsType[*resume.DoubtError](err); ok {
-		return doubt.Doubts
-	}
-	return nil
+// QuestionOf returns the question that has stopped a resume; nil for any other error.
+func QuestionOf(err error) *resume.DoubtError {
+	question, _ := errors.AsType[*resume.DoubtError](err)
+	return question
 }
 
 // QuestionID identifies a set of doubts with their values, in any order.
@@ -139,10 +143,10 @@ func (s *session) discardOnDoubt(err error) error {
 		s.run.DiscardAttempt()
 		return err
 	}
-	doubts := DoubtsOf(err)
-	if len(doubts) == 0 {
+	question := QuestionOf(err)
+	if question == nil {
 		return err
 	}
 	s.run.DiscardAttempt()
-	return Fail(engine.ExitRefused, &resume.DoubtError{Doubts: s.maskItems(doubts)})
+	return Fail(engine.ExitRefused, &resume.DoubtError{Doubts: s.maskItems(question.Doubts)})
 }

@@ -16,7 +16,7 @@ type continuer struct {
 	asked int
 }
 
-func (p *continuer) ChooseOnDoubt(context.Context, []resume.Item) (resume.Choice, error) {
+func (p *continuer) ChooseOnDoubt(context.Context, *resume.DoubtError) (resume.Choice, error) {
 	p.asked++
 	return resume.ChoiceContinue, nil
 }
@@ -50,6 +50,9 @@ func TestAnAnswerCoversOnlyTheDoubtsThatWereShown(t *testing.T) {
 			doubts := tt.found[0]
 			tt.found = tt.found[1:]
 			return &resume.DoubtError{Doubts: doubts}
+		}, func(question *resume.DoubtError) error {
+			question.Answers = []resume.Answer{{Choice: resume.ChoiceContinue}}
+			return nil
 		})
 		assert.Equal(t, tt.resumed, err == nil, name)
 		assert.Equal(t, tt.asked, person.asked, name)

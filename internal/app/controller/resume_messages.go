@@ -34,10 +34,10 @@ func (s *session) refuseDoubts(id string, typed Request, cause error) error {
 	if typed.AcceptChanges {
 		flags += " --accept-changes"
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.\n%[4]s"+
-		"To leave that work finished, except as noted: pxrun resume %[2]s --on-doubt=continue%[3]s\n"+
-		"To repeat that work and the later work on its host: pxrun resume %[2]s --on-doubt=start-over%[3]s",
-		cause, id, flags, resume.Advice(DoubtsOf(cause))))
+	commands := lists.Map(QuestionOf(cause).Choices(), func(choice resume.Choice) string {
+		return fmt.Sprintf("\npxrun resume %s --on-doubt=%s%s", id, choice, flags)
+	})
+	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.%s", cause, strings.Join(commands, "")))
 }
 
 // showResume reports the decisions of a resume where no plan shows them.

@@ -26,6 +26,8 @@ func TestOnlyTheSameWorkReplacesARun(t *testing.T) {
 		"named by its file": {"site", func(r *run) { r.Files = []string{"/north/site.hcl"} }, true},
 		"all hosts named":   {"site", func(r *run) { r.Limit = []string{"a", "b"} }, true},
 		"other soak":        {"rolling_upgrade", argument("soak=600"), true},
+		"other reboot":      {"rolling_upgrade", argument("reboot=never"), true},
+		"fewer nodes":       {"rolling_upgrade", func(r *run) { r.Limit = []string{"a"} }, false},
 		"other node":        {"maintenance", argument("node=b"), false},
 		"other host":        {"site", argument("target=b"), false},
 		"other guest":       {"site", argument("vm=101"), false},

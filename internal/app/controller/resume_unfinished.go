@@ -42,6 +42,26 @@ func unfinishedRuns(newestFirst []journal.Info) []journal.Info {
 	return unfinished
 }
 
+// warnOfUnfinishedRun names the run that the user may want to resume instead. Unreadable records do not stop a new run.
+func (s *session) warnOfUnfinishedRun() {
+	if s.past != nil || s.urgent || s.req.Rehearsal || s.req.unattended() || s.req.combinedPlanApproved {
+		return
+	}
+	store, err := s.c.Store()
+	if err != nil {
+		return
+	}
+	this, _ := s.newRunMeta()
+	runs, _ := store.List()
+	for _, run := range unfinishedRuns(runs) {
+		if sameProgram(this, run.Meta) && ReplacedBy(store, run.Meta) == "" {
+			s.c.View.Warn(fmt.Sprintf("an earlier run of %s is unfinished, and a new run may repeat its commands.\n"+
+				"To continue it instead: pxrun resume %s%s", run.Runbook, run.ID, s.c.Flags))
+			return
+		}
+	}
+}
+
 // failedWithoutChange is for runs that have not succeeded. A cancellation or the end of a window (Deferred) is no failure.
 func failedWithoutChange(r journal.Info) bool {
 	return r.Ended != nil && r.Ended.Changes == 0 && r.Ended.Status != event.Cancelled && r.Ended.Status != event.Deferred

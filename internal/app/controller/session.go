@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -56,6 +57,7 @@ type session struct {
 	edited       bool           // the files, variables or arguments have changed since
 	followsCrash bool           // the resume directly follows a crash
 	scriptReview replay.Review  // which earlier calls of a script are skipped or repeated
+	answer       *resume.Answer // if set, the attempt only plans this answer to a question
 
 	// Only for a Lua script.
 	script       *runbooks.Script

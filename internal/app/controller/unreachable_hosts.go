@@ -12,7 +12,8 @@ import (
 // showPlanWithAdvice shows a plan, followed by advice about unreachable hosts. In a command for several clusters, the
 // user sees one combined plan. A cluster's run then shows its own plan only if that plan is new or blocked.
 func (s *session) showPlanWithAdvice(plan *engine.Plan) error {
-	if s.req.inCombinedPlan { // PlanMany shows the plans of several clusters together
+	defer s.warnOfUnfinishedRun() // last, so that a long plan does not hide it
+	if s.req.inCombinedPlan {     // PlanMany shows the plans of several clusters together
 		onlyPlanning := !s.hasJournal
 		alreadyShown := s.req.Saved != nil // the run follows its part of that combined plan
 		if onlyPlanning || (alreadyShown && plan.Blocked() == nil) {

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,14 +19,14 @@ const (
 	valueWidth    = 64
 )
 
-// ResumeRow is a decision that is the same on all of its hosts.
-type ResumeRow struct {
+// resumeRow is a decision that is the same on all of its hosts.
+type resumeRow struct {
 	resume.Item
 	Hosts []string
 }
 
-// ResumeRows merges the items that differ only in their host.
-func ResumeRows(items []resume.Item) []ResumeRow {
+// resumeRows merges the items that differ only in their host.
+func resumeRows(items []resume.Item) []resumeRow {
 	var merged folded[resume.Item]
 	for _, item := range items {
 		host := item.Host
@@ -37,35 +38,32 @@ func ResumeRows(items []resume.Item) []ResumeRow {
 			item.Work += " (continue keeps the old value)"
 		}
 		if item.OldLost && item.Action == resume.Ask {
-			item.Work += " (the first value is not available for comparison; both choices use the present value, which the run itself may have written)"
+			item.Work += " (the first value is lost, so both choices use the present value; if the run has changed it, restore it and start over)"
 		}
 		merged.add(item, host)
 	}
-	return lists.Map(merged.keys, func(item resume.Item) ResumeRow {
-		return ResumeRow{item, lists.Filter(merged.on[item], func(host string) bool { return host != "" })}
+	return lists.Map(merged.keys, func(item resume.Item) resumeRow {
+		return resumeRow{item, lists.Filter(merged.on[item], func(host string) bool { return host != "" })}
 	})
 }
 
-func (r ResumeRow) rule() resume.Rule {
+func (r resumeRow) rule() resume.Rule {
 	return lists.First(resume.Rules, func(rule resume.Rule) bool { return rule.Reason == r.Reason })
 }
 
-// Why describes the rule that has decided.
-func (r ResumeRow) Why() string { return cmp.Or(r.rule().When, string(r.Reason)) }
-
-func (r ResumeRow) heading() string {
+func (r resumeRow) heading() string {
 	verb := map[resume.Action]string{resume.Skip: "Skip", resume.Retry: "Retry", resume.StartOver: "Start over", resume.Ask: "In doubt"}[r.Action]
 	if r.Action != resume.Ask && r.rule().Action == resume.Ask {
 		verb = strings.Replace(verb, "Skip", "Continue", 1) + ", as chosen"
 	}
-	return verb + " (" + r.Why() + "):"
+	return verb + " (" + cmp.Or(r.rule().When, string(r.Reason)) + "):"
 }
 
 // Resume says what a resume does with earlier work, with one paragraph for each decision. runbook may be "".
 func (l Look) Resume(items []resume.Item, runbook string) string {
-	rows := ResumeRows(items)
+	rows := resumeRows(items)
 	order := []resume.Action{resume.Skip, resume.StartOver, resume.Retry, resume.Ask}
-	slices.SortStableFunc(rows, func(a, b ResumeRow) int { return slices.Index(order, a.Action) - slices.Index(order, b.Action) })
+	slices.SortStableFunc(rows, func(a, b resumeRow) int { return slices.Index(order, a.Action) - slices.Index(order, b.Action) })
 	var decisions []resume.Decision
 	for i, row := range rows {
 		decisions = lists.AppendNew(decisions, row.Decision)
@@ -75,17 +73,39 @@ func (l Look) Resume(items []resume.Item, runbook string) string {
 	}
 	var text strings.Builder
 	for _, decision := range decisions {
-		alike := lists.Filter(rows, func(row ResumeRow) bool { return row.Decision == decision })
+		alike := lists.Filter(rows, func(row resumeRow) bool { return row.Decision == decision })
 		_ = writeLines(&text, l.decisionLines(alike)) // a builder does not fail
-	}
-	if slices.ContainsFunc(items, func(item resume.Item) bool { return item.Action == resume.Ask && item.Old+item.New != "" }) {
-		text.WriteString("Both choices use the new values, except as noted.\n")
 	}
 	return text.String()
 }
 
+// Question says what is in doubt, and what each answer would run.
+func (l Look) Question(q *resume.DoubtError) string {
+	var lines []string
+	for _, answer := range q.Answers {
+		work := slices.Concat(l.workByHost("", answer.Runs), l.workByHost("runs again on ", answer.Repeats))
+		if answer.Incomplete {
+			work = append(work, "the script may do other work, depending on its results")
+		}
+		if answer.Refusal != "" {
+			work = []string{"is not possible: " + answer.Refusal}
+		}
+		lines = append(lines, l.beside(fmt.Sprintf("  %-12s", answer.Choice), plain, cmp.Or(strings.Join(work, "\n"), "changes nothing"))...)
+	}
+	return l.Resume(q.Doubts, "") + "\n" + strings.Join(lines, "\n") + l.Advice("\n\nOr choose the place: pxrun resume "+q.Run+" --from TASK\n")
+}
+
+// workByHost has one line for all hosts with the same work.
+func (l Look) workByHost(lead string, work map[string][]string) []string {
+	var alike folded[string]
+	for _, host := range slices.Sorted(maps.Keys(work)) {
+		alike.add(strings.Join(work[host], ", "), cmp.Or(host, "the site"))
+	}
+	return lists.Map(alike.keys, func(names string) string { return lead + l.hosts(alike.on[names], 5) + ": " + names })
+}
+
 // decisionLines lists work without values by its hosts, and other work one by one.
-func (l Look) decisionLines(rows []ResumeRow) []string {
+func (l Look) decisionLines(rows []resumeRow) []string {
 	finished := rows[0].Reason == resume.Finished
 	colour := caution
 	if finished {

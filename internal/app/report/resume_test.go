@@ -33,6 +33,13 @@ func TestTheDecisionsOfAResumeFitTheScreen(t *testing.T) {
 	items[len(items)-1].OldLost = true
 
 	text := report.Look{Width: 80}.Resume(items, "site")
+	text += report.Look{Width: 80}.Question(&resume.DoubtError{Run: "4KQAJB", Answers: []resume.Answer{
+		{Choice: resume.ChoiceContinue, Refusal: "a check fails"},
+		{
+			Choice: resume.ChoiceStartOver, Incomplete: true, Repeats: map[string][]string{"a": {"stop\x1b[2J"}},
+			Runs: map[string][]string{"a": strings.Fields(strings.Repeat("stop ", 20)), "b": {"start"}, "c": {"start"}},
+		},
+	}})
 	golden(t, "resume.txt", text)
 	for line := range strings.SplitSeq(text, "\n") {
 		assert.LessOrEqual(t, len(line), 80, line)

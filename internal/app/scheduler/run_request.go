@@ -103,7 +103,7 @@ func (w *worker) resumeClaimedRun(ctx context.Context, claim schedule.Claim, req
 		request.Arguments = nil
 	}
 	err := w.controller.Resume(ctx, claim.Run, request, w.signals)
-	if len(controller.DoubtsOf(err)) > 0 { // every further takeover would meet the same doubts
+	if controller.QuestionOf(err) != nil { // every further takeover would meet the same doubts
 		result.Status = schedule.Interrupted
 		result.Reason = "its controller stopped, and a person must choose whether to continue or to start over"
 		result.notifyEvent = string(event.Failed)

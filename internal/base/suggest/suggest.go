@@ -13,7 +13,7 @@ import (
 const (
 	// value is one word of a shell, without the punctuation of the sentence around it.
 	value = `(?:'[^'\n]*'|"'"|\\'|=\.\.\.|[.,:]*[^\s'".,:;)` + "`" + `])+`
-	flag  = ` (?:(-i|--(?:arg|accept|cluster|limit|var-file|var|state-dir|tags|skip-tags|only|forget)) ` + value +
+	flag  = ` (?:(-i|--(?:arg|accept|cluster|limit|var-file|var|state-dir|tags|skip-tags|only|from|forget)) ` + value +
 		`|(--[a-z-]+)(?:=` + value + `)?)`
 	verbs = `apply|plan|status|drift|rehearse|maintenance|exec|release|resume|approve|runs(?: show| follow| cancel)?|schedule [a-z]+`
 )

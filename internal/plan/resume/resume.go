@@ -82,6 +82,31 @@ type Item struct {
 type DoubtError struct {
 	// Doubts are the items whose action is Ask.
 	Doubts []Item
+	// Run and Answers are added by the controller.
+	Run     string
+	Answers []Answer
+}
+
+// Answer summarises the plan of a resume with one choice.
+type Answer struct {
+	Choice Choice `json:"choice"`
+	// Runs has the work of each host, in order. Repeats has the work that had already finished.
+	Runs    map[string][]string `json:"runs,omitempty"`
+	Repeats map[string][]string `json:"repeats,omitempty"`
+	// Incomplete says that a script may do other work than its plan shows.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Refusal says why the choice is not offered.
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// Choices lists the choices that would not be refused.
+func (e *DoubtError) Choices() (offered []Choice) {
+	for _, answer := range e.Answers {
+		if answer.Refusal == "" {
+			offered = append(offered, answer.Choice)
+		}
+	}
+	return offered
 }
 
 func (e *DoubtError) Error() string { return "the run cannot be resumed without a choice" }

@@ -17,12 +17,16 @@ import (
 
 func TestTheDoubtsOfAResumeAreAnsweredThroughTheAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		answers := []resume.Answer{
+			{Choice: resume.ChoiceContinue, Refusal: "a check fails"},
+			{Choice: resume.ChoiceStartOver, Runs: map[string][]string{"pve1": {"login"}}},
+		}
 		doubts := []resume.Item{{Work: "role", Host: "pve1", Old: "replica", New: "primary"}}
 		c := newClient(t, func(cfg *fleet.Config) {
 			start := cfg.Start
 			cfg.Start = func(ctx context.Context, order background.Order) (background.Outcome, error) {
 				if order.Request.Question != controller.QuestionID(doubts) {
-					return background.Outcome{Exit: engine.ExitRefused, Doubts: doubts}, nil
+					return background.Outcome{Exit: engine.ExitRefused, Question: &resume.DoubtError{Doubts: doubts, Answers: answers}}, nil
 				}
 				return start(ctx, order)
 			}
@@ -32,6 +36,7 @@ func TestTheDoubtsOfAResumeAreAnsweredThroughTheAPI(t *testing.T) {
 		c.call(route, "", 409)
 		question := c.get(run)["resume_question"].(object)
 		require.Equal(t, "primary", question["doubts"].([]any)[0].(object)["new"])
+		require.Len(t, question["answers"], 2)
 
 		c.call(route, `{"on_doubt":"continue"}`, 400)
 		c.call(route, fmt.Sprintf(`{"on_doubt":"yes","question":%q}`, question["id"]), 400)

@@ -131,7 +131,7 @@ func (f *Fleet) every(d time.Duration, work func()) {
 func (f *Fleet) controller() *controller.Controller {
 	c := *f.cfg.Controller
 	c.Prompter, c.AskSecret = nil, nil
-	c.View = view{warn: func(text string) { f.cfg.Log.Warn(f.redact(text)) }}
+	c.View = controller.WarningView(func(text string) { f.cfg.Log.Warn(f.redact(text)) })
 	return &c
 }
 

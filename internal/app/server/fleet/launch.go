@@ -69,8 +69,8 @@ func (f *Fleet) start(order background.Order) (run string, _ error) {
 	if err != nil || outcome.Exit == engine.ExitDone {
 		return run, f.public(err)
 	}
-	if len(outcome.Doubts) > 0 {
-		return run, f.keepQuestion(run, order.Request, outcome.Doubts)
+	if outcome.Question != nil {
+		return run, f.keepQuestion(run, order.Request, outcome.Question)
 	}
 	text := outcome.Error // only the meaning of the exit code, if the run's summary has the reason
 	if detail, err := f.Run(outcome.Run); err == nil && !strings.Contains(text, detail.Reason) {

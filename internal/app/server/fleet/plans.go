@@ -143,13 +143,13 @@ func (f *Fleet) makePlan(c *controller.Controller, p *heldPlan, r controller.Req
 		return
 	}
 	f.changePlans(func() { p.State = PlanPlanning })
-	c.View = view{warn: func(text string) {
+	c.View = controller.WarningView(func(text string) {
 		f.changePlans(func() {
 			if len(p.Warnings) < maxWarnings {
 				p.Warnings = append(p.Warnings, f.redact(text))
 			}
 		})
-	}}
+	})
 	var plan *engine.Plan
 	err := within(f.ctx, planWithin, func(ctx context.Context) (err error) {
 		plan, r.Saved, err = c.PlanInMemory(ctx, r)

@@ -31,8 +31,9 @@ func (r ResumeRequest) choice() (resume.Choice, error) {
 
 // ResumeQuestion has the doubts for which the latest resume of a run was refused. Only this server's memory has it.
 type ResumeQuestion struct {
-	ID     string        `json:"id"`
-	Doubts []resume.Item `json:"doubts"`
+	ID      string          `json:"id"`
+	Doubts  []resume.Item   `json:"doubts"`
+	Answers []resume.Answer `json:"answers,omitempty"`
 	// Overrides are those of the refused resume, without secrets. An answer must repeat them.
 	Overrides Overrides `json:"-"`
 
@@ -40,13 +41,14 @@ type ResumeQuestion struct {
 }
 
 // keepQuestion stores the doubts of a refused resume, since the refusal may come after the caller has stopped waiting.
-func (f *Fleet) keepQuestion(id string, r controller.Request, doubts []resume.Item) error {
+func (f *Fleet) keepQuestion(id string, r controller.Request, asked *resume.DoubtError) error {
 	run, err := f.Run(id)
 	if err != nil {
 		return err
 	}
-	question := &ResumeQuestion{ID: controller.QuestionID(doubts), Overrides: Overrides{Accept: r.Accept}, offset: run.Offset}
-	question.Doubts = redacted(f, doubts)
+	question := &ResumeQuestion{ID: controller.QuestionID(asked.Doubts), Overrides: Overrides{Accept: r.Accept}, offset: run.Offset}
+	question.Doubts = redacted(f, asked.Doubts)
+	question.Answers = redacted(f, asked.Answers)
 	public := f.publicArguments(PlanRequest{Site: run.Site, Runbook: run.Runbook, Arguments: r.Arguments})
 	for _, name := range slices.Sorted(maps.Keys(public)) {
 		question.Overrides.Arguments = append(question.Overrides.Arguments, name+"="+public[name])

@@ -10,11 +10,11 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Doubts are those of the run's ResumeQuestion.
-func (d runData) Doubts() []report.ResumeRow { return report.ResumeRows(d.ResumeQuestion.Doubts) }
-
-// DoubtAdvice says what to do by hand before or after answering the ResumeQuestion.
-func (d runData) DoubtAdvice() string { return resume.Advice(d.ResumeQuestion.Doubts) }
+// QuestionText is the run's ResumeQuestion as the terminal shows it.
+func (d runData) QuestionText() string {
+	question := &resume.DoubtError{Run: d.ID, Doubts: d.ResumeQuestion.Doubts, Answers: d.ResumeQuestion.Answers}
+	return report.Look{Whole: true}.Question(question)
+}
 
 func (p *Pages) resumeRun(r *http.Request, person string) (destination, error) {
 	back := destination{path: pathOf("runs", r.PathValue("run"))}

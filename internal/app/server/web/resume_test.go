@@ -24,6 +24,10 @@ import (
 
 func TestThePageAsksAboutTheDoubtsOfASlowResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		answers := []resume.Answer{
+			{Choice: resume.ChoiceContinue, Refusal: "a check fails"},
+			{Choice: resume.ChoiceStartOver, Runs: map[string][]string{"pve1": {"login hunter2hunter2"}}},
+		}
 		doubts := []resume.Item{{Work: "role", Host: "pve1", Old: "replica", New: "<primary> hunter2hunter2", KeepsOld: true}}
 		w := newWorld(t, func(cfg *fleet.Config) {
 			cfg.Controller.Secrets.Add(secret.New("hunter2hunter2"))
@@ -33,7 +37,7 @@ func TestThePageAsksAboutTheDoubtsOfASlowResume(t *testing.T) {
 					return start(ctx, order)
 				}
 				<-time.After(time.Minute)
-				return background.Outcome{Exit: engine.ExitRefused, Doubts: doubts}, nil
+				return background.Outcome{Exit: engine.ExitRefused, Question: &resume.DoubtError{Doubts: doubts, Answers: answers}}, nil
 			}
 		})
 		w.role = access.Operate
@@ -42,7 +46,8 @@ func TestThePageAsksAboutTheDoubtsOfASlowResume(t *testing.T) {
 		pass(time.Minute)
 		assert.Regexp(t, "(?s)replica.*&lt;primary&gt;", w.get(run))
 		assert.NotContains(t, w.get(run), "hunter2")
-		assert.Contains(t, w.get(run), `"warn">`+resume.Advice(doubts)+"</p>")
+		assert.Contains(t, w.get(run), "pve1: login")
+		assert.NotContains(t, w.get(run), `value="continue"`)
 
 		for _, form := range []url.Values{{"on_doubt": {"continue"}}, {"on_doubt": {"yes"}, "question": {"1"}}} {
 			assert.Equal(t, http.StatusBadRequest, w.do(http.MethodPost, run+"/resume", form).Code)

@@ -122,7 +122,7 @@ func (s situation) choicesFor(run fleet.RunDetail) choices {
 		return choices{}
 	case s.Active().ID != "":
 		return choices{Instead: s.Active()}
-	case s.successor(run.Run).ID != "" && s.Stopped().ID != run.ID:
+	case !run.CanResume && s.successor(run.Run).ID != "" && s.Stopped().ID != run.ID:
 		return choices{Instead: s.successor(run.Run)}
 	}
 	undecided := hasFailed(run.Run) && len(run.Rollbacks) == 0

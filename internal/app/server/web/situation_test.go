@@ -94,7 +94,7 @@ func TestChoicesFitTheSituation(t *testing.T) {
 		if len(c.runs) > 1 {
 			c.want.Instead = c.runs[0]
 		}
-		require.Equal(t, c.want, s.choicesFor(fleet.RunDetail{Run: c.runs[len(c.runs)-1], CanResume: true, CanRollBack: true}), name)
+		require.Equal(t, c.want, s.choicesFor(fleet.RunDetail{Run: c.runs[len(c.runs)-1], CanResume: len(c.runs) == 1, CanRollBack: true}), name)
 		require.Equal(t, c.attention, s.needsAttention(), name)
 	}
 }
