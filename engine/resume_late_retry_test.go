@@ -43,10 +43,6 @@ func TestTheChoiceToContinueOutlastsASuccessfulRetry(t *testing.T) {
 	assert.Equal(t, "abc", s.writers("start"))
 }
 
-func TestTheQuestionOfARetryStatesTheLimitsOfStartingOver(t *testing.T) {
-	p := failedSite(t, failingStop+plainStart).start()
-}
-
 func TestARetryAsksAboutTheMachineOnWhichItActs(t *testing.T) {
 	for tasks, host := range map[string]string{
 		`task "exec" "stop" {{ hosts = ["a"]; delegate_to = "b"; key = "work"; on_failure = "keep_going" }}
