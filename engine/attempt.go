@@ -39,7 +39,6 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 		if outputs := look.output.value; err != nil && outputs != nil {
 			o.result.Outputs = n.encode(outputs)
 		}
-		r.saveFirstResult(n, act.currentCall(), o.result, err)
 	}()
 	if n.needsHost() {
 		if err := look.connectWhenBooted(ctx, on[0]); err != nil {
@@ -50,7 +49,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	look.key = approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
 	scope := r.e.scope(r.b, n, r.b.host(subject), item, r.results.view())
 	look.resumed = r.b.past.decideResumption(n, c, scope, &r.fresh)
-	if r.b.scripted {
+	if !r.b.resumesByJournal() {
 		look.resumed = r.e.resumeInScript(ctx, r.b, n, c)
 	}
 	if refusal := r.checkResumedCall(ctx, n, c, scope, look.resumed); refusal != nil {

@@ -45,8 +45,6 @@ type book struct {
 	ledger     *salvage.SetbackLog // nil unless a task keeps going
 	// scriptCall is the recorded call of a Lua script from which the tasks come, or nil.
 	scriptCall *replay.Call
-	// review says which results a retry of scriptCall keeps.
-	review callReview
 }
 
 // node is one task of the runbook.
@@ -60,6 +58,8 @@ type node struct {
 	block    *Rolling // the rolling block that it stands in
 	left     string   // why tags or the selection leave it out
 	leftCode string   // the code of left, if it has one
+	// retriedCall is the unfinished call of a script that the task belongs to, or nil.
+	retriedCall *replay.Call
 	// narrowed says that the selection has only some of its items.
 	narrowed bool
 	// repaired says that a later task of its rolling block handles its failure.

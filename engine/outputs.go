@@ -40,9 +40,6 @@ func (n *node) outputsUsed() bool {
 // readOutputs gives the outputs of a task that is done; cty.NilVal if it has none, because its command did not run.
 func (t *target) readOutputs(ctx context.Context, args any) (cty.Value, error) {
 	beforeResume := t.resumed.result.Outputs // cty.NilVal unless the run is resumed
-	if t.resumed.replacesOutputs {
-		return beforeResume, nil
-	}
 	if comeFromCommand := footprintOf(args).IsCommand; comeFromCommand {
 		if hasJustRun := t.output != nil && t.output.value != nil; hasJustRun {
 			return t.n.encode(t.output.value), nil

@@ -21,6 +21,8 @@ type storedOutputs struct {
 	// Answer is a keyed digest of the output of a read-only task, if that output may be secret. The other fields are then
 	// empty.
 	Answer string `json:"answer,omitempty"`
+	// LegacyDigest is set if an older release has stored the outputs for a called runbook. Arguments is then empty.
+	LegacyDigest string `json:"digest,omitempty"`
 }
 
 // saveCommandOutput stores what a command has printed. That must precede the journal's note that the command is done.
@@ -36,7 +38,7 @@ func (r *run) saveCommandOutput(ctx context.Context, act *target) {
 // is a secret or may become one.
 func (r *run) saveOutputs(ctx context.Context, n *node, key taskHostItem, args any, outputs cty.Value) {
 	store := r.e.cfg.Outputs
-	if store == nil || !n.usesGeneralModule() || r.b.scripted || !n.outputsUsed() {
+	if store == nil || !n.usesGeneralModule() || !r.b.resumesByJournal() || !n.outputsUsed() {
 		return
 	}
 	outputs = r.e.withoutSecretStderr(n, outputs)
@@ -63,7 +65,10 @@ func (e *Engine) loadStored(n *node, key taskHostItem) (stored storedOutputs) {
 	if e.cfg.Outputs == nil {
 		return stored
 	}
-	data, _ := e.cfg.Outputs.LoadOutputs(n.outputsKey(key))
+	data, found := e.cfg.Outputs.LoadOutputs(n.outputsKey(key))
+	if !found && n.retriedCall != nil {
+		data, _ = e.cfg.Outputs.LoadOutputs(n.retriedCall.LegacyKey(n.task.Declared, n.hostKey(key.host), key.item))
+	}
 	if json.Unmarshal(data, &stored) != nil {
 		return storedOutputs{}
 	}

@@ -91,7 +91,7 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		cleanedUp: map[progress.Key]bool{}, blockFailedAtStop: map[progress.Key]int{},
 		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
 	}
-	entries := w.rewindAtEachStop(e.cfg.Past.Progress) // This also fills blockFailedAtStop and cleanedUp.
+	entries := w.rewindAtEachStop(progressBelow(b.scriptCall.RunbookPath(), e.cfg.Past.Progress)) // This also fills blockFailedAtStop and cleanedUp.
 	w.Index = progress.NewIndex(entries)
 	w.collectRecordedHosts()
 	w.runbookEdited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.anyCallHasEditedSource)

@@ -36,8 +36,6 @@ type resumption struct {
 
 	// result is the result that the call had, as far as it is known.
 	result HostResult
-	// replacesOutputs says that later tasks get the outputs in result, even if the call runs again.
-	replacesOutputs bool
 	// ranUnchanged says that the command has run, but its changed_when was false.
 	ranUnchanged bool
 	// ownAnswerDigest is, for a read that runs again, the digest of its output when the run stopped. Suppose that the read printed
@@ -83,6 +81,10 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 // section has run after its failure. resumeInBlock replays that outcome, unless the user has edited the runbook or starts
 // over.
 func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
+	isFinishedFollowUp := pc.node.isUserTask() && pc.node.hasFollowUpSources() && pc.recorded.IsDone() && pc.hasMadeChange()
+	if w.book.scripted && isFinishedFollowUp && !pc.node.outputsUsed() && !w.followsNewChange(pc, fresh) {
+		return w.skipCall(pc, decisionForFinishedWork()) // A called runbook makes each follow-up once.
+	}
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}

@@ -43,9 +43,8 @@ func (r *run) recordPerformedCall(itemOutcome *outcome, t *target, c *call, item
 
 func (r *run) recordsDigestsOf(n *node) bool {
 	isCommandOrFile := n.usesGeneralModule() // A task for a Proxmox VE object is planned again anyway.
-	isInLuaScript := r.b.scripted            // A script has its own log.
 	canStoreKey := r.e.cfg.Outputs != nil    // The digest of secret arguments needs a key, which is stored with the outputs.
-	return isCommandOrFile && !isInLuaScript && canStoreKey
+	return isCommandOrFile && r.b.resumesByJournal() && canStoreKey
 }
 
 // recordChecksum completes the one call that recordPerformedCall may have stored, once its output is known. Only a read-only

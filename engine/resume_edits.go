@@ -47,6 +47,9 @@ func (w *pastWork) matchesIdentityAtStop(pc pastCall, present *call) bool {
 // matchesWithoutIdentity is the fallback for runs of older versions, which only stored a digest with the task's outputs. That
 // digest does not cover local files and would miss an edited script, so it is not trusted for a command.
 func (w *pastWork) matchesWithoutIdentity(pc pastCall, present *call) bool {
+	if pc.isRead() && w.engine.loadStored(pc.node, pc.node.storageKey(pc.host, present.item)).LegacyDigest != "" {
+		return true // To assume an edit would replace the first result without a question.
+	}
 	return !pc.node.isImperative(present.args) && w.storedArgumentsAre(pc, present.item)
 }
 

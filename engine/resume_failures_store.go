@@ -43,7 +43,7 @@ func (n *node) failureKey(host, item string) string {
 // updateStoredFailure stores how an item has failed, or removes the failure of an earlier process.
 func (r *run) updateStoredFailure(n *node, host string, item *Item, o *outcome) {
 	store := r.e.cfg.Outputs
-	if store == nil || r.b.scripted { // A Lua script has its own records of failures.
+	if store == nil || !r.b.resumesByJournal() { // A Lua script has its own records of failures.
 		return
 	}
 	// With keep_going, only commands, files and the like are replayed. A Proxmox module is simply planned again.

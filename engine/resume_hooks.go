@@ -56,7 +56,7 @@ func (p parts) returnToService() []*node { return lists.Filter(p.after, (*node).
 
 // unfinishedTasks applies the three conditions to one host. outOfService reads the host, so it is called only if needed.
 func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) []*node {
-	if len(tasks.work) == 0 || b.scripted {
+	if len(tasks.work) == 0 || (b.scripted && b.past == nil) {
 		return nil
 	}
 	hostProgress := e.earlierTerms().Of(tasks.work[0].block.Name, host)

@@ -21,7 +21,8 @@ import (
 func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
 	replaysCrash := r.b.past != nil && r.e.cfg.Replay
 	isUnlisted := r.b.past != nil && n.usesSiteModule() // "Start over" omits the modules written in Lua.
-	if !replaysCrash && !r.b.scriptCall.IsRetried() && !isUnlisted {
+	retriesWholeCall := r.b.past == nil && r.b.scriptCall.IsRetried()
+	if !replaysCrash && !retriesWholeCall && !isUnlisted {
 		return
 	}
 	isCommand := (c.Impact.Opaque && n.usesGeneralModule()) || (c.Imperative && n.usesSiteModule())

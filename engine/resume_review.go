@@ -25,7 +25,7 @@ import (
 
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
-	if p.b.scripted {
+	if !p.b.resumesByJournal() {
 		return p.e.resumeInScript(ctx, p.b, n, c)
 	}
 	w := p.b.past

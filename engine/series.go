@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
@@ -64,6 +64,9 @@ func (e *Engine) Begin(ctx context.Context, rb *Runbook) *Series {
 	}
 	s := e.newSeries(ctx, rb)
 	e.tellUnknown(ctx)
+	if e.cfg.Edited { // This process may end before it calls the edited runbook.
+		e.tell(ctx, "", "", progress.Chosen{Edited: true})
+	}
 	return s
 }
 
@@ -164,14 +167,15 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 		return TaskResult{}, problems
 	}
 	s.mu.Lock()
-	b.before, b.scripted = s.tasks, true
-	b.past = nil // a script is resumed by its steps
-	b.scriptCall = replay.CallOf(ctx)
+	b.before = s.tasks
 	s.tasks += len(b.nodes)
 	s.done = append(s.done, steps...)
 	earlier := slices.Clone(s.planned)
 	s.mu.Unlock()
-	s.e.loadFollowUpsOfCall(b)
+	s.e.bindToCall(b, replay.CallOf(ctx))
+	if mayReusePath := s.e.cfg.Past != nil && b.past == nil; mayReusePath && b.resumesByJournal() && !s.previews {
+		s.e.tell(context.WithoutCancel(ctx), "", "", progress.Chosen{NewCall: b.scriptCall.RunbookPath()})
+	}
 
 	stop, release := s.until(ctx)
 	defer release()
@@ -179,13 +183,6 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	defer stopped()
 	if err := stop.stopped(); err != nil {
 		return TaskResult{}, err
-	}
-	b.review = s.reviewCall(b.scriptCall.In(going), steps)
-	if err := cmp.Or(context.Cause(going), b.review.unansweredDoubt()); err != nil {
-		return TaskResult{}, err
-	}
-	if !s.previews {
-		s.e.saveTaskPaths(b)
 	}
 	found, p, err := s.look(going, b, earlier)
 	if err != nil {
@@ -209,6 +206,9 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	r, result := s.e.newRun(b, stop, s.state), TaskResult{}
 	if err == nil {
 		result, err = s.perform(going, r, p, found, look)
+	}
+	if err != nil && b.resumesByJournal() {
+		r.checkFinishedWork(s.work)
 	}
 	sum := r.summary(p, err)
 	s.mu.Lock()
@@ -287,10 +287,13 @@ func (s *Series) look(going context.Context, b *book, earlier []module.Planned) 
 	if !p.plan.Empty() {
 		found = TaskResult{Status: event.Changed, Changed: true}
 	}
-	return found, p.plan, nil
+	return found, p.plan, b.rejectLateDoubt()
 }
 
 func (s *Series) perform(going context.Context, r *run, p *Plan, found TaskResult, look Look) (TaskResult, error) {
+	if err := r.recordChoices(s.work, false); err != nil {
+		return TaskResult{}, err
+	}
 	if p.Empty() && len(found.Hosts) > 0 {
 		r.printPlannedValues(s.work, p)
 		r.asWanted(s.work, r.b.nodes[0], found)

@@ -16,8 +16,7 @@ import (
 // skip the other two hosts. This file records each successful command in the script's log (package replay), and looks it up for
 // the retry. If the resume has decided to repeat a successful command, its record is already gone, so the lookup finds nothing.
 //
-// task() can also name an HCL runbook. Its retry skips no command: if one task stops a guest again, the command that starts the
-// guest must run again too. Such commands are recorded only so that the resume's plan can tell the user that they may be repeated.
+// The commands of a called HCL runbook (series_resume.go) are recorded too, because the script may revert them, as with an undo.
 //
 // b.scriptCall is the whole task() call. The type call is a part of it: one task (type node), evaluated for one host and item.
 
@@ -78,9 +77,6 @@ func (r *run) outputsForScriptLog(act *target) string {
 // resumeInScript decides how to resume a task within a script's task() call. A finished command that the script has called
 // directly gets its recorded result instead of running again.
 func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) resumption {
-	if n.isInCalledRunbook() {
-		return e.keepFirstResult(b, n, c)
-	}
 	if e.cfg.Past == nil || !b.resumesByScriptLog(n) || !c.runs() {
 		return resumption{}
 	}
@@ -101,7 +97,7 @@ func (e *Engine) resumeInScript(ctx context.Context, b *book, n *node, c *call) 
 // isSameCommand reports whether old is the record of command c. own is true if old belongs to the task() call that is being retried.
 // Otherwise old belongs to a task() call that the script no longer makes, as after an edit, and the arguments must be equal too.
 func (b *book) isSameCommand(n *node, c *call, old replay.Command, own bool) bool {
-	if old.Task != n.nameInScriptLog() || (old.Host != c.host && !n.once()) {
+	if old.Task != n.nameInScriptLog() || old.Item != c.item || (old.Host != c.host && !n.once()) {
 		return false
 	}
 	return own || b.identities.Compare(old.Arguments, c.args) == identity.Same

@@ -78,9 +78,7 @@ func (a commandArgs) Footprint() traits.Footprint {
 	if a.ReadOnly {
 		return traits.Footprint{Reads: traits.Anything, Volatile: a.isVolatile()}
 	}
-	f := a.guards.footprint(a.ChangedWhen)
-	f.VolatileOutput = a.isVolatile()
-	return f
+	return a.guards.footprint(a.ChangedWhen)
 }
 
 func (a commandArgs) isVolatile() bool {

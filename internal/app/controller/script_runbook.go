@@ -51,7 +51,7 @@ func (s *scriptRun) runbook(ctx context.Context, name string, args map[string]lu
 			for _, hosts := range s.callerHosts {
 				book.LimitBuiltIns(hosts)
 			}
-			rename(book.Steps, name+"/", s.path(ctx, name)+"/")
+			rename(book.Steps, name+"/", s.runbookPath(ctx, name, book)+"/")
 			if err := s.bindBlocks(ctx, engine.RollingBlocks(book.Steps)); err != nil {
 				return nil, err
 			}
@@ -167,11 +167,28 @@ func rename(steps []engine.Step, from, to string) {
 			step.Path = renamed(step.Path)
 			step.Follows = lists.Map(step.Follows, renamed)
 			step.Handles = lists.Map(step.Handles, renamed)
+			renameReferences(step, from, to)
 		case *engine.Parallel:
 			rename(step.Steps, from, to)
 		case *engine.Rolling:
 			rename(step.Steps, from, to)
 			rename(step.Between, from, to)
 		}
+	}
+}
+
+// renameReferences covers the references through local values, which have kept the paths from before rename.
+func renameReferences(t *engine.Task, from, to string) {
+	refers := t.Refers
+	if refers == nil {
+		return
+	}
+	t.Refers = func(item *engine.Item) []engine.Ref {
+		return lists.Map(refers(item), func(ref engine.Ref) engine.Ref {
+			if !strings.HasPrefix(ref.Path, to) {
+				ref.Path = to + strings.TrimPrefix(ref.Path, from)
+			}
+			return ref
+		})
 	}
 }

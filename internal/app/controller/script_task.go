@@ -57,7 +57,7 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
 	}
-	if call := replay.CallOf(ctx); call.IsProbe() {
+	if call := replay.CallOf(ctx); call.IsProbe() || (s.dryRun && call != nil && !call.IsRecorded()) {
 		call.SetSourceDigest(s.identities.Of(decoded, t.Sensitive))
 	}
 	t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return decoded, nil, nil }
@@ -242,12 +242,27 @@ func (s *scriptRun) do(ctx context.Context, t *engine.Task) (engine.TaskResult, 
 
 // path names a task in a way that is the same when the run is resumed: by its step, its module, and a number if there are several.
 func (s *scriptRun) path(ctx context.Context, name string) string {
+	return s.countTask(s.addStem(ctx, name))
+}
+
+// runbookPath is path for an HCL runbook. A built-in runbook is planned again as a whole, so its path need not be recorded.
+func (s *scriptRun) runbookPath(ctx context.Context, name string, book *engine.Runbook) string {
+	stem, call := s.addStem(ctx, name), replay.CallOf(ctx)
+	isOfUser := func(t *engine.Task) bool { return t.Procedure == "" && !t.Aside }
+	if call == nil || !slices.ContainsFunc(book.Tasks(), isOfUser) {
+		return s.countTask(stem)
+	}
+	return call.ChooseRunbookPath(func() string { return s.countTask(stem) })
+}
+
+// addStem returns a task's path without its number, and adds it to the call's record.
+func (s *scriptRun) addStem(ctx context.Context, name string) string {
 	path := s.book.Name + "/" + s.prefix
 	if step := lua.StepOf(ctx); step != "" {
 		path += step + "/"
 	}
 	replay.CallOf(ctx).AddTask(path + name)
-	return s.countTask(path + name)
+	return path + name
 }
 
 // countTask gives the next task with a path its number.

@@ -73,6 +73,8 @@ type Chosen struct {
 	Choices []Choice `json:"choices,omitempty"`
 	// LateDoubts arose after the plan, when the user could no longer be asked. The next resume must ask about them.
 	LateDoubts []Choice `json:"late_doubts,omitempty"`
+	// NewCall is the path at which a script calls a runbook from its beginning. Earlier progress below it no longer counts.
+	NewCall string `json:"new_call,omitempty"`
 }
 
 // Kind implements event.Body.

@@ -27,6 +27,7 @@ type Call struct {
 	inDryRun *dryRunCall // the call's entry in a dry run, which predicts a resume; nil in a real run
 	key      string      // "DIGEST#N" for the scope's Nth call with this Digest
 	isFirst  bool        // no earlier call of the scope has the same Digest
+	path     string      // see RunbookPath
 	// fileWrite is the zero value unless the call writes a file.
 	fileWrite address
 
@@ -85,6 +86,9 @@ func (c *Call) AddTask(stem string) {
 	c.scope.mu.Lock()
 	defer c.scope.mu.Unlock()
 	c.tasks = append(c.tasks, stem)
+	if c.inDryRun != nil {
+		c.inDryRun.tasks = c.tasks
+	}
 }
 
 // BeginChange writes the buffered reads and the start of the change to the journal. Call it before making the change.
@@ -149,5 +153,5 @@ func (c *Call) Fail() {
 }
 
 func (c *Call) entry(kind Kind, value string) Entry {
-	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, On: c.Changes}
+	return Entry{Kind: kind, Scope: c.scope.name, Key: c.key, Value: value, Tasks: c.tasks, Path: c.path, On: c.Changes}
 }

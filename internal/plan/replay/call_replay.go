@@ -2,9 +2,6 @@ package replay
 
 import (
 	"errors"
-	"fmt"
-	"path"
-	"slices"
 )
 
 // A resume executes a Lua script again from its first line. This file decides for each call whether it is executed, or
@@ -146,49 +143,6 @@ func (c *Call) FinishedBefore() bool {
 
 // IsRetried reports whether the call has failed or was interrupted in an earlier process. c may be nil.
 func (c *Call) IsRetried() bool { return c != nil && c.IsRecorded() && !c.FinishedBefore() }
-
-// MayBeRetried is like IsRetried, but also covers a call that looks new because its arguments were edited.
-func (c *Call) MayBeRetried() bool {
-	if c == nil || c.IsRecorded() {
-		return c.IsRetried()
-	}
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	for _, old := range c.scope.past.calls {
-		if !old.isFinished() && old.Scope == c.scope.name && slices.Equal(old.Tasks, c.tasks) {
-			return true
-		}
-	}
-	return false
-}
-
-// EarlierStems returns the stems of the call's unfinished attempts. The stem of the task job/backup-2 is job/backup. c may be nil.
-// If the user has moved the call to another step, it has no record. Its attempts are then the calls with the same task name
-// ("backup") that the dry run no longer reaches.
-func (c *Call) EarlierStems() (stems []string) {
-	if c.IsRetried() {
-		return c.tasks
-	}
-	if c == nil || c.inDryRun == nil || c.IsRecorded() {
-		return nil
-	}
-	c.scope.mu.Lock()
-	defer c.scope.mu.Unlock()
-	sameName := func(a, b string) bool { return path.Base(a) == path.Base(b) }
-	for _, old := range c.scope.past.calls {
-		wasMoved := !slices.Equal(old.Tasks, c.tasks) && slices.EqualFunc(old.Tasks, c.tasks, sameName)
-		if wasMoved && !old.isFinished() && !c.scope.dryRun.reaches(old) {
-			stems = append(stems, old.Tasks...)
-		}
-	}
-	slices.Sort(stems)
-	return stems
-}
-
-// StorageKey returns a key for the named record of this call. The key is the same in every process of the run.
-func (c *Call) StorageKey(name []string) string {
-	return fmt.Sprintf("call %q %q %q", c.scope.name, c.key, name)
-}
 
 // ChangedBefore reports whether an earlier process has begun the call's change, so that the call counts as changed.
 func (c *Call) ChangedBefore() bool {

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // One call of task() can run many commands: on several hosts, or in an HCL runbook. If it fails on the third host, a resume
@@ -21,7 +23,7 @@ type Command struct {
 	Arguments string `json:"arguments"`
 	// Unchanged says that its changed_when was false.
 	Unchanged bool `json:"unchanged,omitempty"`
-	// InRunbook says that the script has called an HCL runbook. Such a call is retried as a whole.
+	// InRunbook says that the script has called an HCL runbook.
 	InRunbook bool `json:"in_runbook,omitempty"`
 	// FromFile says that another file defines the command, so that an edit does not show in the call's arguments.
 	FromFile bool `json:"from_file,omitempty"`
@@ -47,6 +49,12 @@ func (p *past) trackCommand(position int, e Entry) {
 	switch {
 	case e.Kind == CommandDropped:
 		p.commands[call] = slices.DeleteFunc(p.commands[call], func(c *pastCommand) bool { return c.Key == e.Key })
+		if c := p.calls[call]; c != nil && e.Command != nil {
+			if c.hostsToStartOver == nil {
+				c.hostsToStartOver = map[string]resume.Reason{}
+			}
+			c.hostsToStartOver[e.Command.Host] = resume.Reason(e.Value)
+		}
 	case e.Command == nil: // a damaged entry
 	default:
 		p.commands[call] = append(p.commands[call], &pastCommand{Entry: e, position: position})

@@ -39,7 +39,8 @@ type dryRunCall struct {
 	address
 	replayed        bool // the call returned its recorded result
 	wouldChange     bool
-	inCompletedStep bool // the call is inside a step that an earlier process has completed
+	inCompletedStep bool     // the call is inside a step that an earlier process has completed
+	tasks           []string // see Entry.Tasks
 	// record is the recorded call whose result was returned, if the call was replayed.
 	record *pastCall
 	// reviewTasks is nil, or the argument of Call.SetTaskReview.

@@ -113,9 +113,11 @@ type Entry struct {
 	SkippedKey string `json:"skipped_key,omitempty"`
 	// Tasks are the paths of the call's tasks, without the final number that tells repeated tasks apart.
 	Tasks []string `json:"tasks,omitempty"`
+	// Path is the numbered path of a called HCL runbook.
+	Path string `json:"path,omitempty"`
 	// On is what a Read has read, or what any other call may change.
 	On Subject `json:"on,omitempty"`
-	// Command is set in a CommandDone entry.
+	// Command is set in a CommandDone entry, and in a CommandDropped entry if it starts over. Value then has the reason.
 	Command *Command `json:"command,omitempty"`
 	Use
 }

@@ -16,6 +16,7 @@ type past struct {
 	// The script's calls.
 	calls      map[address]*pastCall // the latest entry of each call
 	callAt     []*pastCall           // by position; nil if that entry is not a call
+	lastAtPath map[string]*pastCall  // the latest call with each Entry.Path
 	keptFiles  map[address]*pastCall // the writes of files that the user chose not to overwrite
 	lastChange map[Subject]int       // the position of the last change of each host, guest or other subject
 	// commands has the successful commands of each unfinished call.
@@ -56,6 +57,7 @@ func readPast(entries []Entry) *past {
 		steps: map[string]Entry{}, reopened: map[string]bool{}, clocks: map[string][]string{}, keptFiles: map[address]*pastCall{},
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
 		followUpNotes:   map[address][]string{},
+		lastAtPath:      map[string]*pastCall{},
 		unfinishedUndos: map[string]int{},
 	}
 	pendingUndos := map[string]int{} // by ID, the position at which each was registered
@@ -122,6 +124,12 @@ func (p *past) addCall(position int, e Entry) {
 	}
 	c := &pastCall{Entry: e, position: position}
 	c.facts.Finished = c.isFinished()
+	if earlier := p.calls[e.address()]; earlier != nil && e.Kind == TaskFailed {
+		c.hostsToStartOver = earlier.hostsToStartOver
+	}
+	if e.Path != "" {
+		p.lastAtPath[e.Path] = c
+	}
 	p.callAt[position] = c
 	p.calls[e.address()] = c
 }

@@ -33,6 +33,9 @@ type pastCall struct {
 	stopPosition   int   // the position of atStop
 	sourcesAtStop  Entry // a digest of the task's source files when the run stopped
 
+	// hostsToStartOver has the hosts of the commands that were dropped since the call last began a change.
+	hostsToStartOver map[string]resume.Reason
+
 	// keepsFile means that somebody has changed the file that the call wrote, and has chosen to keep it. The write is then skipped.
 	keepsFile bool
 	// The write's Key changes with its content. skippedKey is the Key that it had when it was last skipped, at skippedPosition.

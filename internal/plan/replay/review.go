@@ -61,7 +61,11 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.reviewAnswers()
 	r.reviewFiles()
 	r.arrangeStartOvers()
+	before := len(r.decisions)
 	abandoned := r.reviewCommands()
+	if len(r.decisions) > before {
+		r.updatePrediction()
+	}
 
 	if hasNewFailure {
 		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again

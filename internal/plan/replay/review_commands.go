@@ -1,8 +1,13 @@
 package replay
 
 import (
+	"crypto/rand"
+	"maps"
+	"path"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -15,43 +20,82 @@ import (
 // calls, which the script no longer makes. If the user removes pve2 from the call above, the recorded call is abandoned and the
 // edited one looks new. The run therefore searches the abandoned calls too (Call.ClaimCommand), and still skips pve1.
 func (r *reviewer) reviewCommands() (abandoned []address) {
+	var heirs []*dryRunCall
 	for _, call := range r.recordedCalls {
 		commands := r.past.commands[call.address()]
-		if len(commands) == 0 || r.predictedResume.reusesResultOf(call) {
+		ownsPath := call.Path != "" && r.log.pathOf(call) != ""
+		if (len(commands) == 0 && !ownsPath) || r.predictedResume.reusesResultOf(call) {
 			continue
 		}
-		isAbandoned := !r.predictedResume.reaches(call)
-		if isAbandoned {
-			abandoned = append(abandoned, call.address())
+		at := call.address()
+		if heir := r.findHeir(call, heirs); heir != nil {
+			heirs = append(heirs, heir)
+			at = heir.address
+			r.addDecisions(Entry{Kind: ChangeBegun, Scope: at.scope, Key: at.key, Tasks: heir.tasks, Path: r.log.pathOf(call), On: call.On})
+		} else if !r.predictedResume.reaches(call) {
+			abandoned = append(abandoned, at)
 		}
 		for _, c := range commands {
-			item := resume.Item{Decision: resume.Decide(r.commandFacts(call, c), r.choice), Work: "task " + c.Command.Task, Host: c.Command.Host}
-			if c.Command.InRunbook {
-				item.Decision = r.decideInRunbook()
-				item.Work += " (if still due)"
-			}
-			if item.Reason == resume.Finished && r.log.valueOf(c.Entry) == "" { // To skip it, the resume needs its recorded outputs.
-				item.Decision = resume.Decision{Action: r.choice.Action(), Reason: resume.OutputLost}
-			}
-			if item.Action == resume.StartOver {
-				r.addDecisions(c.dropped())
-			} else if isAbandoned && item.Action == resume.Skip {
-				item.Decision = resume.Decision{Action: resume.StartOver, Reason: resume.Edited}
-				item.Work += " (only if the command itself has changed)" // This only informs the user: the record is not dropped.
-			}
-			call.commandItems = append(call.commandItems, item)
+			r.reviewCommand(call, c, at)
 		}
 	}
 	return abandoned
 }
 
-// decideInRunbook decides about a command of a called HCL runbook, which can only be retried as a whole. The command starts over
-// if a user attends the resume or has already made a choice. Otherwise the decision is Ask, which stops an automatic resume.
-func (r *reviewer) decideInRunbook() resume.Decision {
-	if cannotAskUser := !r.cfg.Attended && r.choice == resume.NoChoice; cannotAskUser {
-		return resume.Decision{Action: resume.Ask, Reason: resume.MayHavePrepared}
+// findHeir returns the new call that an edit has made of an unfinished one, or nil. It has the same arguments, or else the same scope.
+func (r *reviewer) findHeir(old *pastCall, taken []*dryRunCall) *dryRunCall {
+	if !r.cfg.Edited || r.predictedResume.reaches(old) || slices.ContainsFunc(r.past.commands[old.address()], r.isStillCalled) {
+		return nil
 	}
-	return resume.Decision{Action: resume.StartOver, Reason: resume.FollowsChange}
+	sameName := func(a, b string) bool { return path.Base(a) == path.Base(b) }
+	candidates := lists.Filter(r.predictedResume.callsByScope(), func(c *dryRunCall) bool {
+		was := r.past.calls[c.address]
+		editWasReverted := was != nil && !was.isFinished() && was.Path != "" && was.Path == old.Path
+		return (was == nil || editWasReverted) && !slices.Contains(taken, c) && slices.EqualFunc(c.tasks, old.Tasks, sameName)
+	})
+	if moved, found := lists.Find(candidates, func(c *dryRunCall) bool { return c.digest() == old.address().digest() }); found {
+		return moved
+	}
+	return lists.First(candidates, func(c *dryRunCall) bool { return c.scope == old.Scope })
+}
+
+// isStillCalled reports whether a new call has the same command, and so will claim its record.
+func (r *reviewer) isStillCalled(c *pastCommand) bool {
+	isSame := func(digest string) bool { return identity.Equal(c.Command.Arguments, digest) }
+	return !c.Command.InRunbook && slices.ContainsFunc(slices.Collect(maps.Values(r.sourceDigests)), isSame)
+}
+
+// reviewCommand decides about one command of a call that now has the address at.
+func (r *reviewer) reviewCommand(call *pastCall, c *pastCommand, at address) {
+	facts, outputs := r.commandFacts(call, c), r.log.valueOf(c.Entry)
+	wasEdited := at.digest() != call.address().digest()
+	engineDecides := c.Command.InRunbook && r.log.pathOf(call) != ""
+	if c.Command.InRunbook {
+		facts.EditUnknown = wasEdited
+		facts.MayHavePrepared = c.undone || !engineDecides
+	} else {
+		facts.Edited, facts.Command = wasEdited, true
+	}
+	item := resume.Item{Decision: resume.Decide(facts, r.choice), Work: "task " + c.Command.Task, Host: c.Command.Host}
+	if item.Reason == resume.Finished && outputs == "" { // To skip it, the resume needs its recorded outputs.
+		item.Decision = resume.Decision{Action: r.choice.Action(), Reason: resume.OutputLost}
+	}
+	record := Entry{Kind: CommandDone, Scope: at.scope, Key: c.Key, Value: outputs, Command: c.Command}
+	if at != call.address() {
+		record.Key = at.key + " " + rand.Text()
+		r.decisions = append(r.decisions, pendingEntry{Entry: record}, pendingEntry{Entry: c.dropped()})
+	}
+	isReached := r.predictedResume.reached[at] != nil
+	if item.Action == resume.StartOver {
+		record.Kind, record.Value = CommandDropped, string(item.Reason)
+		r.decisions = append(r.decisions, pendingEntry{Entry: record})
+	} else if item.Action == resume.Skip && !isReached && !r.isStillCalled(c) {
+		item.Decision = resume.Decision{Action: resume.StartOver, Reason: resume.Edited}
+		item.Work += " (if a new call has it)" // This only informs the user: the record is not dropped.
+	}
+	if engineListsIt := engineDecides && isReached && item.Action != resume.Ask; !engineListsIt {
+		call.commandItems = append(call.commandItems, item)
+	}
 }
 
 // commandFacts returns the input of resume.Decide for c, a command that has succeeded within the task() call.

@@ -37,8 +37,6 @@ type Footprint struct {
 	ReadPaths []string
 	// Volatile says that the read gives a different answer each time, as a clock does.
 	Volatile bool
-	// VolatileOutput says the same of a command that may change the host, such as mktemp.
-	VolatileOutput bool
 	// Writes is what the task's changes may alter. With Listed, those are WritePaths.
 	Writes     Reach
 	WritePaths []string
