@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // When a resume writes or removes a file for the second time, the file modules first save a copy. They learn what the run
@@ -37,3 +38,21 @@ func (t *target) RepeatsWork(changeID string) bool {
 		return entry.Kind == progress.Completed && (entry.Host == t.Host().Name || t.n.once())
 	})
 }
+
+// NoteWritten keeps only a short checksum, and only on the controller, because the content may be secret.
+func (t *target) NoteWritten(path, sum string) {
+	if store := t.e.cfg.Outputs; store != nil {
+		_ = store.SaveOutputs(t.writtenKey(path), []byte(resume.Checksum(t.e.cfg.RunID, sum))) // without it, a resume saves a copy
+	}
+}
+
+// HasWritten compares with the record of NoteWritten.
+func (t *target) HasWritten(path, sum string) bool {
+	if t.e.cfg.Outputs == nil || sum == "" {
+		return false
+	}
+	stored, _ := t.e.cfg.Outputs.LoadOutputs(t.writtenKey(path))
+	return string(stored) == resume.Checksum(t.e.cfg.RunID, sum)
+}
+
+func (t *target) writtenKey(path string) string { return "written " + t.Host().Name + "/" + path }

@@ -85,8 +85,8 @@ func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChang
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}
-	// On a finished host, or in a finished block, an edit takes effect only if the user chooses to start over.
-	if decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditOfFinishedBlock {
+	// On a finished host, or for a command that has succeeded, an edit takes effect only if the user chooses to start over.
+	if decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditedCommand {
 		return w.skipCall(pc, decision)
 	}
 	r := w.resumeFromRecord(pc, facts.History, decision, fresh)

@@ -35,7 +35,7 @@ func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 	facts.FollowsChange = w.followsNewChange(pc, fresh)
 	facts.Edited = w.newResultAltersArguments(pc)
 	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
-		w.addUserEdit(&facts, pc, fresh)
+		w.addUserEdit(&facts, pc)
 	}
 	// w.cleanedUp has the tasks whose changes a cleanup has reverted. The resume drops their old records, so Finished must be set
 	// here. If such a call does have a record, it has run again after the cleanup, and no longer counts as cleaned up.

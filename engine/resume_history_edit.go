@@ -1,38 +1,52 @@
 package engine
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// Suppose that a run has finished the command "convert" and then failed. The user edits the command's arguments, and resumes.
-// Normally the edited command then runs again. But the user is asked first in these cases, each of which has a flag:
+// If the user edits a finished task, a resume normally runs the task again. But the user is asked first in these cases:
 //
-//	EditUnknown    pxrun cannot tell whether this command is among the edited ones.
-//	HostFinished   It is in a rolling block that is already done with the host.
-//	BlockFinished  It is in a finished block, such as "stop, convert, start", and may not be safe on its own.
-//
-// Even an unedited command runs again if its block was edited, and the block has since run a rescue or always section that may
-// have reverted the command. The flag for that is CleanedUp.
+//	Command       The task is a command that has succeeded, and does not follow a new change.
+//	EditUnknown   pxrun cannot tell whether this command is among the edited ones.
+//	HostFinished  The task is in a rolling block that is already done with the host.
 //
 // This file only sets these flags, and the flag Edited. resume.Decide draws the conclusion. Throughout, pc is one call: a task
 // (pc.node), evaluated for one host and item, together with its entry in the journal.
 
-// addUserEdit sets the flags in h, the facts for resume.Decide. fresh has the tasks that make changes in this process.
-func (w *pastWork) addUserEdit(h *callFacts, pc pastCall, fresh *freshChanges) {
+// addUserEdit sets the flags in h, the facts for resume.Decide.
+func (w *pastWork) addUserEdit(h *callFacts, pc pastCall) {
+	followsOtherWork := h.FollowsChange || h.Edited // So far, only the new result of another task has set Edited.
 	w.addEditOfArguments(h, pc)
-	h.CleanedUp = w.cleanupRanAfter(pc.node, pc.host) && w.isLaterTaskOfBlockEdited(pc)
+	h.Command = h.Edited && !followsOtherWork && w.isSucceededCommand(pc)
+	w.addLaterEditInBlock(h, pc)
 	if w.hasFinishedHost(pc.node, pc.call.host) {
 		w.addEditOnFinishedHost(h, pc)
 	}
-	h.BlockFinished = h.Edited && w.isInMiddleOfFinishedBlock(pc, fresh)
 
 	// h.doubtIDs has an ID for each of the three questions. An answered question is asked again only if its ID changes, so
 	// with the digest of the arguments, the user's answer holds until the next edit.
 	digest := w.argumentsDigest(pc)
 	h.doubtIDs[resume.EditUnknown] = digest
 	h.doubtIDs[resume.EditOfFinishedHost] = digest
-	h.doubtIDs[resume.EditOfFinishedBlock] = digest
+	h.doubtIDs[resume.EditedCommand] = digest
+}
+
+// isSucceededCommand reports whether an edited call is a command of the user that has succeeded. That is not so if the edit has
+// shifted a for_each list: the journal then has the new command for another item, or another item now has the old command.
+func (w *pastWork) isSucceededCommand(pc pastCall) bool {
+	if !pc.node.isUserTask() || !pc.isFinishedCommand() {
+		return false
+	}
+	recorded := pc.recorded.Identities
+	hasOldCommand := func(other pastCall) bool {
+		return other.call.runs() && w.argumentsDigest(other) == recorded[pc.call.item]
+	}
+	return !slices.Contains(slices.Collect(maps.Values(recorded)), w.argumentsDigest(pc)) &&
+		!slices.ContainsFunc(w.callsOf(pc.node, pc.call.host, pc.scope.Results), hasOldCommand)
 }
 
 // addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the

@@ -36,23 +36,23 @@ func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, r
 // reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.
 func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumption) error {
 	w := r.b.past
-	switch {
+	switch lost := w.recheckLostAnswer(ctx, pc, resumed); {
 	// The call writes a file that has changed since the call ran.
 	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
 		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.doubtIDOfChangedFile(pc))
 		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
 
-	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
-	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
-	case w.hasOverwrittenSecret(ctx, pc, resumed.decision):
-		w.overwrittenReads.add(pc.work())
-
 	// The call reads another value than it did at first, and this controller does not have the first value.
-	case w.recheckLostAnswer(ctx, pc, resumed).AnswerChanged:
+	case lost.AnswerChanged:
 		// repeatedReadPrefix makes the next resume repeat the read, whether the user chooses to continue or to start over.
 		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix)
 		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, "+
 			"and this controller does not have that value")
+
+	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
+	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
+	case lost.overwritten:
+		w.overwrittenReads.add(pc.work())
 	}
 	return nil
 }

@@ -18,8 +18,8 @@ func TestAnEditedRetryAsksWhereverItRunsAgain(t *testing.T) {
 		for starts, choose := range map[string]func(*engine.Config){"aabbcc": startingOver, "abc": continuing} {
 			s := failedSite(t, tasks+plainStart)
 			s.replace("old", "new")
-			doubts := []string{"start a retry_may_revert", "start b retry_may_revert", "start c retry_may_revert"}
-			assert.Subset(t, s.start(edited).decisions(resume.Ask), doubts, tasks)
+			doubts := s.start(edited).decisions(resume.Ask)
+			assert.Regexp(t, "a edited_command.* c edited_command start b retry_may_revert", doubts, tasks)
 			require.NoError(t, s.start(edited, choose).run(), tasks)
 			assert.Equal(t, starts, s.writers("start"), tasks)
 		}

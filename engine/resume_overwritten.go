@@ -2,61 +2,119 @@ package engine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// Suppose that a runbook reads a secret setting, replaces it with a temporary value, and restores it at the end. Only a
-// digest of the secret is stored. If the run stops in the middle, a resume would read the temporary value, and "restore"
-// that. Neither continuing nor starting over is correct, so this file detects the case and refuses the resume.
+// This file collects the facts for resume.LostRead. The journal has a checksum of a read's first output, its answer. A secret
+// answer has no checksum, because many people can read the journal. Its controller keeps a keyed digest instead.
 //
-// The parameter read is a task on one host, with its entry in the journal. Its answer is its output.
+// The parameter read is a task for one host and item, and read.recorded is its entry in the journal.
 
-// hasOverwrittenSecret reports whether a read would now return a value that the run itself has written. Four things must hold.
-func (w *pastWork) hasOverwrittenSecret(ctx context.Context, read pastCall, decision resume.Decision) bool {
-	if !read.isRead() || read.footprint().Volatile || read.ranOnOtherHost() {
-		return false
+// recheckLostAnswer repeats a read whose original answer is lost, and may have been altered by the run. fromJournal is what
+// the resume would do without this check. The result leads to a question or a refusal, unless it is the zero value.
+func (w *pastWork) recheckLostAnswer(ctx context.Context, read pastCall, fromJournal resumption) (found externalChange) {
+	if !read.isRead() {
+		return found
 	}
-	// 1. The read runs again, later tasks expect its original answer, and the digest of that answer is known.
-	expectsSameAnswer := w.mustReproduceAnswer(read, decision)
-	originalDigest := w.originalAnswerDigest(read)
-	if !expectsSameAnswer || originalDigest == "" {
-		return false
+	n := read.node
+	machine := n.actsOn(w.book, read.call.host).Name
+	isSecret := w.originalAnswerDigest(read) != "" && !read.footprint().Volatile
+	mayBeAltered := fromJournal.result.Outputs == cty.NilVal && w.laterChangeAffectsRead(read, machine)
+	if isSecret {
+		mayBeAltered = !read.ranOnOtherHost() && (w.hasChangeAfter(read, (*node).affectsLaterTasks) || w.mayHaveOverwritten(read))
 	}
-	// 2. The run has changed something after the read.
-	changedHostThatUsesAnswer := w.hasChangeAfter(read, (*node).affectsLaterTasks)
-	mayHaveChangedMachineOfRead := w.mayHaveOverwritten(read) // This includes delegated and interrupted changes.
-	if !changedHostThatUsesAnswer && !mayHaveChangedMachineOfRead {
-		return false
+	if !mayBeAltered || !w.expectsOriginalAnswer(read, fromJournal.decision.Reason, isSecret) {
+		return found
 	}
-	// 3. The read still succeeds.
 	now := w.checkNow(ctx, read)
-	if now.state != progress.Intact {
-		return false
+	if w.isOriginalAnswer(read, now.outputs) || w.engine.links.failed(machine) { // The plan reports an unreachable machine by itself.
+		return found
 	}
-	// 4. The answer differs from the original, and only the run explains that. The other explanations are that somebody has
-	// changed the value since the run stopped, or that the read gives a new answer every time.
-	presentDigest := w.book.answerDigest(read.node, now.outputs)
-	digestAtStop := w.answerAtStop(read).Digest // "" if none was recorded
-	changedSinceStop := digestAtStop != "" && digestAtStop != presentDigest
-	return presentDigest != originalDigest && !changedSinceStop && w.isStableAnswer(ctx, read, presentDigest)
+	found = externalChange{repeatsRead: true, oldLost: true, oldValue: w.showAnswer(read, cty.NilVal), newValue: "does not pass"}
+	found.AnswerChanged = !isSecret // findExternalChangeByDigest asks about a secret.
+	if now.state == progress.Intact {
+		found.newValue = w.showAnswer(read, now.outputs)
+		found.overwritten = w.describeLostRead(ctx, read, now.outputs, isSecret).IsOverwritten()
+	}
+	return found
 }
 
-// mustReproduceAnswer reports whether later tasks expect the original answer. That depends on why the read runs again.
-func (w *pastWork) mustReproduceAnswer(read pastCall, decision resume.Decision) bool {
-	switch decision.Reason {
-	case resume.OutputLost: // The answer was not stored. Remaining tasks may need it, and so do tasks that start over.
-		return w.needsOutput(read.node, read.host) || w.engine.cfg.OnDoubt == resume.ChoiceStartOver
-	case resume.FollowsChange: // The read runs again only because an earlier task does.
-		return w.isUnchangedRead(read)
+// expectsOriginalAnswer reports whether later tasks rely on the original answer of a read that runs again for the given reason.
+func (w *pastWork) expectsOriginalAnswer(read pastCall, reason resume.Reason, isSecret bool) bool {
+	switch reason {
+	case resume.OutputLost: // It runs again only to recover the answer, for remaining tasks or for those that start over.
+		return w.needsOutput(read.node, read.host) || (isSecret && w.engine.cfg.OnDoubt == resume.ChoiceStartOver)
+	case resume.FollowsChange: // It runs again because an earlier task does.
+		if isSecret {
+			return w.isUnchangedRead(read)
+		}
+		hadAnswer := read.node.outputsUsed() && read.recorded.Ending == progress.Completed
+		return hadAnswer && w.repeatsUneditedRead(read) && !w.callStartsOver(read)
 	case resume.Failed: // A refused read is recorded as failed. The next resume retries it, and must refuse it again.
-		return read.recorded.Ending == progress.Failed && w.compareArguments(read) != identity.Different
+		return isSecret && read.recorded.Ending == progress.Failed && w.compareArguments(read) != identity.Different
 	default:
 		return false
 	}
+}
+
+func (w *pastWork) describeLostRead(ctx context.Context, read pastCall, present cty.Value, isSecret bool) resume.LostRead {
+	n := read.node
+	digest := w.book.answerDigest(n, present)
+	varies := read.footprint().Volatile || !w.isStableAnswer(ctx, read, digest)
+	if isSecret {
+		return resume.LostRead{First: w.originalAnswerDigest(read), AtStop: w.answerAtStop(read).Digest, Present: digest, Varies: varies}
+	}
+	if n.task.OnFailure != Stop || n.isInBlock() { // The runbook could continue past a refusal, so a question is safer.
+		return resume.LostRead{}
+	}
+	return resume.LostRead{
+		First: read.recorded.Checksums[read.call.item], AtStop: w.Checks[read.work()].Checksum, Present: w.engine.checksumOf(n, present),
+		Varies:     varies || w.compareArguments(read) == identity.Different,
+		NotWritten: !slices.ContainsFunc(w.book.usersOf(n), w.book.writesUsedResult),
+	}
+}
+
+// repeatsUneditedRead reports whether a read was not edited, and no assertion has failed on its old answer. Arguments that
+// differ in an unedited runbook, for example by a new session token, are not an edit.
+func (w *pastWork) repeatsUneditedRead(read pastCall) bool {
+	isEdited := w.runbookEdited && w.compareArguments(read) == identity.Different
+	return !isEdited && !w.hasFailedAssertionOn(read.node, read.host)
+}
+
+// originalAnswerDigest returns the digest of a secret answer, or "" if this controller has none.
+func (w *pastWork) originalAnswerDigest(read pastCall) string {
+	return w.engine.loadStored(read.node, read.node.storageKey(read.host, read.call.item)).Answer
+}
+
+// laterChangeAffectsRead reports whether the run may have changed what the read looks at, in a later task.
+func (w *pastWork) laterChangeAffectsRead(read pastCall, machine string) bool {
+	whatItReads := read.node.readerOf(machine, read.footprint())
+	isLater := func(change *certainty.Change) bool { return change.Task > read.node.index }
+	return w.possibleChanges.Affecting(whatItReads, isLater) != nil
+}
+
+// isOriginalAnswer reports whether the controller's digest or the journal's checksum confirms the present answer of a read.
+func (w *pastWork) isOriginalAnswer(read pastCall, present cty.Value) bool {
+	if present == cty.NilVal {
+		return false
+	}
+	return w.book.answerDigest(read.node, present) == w.originalAnswerDigest(read) ||
+		w.engine.checksumOf(read.node, present) == read.recorded.Checksums[read.call.item]
+}
+
+// writesUsedResult reports whether a task may write another task's result to a host. Loops do not count, because a list of
+// remaining work is expected to shrink.
+func (b *book) writesUsedResult(n *node) bool {
+	isLoop := n.task.Items != nil || n.task.LoopItem != nil
+	return !isLoop && n.footprintOfModule().Writes != traits.Nothing && b.argumentsUseResults(n)
 }
 
 // isStableAnswer reads once more, and reports whether the answer still has the given digest. A command that prints a new token
@@ -75,9 +133,8 @@ func (w *pastWork) refuseIfOverwritten(n *node, c *call) error {
 	}
 	return safeguardError{&module.Refusal{
 		Host: c.host, Gate: "resume task " + n.task.Name,
-		Saw: "the task now reads a different value, which the run itself may have written. " +
-			"The first value is not available, because it may be secret or is stored on another controller",
+		Saw:  "the task" + resume.OverwrittenProblem,
 		Want: "the value that the task read first",
-		Fix:  "restore that value on the host, or resume on the controller that has it. If the present value is correct, start a new run",
+		Fix:  resume.OverwrittenFix,
 	}}
 }

@@ -28,8 +28,8 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 	if w.mayBeRenamed(pc) {
 		return w.decideOnRenamedCommand(pc, facts), true
 	}
-	hasRunUnedited := !facts.Edited && pc.hasMadeChange()
-	if hasRunUnedited && w.userDeclinedRepeat(pc.node, pc.host, resume.MayFollow, positionOfThisProcess) {
+	hasRun := pc.hasMadeChange() && (!facts.Edited || w.isSucceededCommand(pc))
+	if hasRun && w.userDeclinedRepeat(pc.node, pc.host, resume.MayFollow, positionOfThisProcess) {
 		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
 	}
 	return resume.Decision{}, false

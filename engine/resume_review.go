@@ -60,7 +60,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 
 	// 2. The lost output.
 	lost := w.recheckLostAnswer(ctx, pc, fromJournal)
-	if lost.overwritten || w.hasOverwrittenSecret(ctx, pc, fromJournal.decision) {
+	if lost.overwritten {
 		return w.refuseOverwrittenRead(pc, fromJournal)
 	}
 	if lost.AnswerChanged {
@@ -71,7 +71,8 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 	}
 
 	// 3. The doubtful repeat.
-	if fromJournal.decision.Reason == resume.FollowsChange && w.isRepeatInDoubt(pc, &p.fresh) {
+	reason := fromJournal.decision.Reason
+	if (reason == resume.FollowsChange || (reason == resume.Edited && w.isSucceededCommand(pc))) && w.isRepeatInDoubt(pc, &p.fresh) {
 		return w.repeatOnlyIfChosen(pc, fromJournal)
 	}
 

@@ -185,11 +185,11 @@ func TestAnEditIsRememberedAfterABlockedResume(t *testing.T) {
 		task "exec" "work" {{ key = "work" }}`, "abc ready=1")
 	s.replace("v1", "v2")
 	s.replace(`key = "ready"`, `key = "set"`)
-	require.ErrorAs(t, s.start(edited).run(), new(*engine.BlockedError))
+	require.ErrorAs(t, s.start(edited, startingOver).run(), new(*engine.BlockedError))
 	for _, m := range s.machines {
 		m.put("set", "1")
 	}
-	require.NoError(t, s.start().run())
+	require.NoError(t, s.start(startingOver).run())
 	assert.Equal(t, "v2,v2,v2", s.values("version"))
 }
 
@@ -200,8 +200,7 @@ func TestAnEditedSourceFileIsAnEdit(t *testing.T) {
 	assert.Empty(t, s.start().decisions(resume.Ask))
 	require.NoError(t, os.WriteFile(script, []byte("second"), 0o600))
 	p := s.start()
-	assert.Equal(t, []string{"deploy a edit_of_finished_host"}, p.decisions(resume.Ask))
-	assert.Contains(t, p.decisions(resume.StartOver), "deploy b edited")
+	assert.Equal(t, []string{"deploy a edit_of_finished_host", "deploy b edited_command"}, p.decisions(resume.Ask))
 }
 
 func TestAnEditOfARunOfAnEarlierReleaseAsks(t *testing.T) {
@@ -226,11 +225,11 @@ const rollOut = `task "put" "certificate" {{ key = "certificate"; value = "c1" }
 	task "exec" "work" {{ key = "work" }} }}`
 
 func TestAnEditOfAFinishedHost(t *testing.T) {
-	for want, choice := range map[string]func(*engine.Config){"v1,v2,v2": continuing, "v2,v2,v2": startingOver} {
+	for want, choice := range map[string]func(*engine.Config){"v1,v1,v2": continuing, "v2,v2,v2": startingOver} {
 		s := failedSite(t, rollOut)
 		s.replace("v1", "v2")
-		assert.Equal(t, []string{"deploy a edit_of_finished_host"}, s.start(edited).decisions(resume.Ask))
-		s.failOn("b", "version")
+		assert.Equal(t, []string{"deploy a edit_of_finished_host", "deploy b edited_command"}, s.start(edited).decisions(resume.Ask))
+		s.failOn("b", "work")
 		require.Error(t, s.start(edited, choice).run())
 		s.failOn("b", "")
 		require.NoError(t, s.start(edited).run())
@@ -262,12 +261,39 @@ func TestACommandMayHavePreparedTheBlockThatFailed(t *testing.T) {
 }
 
 func TestAnEditedTaskGetsWhatItsBlockHasCleanedUp(t *testing.T) {
-	s := failedSite(t, `block "convert" {{ task "exec" "stop" {{ key = "stop" }}
-		task "exec" "work" {{ key = "work"; value = "v1" }}
-		always {{ task "exec" "start" {{ key = "start" }} }} }}`)
-	s.replace("v1", "v2")
+	for _, c := range []struct {
+		module string
+		choice func(*engine.Config)
+		want   string
+	}{{"put", edited, "aabbcc"}, {"exec", startingOver, "aabbcc"}, {"exec", continuing, "abbc"}} {
+		s := failedSite(t, `block "convert" {{ task "exec" "stop" {{ key = "stop" }}
+			task "`+c.module+`" "work" {{ key = "work"; value = "v1" }}
+			always {{ task "exec" "start" {{ key = "start" }} }} }}`)
+		s.replace("v1", "v2")
+		require.NoError(t, s.start(edited, c.choice).run())
+		assert.Equal(t, []string{c.want, c.want}, []string{s.writers("stop"), s.writers("start")})
+	}
+}
+
+func TestAnEditedCommandRunsAgainOnlyByChoice(t *testing.T) {
+	const grow = `task "exec" "grow" {{ hosts = ["b"]; for_each = ["x", "work"]; key = each.value; value = "v1" }}`
+	for _, added := range []string{"", `task "exec" "new" { key = "new" }` + "\n"} {
+		for want, choice := range map[string]func(*engine.Config){"b": continuing, "bb": startingOver} {
+			s := failedSite(t, grow)
+			s.replace("v1", "v2")
+			s.replace(`task "exec" "grow"`, added+`task "exec" "grow"`)
+			assert.Len(t, s.start(edited).decisions(resume.Ask), 1)
+			require.NoError(t, s.start(edited, choice).run())
+			assert.Equal(t, []string{want, ",v2,"}, []string{s.writers("x"), s.values("work")})
+		}
+	}
+}
+
+func TestAFailedItemThatMovesUpIsRetried(t *testing.T) {
+	s := failedSite(t, `task "exec" "grow" {{ hosts = ["b"]; for_each = [{ k = "x" }, { k = "work" }]; key = each.value.k }}`)
+	s.replace(`{ k = "x" }, `, "")
 	require.NoError(t, s.start(edited).run())
-	assert.Equal(t, []string{"aabbcc", "aabbcc"}, []string{s.writers("stop"), s.writers("start")})
+	assert.Equal(t, ",1,", s.values("work"))
 }
 
 func TestAnEditInTheMiddleOfAFinishedBlockAsks(t *testing.T) {
@@ -277,7 +303,7 @@ func TestAnEditInTheMiddleOfAFinishedBlockAsks(t *testing.T) {
 			task "exec" "start" {{ key = "start" }}
 			rescue {{ task "exec" "restore" {{ key = "start" }}; task "check" "give_up" {{ that = false }} }} }}`)
 		s.replace("v1", "v2")
-		doubts := []string{"stop a may_have_prepared", "stop c may_have_prepared", "work a edit_of_finished_block", "work c edit_of_finished_block"}
+		doubts := []string{"stop a may_have_prepared", "stop c may_have_prepared", "work a edited_command", "work c edited_command"}
 		assert.Equal(t, doubts, s.start(edited).decisions(resume.Ask))
 		s.resumeTwice(edited, choice)
 		assert.Equal(t, want, s.writers("stop")+" "+s.values("work"))

@@ -27,7 +27,7 @@ func (s *session) describeCall(l *lua.LState, name string, args []Value, stored 
 		Volatile:    isVolatile(name, args),
 	}
 	d.Machine, d.Host = s.machineOfCall(name, args)
-	isCommandTask := name == "task" && slices.Contains([]string{"command", "script"}, Show(args[0]))
+	isCommandTask := name == "task" && slices.Contains([]string{"command", "script", "lua"}, Show(args[0]))
 	d.IsCommand = strings.HasSuffix(name, ":run") || isCommandTask
 	d.Unchecked = d.IsCommand && optionsOf(args)["check"] == false // a bad exit status raises no error
 	// Proxmox VE answers this path from a cache, which shows a change only after a delay.

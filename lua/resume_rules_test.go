@@ -115,7 +115,13 @@ var resumeCases = map[string]resumeCase{
 		script:    `run("one") local v = get("x") run("clear x") assert(run("show ready").stdout == "yes") run("log " .. v)`,
 		continued: "show ready,log yes",
 	},
-	"a failed check in a step": {script: `step("s", function() run("grow") assert(get("ready") == "yes") end)`},
+	"a failed check in a step": {script: `run("one") step("s", function() run("grow") assert(get("ready") == "yes") end)`, startedOver: "grow"},
+	"a failed check in an inner step": {
+		script: `step("a", function() run("one") step("b", function() run("grow") assert(get("ready") == "yes") end) end)`, startedOver: "grow",
+	},
+	"a failed command in a step": {
+		script: `step("s", function() run("grow") get("x") run("need ready") end)`, continued: "need ready", startedOver: "need ready",
+	},
 	"a comment": {
 		script: `run("at " .. time.now()) run("need ready")`, edited: `run("at " .. time.now()) run("need ready") -- comment`,
 		continued: "need ready",
@@ -123,14 +129,14 @@ var resumeCases = map[string]resumeCase{
 	"a corrected command": {script: `run("backup") run("need raedy")`, edited: `run("backup") run("need ready")`, continued: "need ready"},
 	"a corrected name":    {script: `run("one") get("x") run("backup") rnu("two")`, edited: `run("one") get("x") run("backup") run("two")`, continued: "two"},
 	"an edit of a finished change": {
-		script:    `run("backup") step("s", function() run("copy v1") end) run("restart") run("need ready")`,
-		edited:    `run("backup") step("s", function() run("copy v2") end) run("restart") run("need ready")`,
-		continued: "copy v2,restart,need ready",
+		script: `run("backup") step("s", function() run("copy v1") end) run("restart") run("need ready")`,
+		edited: `run("backup") step("s", function() run("copy v2") end) run("restart") run("need ready")`,
+		asks:   resume.EditedCommand, continued: "need ready", startedOver: "copy v2,restart,need ready",
 	},
 	"a corrected command in a loop": {
 		script: `for _, flag in ipairs({"x", "y"}) do run("stop") run("need " .. flag) run("start") end`,
 		edited: `for _, flag in ipairs({"x", "y"}) do run("stop") run("grow " .. flag) run("start") end`,
-		asks:   resume.EditOfFinishedHost, continued: "grow y,start", startedOver: "stop,grow x,start,stop,grow y,start",
+		asks:   resume.EditedCommand, continued: "grow y,start", startedOver: "stop,grow x,start,stop,grow y,start",
 	},
 	"a saved value that was used before a failed check": {
 		script:    `local v = get("x") run("clear x") run("log " .. v) assert(run("show ready").stdout == "yes")`,
@@ -165,6 +171,8 @@ func (c resumeCase) check(t *testing.T, choice resume.Choice, want string) {
 		require.ErrorIs(t, err, errDoubt)
 		doubt := resume.Decision{Action: resume.Ask, Reason: c.asks}
 		require.True(t, slices.ContainsFunc(r.items, func(item resume.Item) bool { return item.Decision == doubt }), r.items)
+	}
+	if c.asks != "" || choice == resume.ChoiceStartOver {
 		r.choice = choice
 	}
 	if _, err := r.process(src); err != nil {
@@ -178,7 +186,7 @@ func TestTheRulesOfAResume(t *testing.T) {
 	for name, c := range resumeCases {
 		t.Run(name, func(t *testing.T) {
 			c.check(t, resume.ChoiceContinue, c.continued)
-			if c.asks != "" {
+			if c.asks != "" || c.startedOver != "" {
 				c.check(t, resume.ChoiceStartOver, c.startedOver)
 			}
 		})

@@ -249,7 +249,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 		changes[0].Slots = slotOf(host, have.path, true)
 	}
 	changes[0].Intent = a.intent(have, todo, want)
-	old := overwrittenFile{path: a.Path, size: have.size, shared: have.shared, hasBackup: a.Backup}
+	old := overwrittenFile{path: a.Path, sum: have.sum, size: have.size, shared: have.shared, hasBackup: a.Backup}
 	if todo.overwritesFile(have) {
 		old.addResumeCopy(t, &changes[0])
 	} else if todo.removesFile(have) {

@@ -36,6 +36,8 @@ settle "$top/pxrun" && printf '%s\n' "$folder/${1##*/}"`)
 // overwrittenFile is a file whose content a change replaces, edits or removes.
 type overwrittenFile struct {
 	path string
+	// sum is the digest of the present content, or "".
+	sum string
 	// size is the sum of all files if the path is a directory.
 	size int64
 	// shared says that other hosts may see the same file.
@@ -148,9 +150,11 @@ func (f overwrittenFile) saveBefore(change *module.Change) {
 // saveResumeCopy saves the file once in each resume. Later changes find only what the resume itself has written.
 func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
-	counter := "resume copies of " + host + "/" + f.path
-	keeper, counts := t.(ability.CounterKeeper)
-	if counts && keeper.Counter(counter).Load() > 0 {
+	handled := counterOf(t, "resume copies of "+host+"/"+f.path)
+	if resumed, ok := t.(ability.Resumed); ok && resumed.HasWritten(f.path, f.sum) { // it has no repair, and may be a temporary secret
+		handled.Add(1)
+	}
+	if handled.Load() > 0 {
 		return nil
 	}
 	if f.size > maxResumeCopy {
@@ -161,9 +165,7 @@ func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) er
 	if err != nil {
 		return fmt.Errorf("%s is unchanged, because it may have manual changes and a copy could not be saved: %w", f.path, err)
 	}
-	if counts {
-		keeper.Counter(counter).Add(1)
-	}
+	handled.Add(1)
 	if saved := r.Out(); saved != "" {
 		t.Warn(host, "the resume changes "+f.path+" again. In case you have edited it, a copy is saved as "+saved)
 	}

@@ -24,6 +24,10 @@ func (r resumedTarget) HasEarlierChange(matches func(string) bool) bool {
 
 func (r resumedTarget) RepeatsWork(changeID string) bool { return slices.Contains(r.begun, changeID) }
 
+func (resumedTarget) NoteWritten(_, _ string) {}
+
+func (resumedTarget) HasWritten(_, _ string) bool { return false }
+
 // withRepairedFiles returns a lab host with the local file x and the shared file nas/x.
 func withRepairedFiles(t *testing.T) scratch {
 	t.Helper()

@@ -135,7 +135,8 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		return nil, err
 	}
 	if len(changes) > 0 {
-		overwrittenFile{path: a.Path, size: int64(len(have.text)), shared: have.shared}.addResumeCopy(t, &changes[0])
+		old := textContent([]byte(have.text), false)
+		overwrittenFile{path: a.Path, sum: old.sum, size: old.size, shared: have.shared}.addResumeCopy(t, &changes[0])
 	}
 	return guardPath(ctx, logins, predict(changes, coming), login.File{Edit: login.Edit{Names: []string{a.Path, have.path}}})
 }

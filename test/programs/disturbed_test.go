@@ -42,7 +42,7 @@ func testDisturbed(t *testing.T, s scenario) verdict {
 	t.Helper()
 	result := playVariants(t, s)
 	if len(result.faults) == 0 {
-		t.Logf("%s: %v", result.verdict, s.Program)
+		t.Logf("%s %v: %v", result.verdict, result.reasons, s.Program)
 		return result.verdict
 	}
 	if *minimize {

@@ -39,6 +39,7 @@ const (
 // outcome is the result of a scenario.
 type outcome struct {
 	verdict             verdict
+	reasons             []resume.Reason // of the question
 	succeeded           bool
 	hosts               map[string]disturbed.State
 	faults              []disturbed.Fault
@@ -168,7 +169,10 @@ func (tr *disturbedTrial) play() {
 	switch {
 	case p.asks():
 		tr.verdict = asked
-		tr.expect(tr.MayAsk(), "asked without a cause", p.decisions)
+		tr.reasons = p.doubts()
+		// In HCL, the failed command may have succeeded on a later host too.
+		succeededElsewhere := !tr.lua && tr.Disturbance == disturbed.EditFailed && slices.Contains(tr.reasons, resume.EditedCommand)
+		tr.expect(tr.MayAsk() || succeededElsewhere, "asked without a cause", p.decisions)
 		tr.expect(tr.resumeRun(id).asks(), "not asked again")
 		tr.expect(reflect.DeepEqual(before, tr.inspect()), "a refusal changed a host")
 		tr.expect(journal == tr.readJournal(id), "a refusal was recorded")
@@ -221,7 +225,16 @@ func (tr *disturbedTrial) judgeResume(p *process, before map[string]disturbed.St
 
 // asks reports whether the process has refused with a question.
 func (p *process) asks() bool {
-	return p.exit == 6 && slices.ContainsFunc(p.decisions, func(item resume.Item) bool { return item.Action == resume.Ask })
+	return p.exit == 6 && len(p.doubts()) > 0
+}
+
+func (p *process) doubts() (reasons []resume.Reason) {
+	for _, item := range p.decisions {
+		if item.Action == resume.Ask && !slices.Contains(reasons, item.Reason) {
+			reasons = append(reasons, item.Reason)
+		}
+	}
+	return reasons
 }
 
 // announced is the work of which the process has said that it runs again on a host.

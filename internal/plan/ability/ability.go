@@ -34,6 +34,10 @@ type Resumed interface {
 	// RepeatsWork reports whether an earlier attempt has completed this task on this host, or has begun the task's
 	// change with this ID.
 	RepeatsWork(changeID string) bool
+	// NoteWritten records the digest of the content that the run has written to a file on this host.
+	NoteWritten(path, sum string)
+	// HasWritten reports whether sum is the last digest that was recorded for the file.
+	HasWritten(path, sum string) bool
 }
 
 // Adviser is a target that completes advice which does not pass through the engine.

@@ -9,10 +9,7 @@ import (
 // A Lua runbook has failed, and before resuming it, the user edits a call that has already run. This file decides whether
 // that call runs again:
 //  1. A call that declares a state, such as a file's content, runs again.
-//  2. A command runs again if it is clearly the repair: the only edit, and on the machine where the run stopped.
-//  3. Any other command may have done its work already, so the user is asked.
-//
-// The code only notes facts about the call, from which resume.Decide derives these actions.
+//  2. A command has done its work already, so the user is asked.
 //
 // The journal finds a call by an address that depends on its arguments. If run("cp a b") becomes run("cp a c"), the call
 // gets a new address. If only a source file was edited, such as a template, the address stays the same.
@@ -31,11 +28,10 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 	if len(addressAfterEdit) == 0 {
 		return
 	}
-	stoppedAt := r.callsAtStop()
 	for _, c := range editedOrRemoved {
 		if newAddress, isEdited := addressAfterEdit[c]; isEdited {
 			r.descriptions[c.address()] = r.descriptions[newAddress] // from now on, r.describe(c) gives the edited call
-			isRepair := len(editedOrRemoved) == 1 && r.sharesMachineWithAny(c, stoppedAt)
+			isRepair := len(editedOrRemoved) == 1 && r.shareMachine(c, r.recordedCalls[len(r.recordedCalls)-1])
 			r.noteEdit(c, isRepair)
 			if r.actionFor(c) == resume.Skip && newAddress != c.address() {
 				r.moveRecordTo(newAddress, c) // otherwise the call would look new, and would run against the user's choice
@@ -51,21 +47,11 @@ func (r *reviewer) hasEditedSources(c *pastCall) bool {
 	return before != "" && now != "" && !identity.Equal(before, now)
 }
 
-// callsAtStop returns the calls at which the run has stopped: those left unfinished since the previous resume, or else the last call.
-func (r *reviewer) callsAtStop() []*pastCall {
-	unfinished := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.past.isSinceLastReview(c) && !c.facts.Finished })
-	if len(unfinished) == 0 {
-		return r.recordedCalls[len(r.recordedCalls)-1:]
-	}
-	return unfinished
-}
-
-// noteEdit notes the facts about one edited call. Edited alone makes the call run again. HostFinished, which is named
-// after its use in HCL runbooks, turns that into the question of rule 3.
+// noteEdit notes the facts about an edited call. A repair repeats no earlier work.
 func (r *reviewer) noteEdit(c *pastCall, isRepair bool) {
 	c.facts.Edited = true
-	c.facts.HostFinished = r.describe(c).IsCommand && !isRepair
-	if userDecides := resume.Decide(c.facts, resume.NoChoice).Action == resume.Ask; userDecides {
+	c.facts.Command = r.describe(c).IsCommand
+	if userDecides := resume.Decide(c.facts, resume.NoChoice).Action == resume.Ask; userDecides && !isRepair {
 		r.markPreparations(c)
 	}
 }

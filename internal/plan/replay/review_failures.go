@@ -1,6 +1,9 @@
 package replay
 
-import "github.com/pxrun/pxrun/internal/base/lists"
+import (
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // Suppose that a Lua script runs a command, and then stops at assert(result.exit == 0). The journal shows a finished command.
 // If a resume replayed the command's result, the assertion would fail again, so the command must be retried.
@@ -23,7 +26,23 @@ func (r *reviewer) reviewFailures() {
 	for _, c := range failed {
 		r.reviewCleanups(c, withoutFailures)
 	}
+	for _, position := range r.past.errorPositions {
+		r.reviewFailedCheck(r.past.entries[position])
+	}
 	r.updatePrediction()
+}
+
+// reviewFailedCheck repeats the changes of the step that has raised an error, if the user has chosen to start over.
+func (r *reviewer) reviewFailedCheck(raised Entry) {
+	step := r.past.stepAround(raised.Scope)
+	if r.choice != resume.ChoiceStartOver || step == "" || raised.Value == scriptBug {
+		return
+	}
+	for _, c := range r.recordedCalls {
+		if r.past.isInside(c.Scope, step) && r.isFinishedChange(c) {
+			c.facts.CheckFailed = true
+		}
+	}
 }
 
 // findFailedCalls returns three kinds of calls, and the substitutes for those of the second kind.

@@ -2,15 +2,13 @@ package replay
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // A resumed Lua runbook normally reuses the result ("answer") that each read first returned. That answer is lost if it was
 // secret, or is stored on another controller. This file decides whether the host's present answer may take its place.
-//
-// That is not always safe. Suppose that the script has read a password, set a temporary one, and then failed. With the
-// present answer, the resumed script would "restore" the temporary password.
 
 // reviewLostAnswer decides about the read c, before the script is resumed. A refusal or a question reaches the user only when all
 // calls have been reviewed. r.untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts
@@ -26,7 +24,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 		if r.untouchedSinceCrash && cannotAskUser {
 			return // An automatic resume cannot ask. The answer stays lost, so the script will fail with ErrLost.
 		}
-		r.refuseIfOverwritten(c) // the case of the temporary password
+		r.refuseIfOverwritten(c)
 		c.askAboutNewAnswer()
 	}
 	// This takes effect only if the resume goes ahead. No choice of the user can bring the first answer back.
@@ -72,4 +70,54 @@ func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()
 		return isSameRead && earlier.position < c.position && earlier.facts.AnswerChanged && r.past.isPolledAgain(earlier)
 	})
+}
+
+// refuseIfOverwritten sets r.refusal for the first read that the run has overwritten.
+func (r *reviewer) refuseIfOverwritten(c *pastCall) {
+	d := r.describe(c)
+	read := resume.LostRead{
+		First: r.log.recordedChecksum(c.Entry), AtStop: r.log.recordedChecksum(c.atStop), Present: r.log.checksumOf(r.presentAnswer(c).ChecksumText),
+		AlteredAtStop: c.atStop.Altered, Varies: c.mustReadAgain || d.Volatile,
+	}
+	if r.refusal != nil || !read.IsOverwritten() {
+		return // The remaining facts cost dry runs, and can only lift a refusal.
+	}
+	read.NotWritten = !r.passesAnswerOn(c)
+	read.Varies = r.answerVaries(c)
+	if read.IsOverwritten() {
+		r.refusal = &OverwrittenError{Read: resume.Item{Work: d.Label, Host: d.Host}}
+	}
+}
+
+// passesAnswerOn tries two variants of the answer whose strings are altered. If the text becomes an
+// argument, "set password A" turns into "set password B": the number of changes stays, but one of them differs.
+func (r *reviewer) passesAnswerOn(c *pastCall) bool {
+	now := r.presentAnswer(c)
+	work := r.dryRunWithAnswer(c, now.Value).plannedChanges()
+	return slices.ContainsFunc([]string{now.WithLongerText, now.WithOtherText}, func(variant string) bool {
+		other := r.dryRunWithAnswer(c, variant).plannedChanges()
+		return len(other) == len(work) && !slices.Equal(other, work)
+	})
+}
+
+// answerVaries asks the host a second time. The cache of present answers, r.hostAnswers, keeps the earlier answer.
+func (r *reviewer) answerVaries(c *pastCall) bool {
+	digest := c.address().digest()
+	cached := r.hostAnswers[digest]
+	delete(r.hostAnswers, digest) // a dry run fetches the answers that are missing
+	r.executeDryRun(&dryRun{replaysAll: true}, nil)
+	second, answered := r.hostAnswers[digest]
+	r.hostAnswers[digest] = cached
+	return answered && second.Value != cached.Value
+}
+
+// OverwrittenError refuses a resume that would use the run's own value in place of a lost answer.
+type OverwrittenError struct {
+	// Read describes the call. Its secrets are not masked.
+	Read resume.Item
+}
+
+func (e *OverwrittenError) Error() string {
+	return "the run cannot be resumed: " + strings.TrimPrefix(e.Read.Host+": ", ": ") + e.Read.Work +
+		resume.OverwrittenProblem + ". To continue, " + resume.OverwrittenFix
 }

@@ -22,6 +22,7 @@ const (
 	Failed        Reason = "failed"         // It has failed or was interrupted.
 	CleanedUp     Reason = "cleaned_up"     // Its block failed later, and the block's cleanup may have reverted it.
 	Undone        Reason = "undone"         // It was a temporary change, and its undo has reverted it.
+	CheckFailed   Reason = "check_failed"   // The user starts over, and a check in its step has failed.
 	OutputLost    Reason = "output_lost"    // Later work needs its output, which this controller does not have.
 	Edited        Reason = "edited"         // Its arguments have changed.
 	FollowsChange Reason = "follows_change" // Earlier work runs again, like the write of a file before this restart.
@@ -29,17 +30,16 @@ const (
 
 // The reasons for which a resume asks the user.
 const (
-	EditUnknown         Reason = "edit_unknown"           // The runbook was edited, perhaps in this work.
-	MayFollow           Reason = "may_follow"             // Earlier work is new or restores a state, and may need this work after it.
-	AnswerChanged       Reason = "answer_changed"         // It has read a value from a host, and that value is different now.
-	WorkReverted        Reason = "work_reverted"          // Somebody else has changed what it had done.
-	ChangesAfterFailure Reason = "changes_after_failure"  // The run continued after a failure, and may have reverted it.
-	RetryMayRevert      Reason = "retry_may_revert"       // It ran after a failed task, whose retry may revert it.
-	MayHavePrepared     Reason = "may_have_prepared"      // Later work runs again and may need it, as a copy needs a mount.
-	HostBooted          Reason = "host_booted"            // Its host has booted unexpectedly, which may have reverted it.
-	EditedCommand       Reason = "edited_command"         // It is a command that was edited after it had succeeded.
-	EditOfFinishedHost  Reason = "edit_of_finished_host"  // It was edited after its rolling block had finished the host.
-	EditOfFinishedBlock Reason = "edit_of_finished_block" // It was edited, and stands between finished commands of its block.
+	EditUnknown         Reason = "edit_unknown"          // The runbook was edited, perhaps in this work.
+	MayFollow           Reason = "may_follow"            // Earlier work is new or restores a state, and may need this work after it.
+	AnswerChanged       Reason = "answer_changed"        // It has read a value from a host, and that value is different now.
+	WorkReverted        Reason = "work_reverted"         // Somebody else has changed what it had done.
+	ChangesAfterFailure Reason = "changes_after_failure" // The run continued after a failure, and may have reverted it.
+	RetryMayRevert      Reason = "retry_may_revert"      // It ran after a failed task, whose retry may revert it.
+	MayHavePrepared     Reason = "may_have_prepared"     // Later work runs again and may need it, as a copy needs a mount.
+	HostBooted          Reason = "host_booted"           // Its host has booted unexpectedly, which may have reverted it.
+	EditedCommand       Reason = "edited_command"        // It is a command that was edited after it had succeeded.
+	EditOfFinishedHost  Reason = "edit_of_finished_host" // It was edited after its rolling block had finished the host.
 )
 
 // Choice is what the user wants a resume to do about its doubts.

@@ -12,6 +12,7 @@ type History struct {
 	Finished            bool // it has neither failed nor been interrupted
 	CleanedUp           bool // its step or block failed later, and cleaned up, as by unmounting what the work had mounted
 	Undone              bool // an undo has reverted it
+	CheckFailed         bool // a check in its step has failed, and the user has chosen to start over
 	OutputLost          bool // later work needs its output, which this controller does not have
 	EditUnknown         bool // the runbook was edited, perhaps in this work
 	Edited              bool // its arguments were edited
@@ -26,9 +27,8 @@ type History struct {
 
 	// These facts turn an edit into a question.
 
-	Command       bool // it is a raw command, which may do harm if it runs twice
-	HostFinished  bool // a rolling block has finished the host
-	BlockFinished bool // the work stands between finished commands of a block with a rescue
+	Command      bool // it is a raw command, which may do harm if it runs twice
+	HostFinished bool // a rolling block has finished the host
 }
 
 // Rule is one row of the decision table. Its Decision is an action and the code of the reason.
@@ -44,13 +44,10 @@ var Rules = []Rule{
 	{Decision{Retry, Failed}, "it failed or was interrupted", func(h History) bool { return !h.Finished }},
 	{Decision{StartOver, CleanedUp}, "its step or block failed and cleaned up", func(h History) bool { return h.CleanedUp }},
 	{Decision{StartOver, Undone}, "an undo has reverted it", func(h History) bool { return h.Undone }},
+	{Decision{StartOver, CheckFailed}, "a check in its step failed, and you chose start-over", func(h History) bool { return h.CheckFailed }},
 	{
 		Decision{Ask, EditOfFinishedHost}, "it was edited, and its rolling block has finished the host",
 		func(h History) bool { return h.Edited && h.HostFinished },
-	},
-	{
-		Decision{Ask, EditOfFinishedBlock}, "it was edited, but its block is finished and can only start over as a whole",
-		func(h History) bool { return h.Edited && h.BlockFinished },
 	},
 	{Decision{Ask, EditedCommand}, "the command has succeeded, and was edited since", func(h History) bool { return h.Edited && h.Command }},
 	{Decision{StartOver, Edited}, "its arguments were edited", func(h History) bool { return h.Edited }},
