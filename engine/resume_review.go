@@ -61,7 +61,9 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 	// 2. The lost output.
 	lost := w.recheckLostAnswer(ctx, pc, fromJournal)
 	if lost.overwritten {
-		return w.refuseOverwrittenRead(pc, fromJournal)
+		w.overwrittenReads.add(pc.work())
+		fromJournal.refusal = w.refuseIfOverwritten(pc.node, pc.call)
+		return fromJournal
 	}
 	if lost.AnswerChanged {
 		return p.askAboutExternalChange(pc, fromJournal, lost)
@@ -78,13 +80,6 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 
 	// 4. The effect.
 	return p.reviewEffectOfCall(ctx, pc, fromJournal)
-}
-
-// refuseOverwrittenRead refuses the resume, because the run itself has overwritten the value that it would need to read again.
-func (w *pastWork) refuseOverwrittenRead(pc pastCall, r resumption) resumption {
-	w.overwrittenReads.add(pc.work())
-	r.refusal = w.refuseIfOverwritten(pc.node, pc.call)
-	return r
 }
 
 // repeatOnlyIfChosen returns repeat if the user has chosen to start over. Otherwise the command does not run again.
