@@ -41,6 +41,7 @@ enter them when pxrun asks.`,
 			if o.OnDoubt, err = controller.ParseChoice(onDoubt); err != nil {
 				return invalid("--on-doubt: %v", err)
 			}
+			a.place = o.Place
 			if detach.worker {
 				return a.runWorker(cmd.Context(), o)
 			}
@@ -63,6 +64,8 @@ enter them when pxrun asks.`,
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking for approval")
 	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue even if the site has changed since the approval")
 	f.StringVar(&onDoubt, "on-doubt", "", "`CHOICE` for finished work that is in doubt: continue or start-over")
+	f.StringSliceVar(&o.Place.Limit, "limit", nil, "continue only on these `HOSTS`; the run stays unfinished for the others")
+	f.StringVar(&o.Place.From, "from", "", "continue at the task or Lua step with this `NAME`")
 	f.IntVar(&o.Parallelism, "parallelism", 32, "maximum number of hosts to work on in parallel")
 	f.BoolVar(&afterBoot, afterBootFlag, false, "internal: continue a run after it has rebooted this machine")
 	f.Lookup(afterBootFlag).Hidden = true

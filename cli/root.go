@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/testbench"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/remote/sshx"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -38,6 +39,7 @@ type app struct {
 	command    string           // as it is written: "lab up"
 	still      bool             // the report has no live part: the terminal is a prompt's
 	typed      <-chan typedLine // a read of the terminal that is under way; those who ask take turns
+	place      remedy.Place
 	console    console
 	logins     sshx.Logins // of all networks, if a person can be asked
 	helpErr    error       // why no help was shown: cobra takes no error from there
@@ -202,7 +204,7 @@ func (a *app) stateFlag() string {
 func (a *app) look() report.Look { return a.lookOn(a.OutTerminal) }
 
 func (a *app) lookOn(terminal bool) report.Look {
-	l := report.Look{Unicode: a.utf8(), Lab: a.onLab.Load(), CommandFlags: func() string { return a.commandFlags("") }}
+	l := report.Look{Unicode: a.utf8(), Lab: a.onLab.Load(), Place: a.place, CommandFlags: func() string { return a.commandFlags("") }}
 	if terminal {
 		l.Color = !a.global.noColor && a.Env("NO_COLOR") == "" && a.Env("TERM") != "dumb"
 		l.Width = a.Width()

@@ -67,6 +67,7 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	}
 	for _, step := range s.Steps {
 		status = worse(status, step.Status)
+		r.suggestPlace(ctx, step)
 	}
 	if blocked, ok := errors.AsType[*BlockedError](err); ok && !r.e.isHandingOver() {
 		return blocked.Status, err
@@ -85,6 +86,8 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	}
 	if severity[status] > severity[event.Deferred] {
 		err = &RunError{Status: status, Reason: "the run did not complete all tasks: see the summary"}
+	} else if len(r.e.cfg.Postponed) > 0 {
+		return event.Deferred, &RunError{Status: event.Refused, Reason: "The run stays unfinished for the hosts outside --limit."}
 	}
 	return status, err
 }

@@ -114,6 +114,9 @@ type Config struct {
 	Edited bool
 	// OnDoubt answers the questions of a resume.
 	OnDoubt resume.Choice
+	// Place is where the user continues. Postponed are the hosts that it leaves for a later resume.
+	Place     remedy.Place
+	Postponed []string
 	// Replay says that Past is a crash which is continued automatically or within an hour. Unless the run was edited,
 	// its reads are not checked and nothing is asked.
 	Replay bool

@@ -34,6 +34,11 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	if problems.HasErrors() {
 		return nil, diag.Sort(problems)
 	}
+	if from := e.cfg.Place.From; from != "" {
+		if err := b.past.continueAt(from); err != nil {
+			return nil, diag.Error("Cannot continue at "+from, err.Error(), diag.Range{})
+		}
+	}
 	p := e.newPlanner(b, &Plan{Format: PlanFormat, Created: start, Runbook: rb.Name, Source: e.cfg.Source, key: e.cfg.PlanKey}, nil)
 	if rb.Cluster != nil {
 		p.plan.Cluster = rb.Cluster.Name

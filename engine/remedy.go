@@ -18,7 +18,9 @@ import (
 func (e *Engine) addRemedy(p *Plan) {
 	refused, failures := p.obstacles()
 	p.Accepted = e.accepted.list()
-	p.Remedy = remedy.Merge(refused, failures, e.invocation())
+	in := e.invocation()
+	in.Resume += e.cfg.Place.Flags(false)
+	p.Remedy = remedy.Merge(refused, failures, in)
 }
 
 // obstacles are the refusals and errors that block a plan, without those that follow from another.
@@ -71,6 +73,7 @@ func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *r
 		}
 	}
 	in := e.invocation()
+	in.Resume += e.cfg.Place.Flags(true)
 	in.Again = "" // Advise a resume, not a repetition of the command.
 	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
 }

@@ -27,6 +27,7 @@ type pastWork struct {
 
 	// readPastWork derives these fields from the journal and the runbook, without reading any host.
 
+	place           int                 // the index of the task that --from names
 	runbookEdited   bool                // before this resume, or before an earlier one
 	recordedHosts   map[string][]string // by task path: the sorted hosts for which the journal mentions the task
 	failedHosts     map[string]bool     // the hosts with a failure that was neither ignored nor rescued

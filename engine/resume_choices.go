@@ -36,6 +36,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID s
 		return toContinue.Decision
 	}
 
+	facts.BeforePlace = pc.node.index < w.place
 	chosen := resume.Decide(facts, w.engine.cfg.OnDoubt)
 	if chosen.Action != resume.Ask {
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: doubtID})

@@ -52,11 +52,11 @@ func (w *pastWork) startingOverIncludes(c progress.Choice, n *node, host string)
 	if first == nil { // An edit has removed the task.
 		return false
 	}
-	if c.Host != host && !first.once() { // Only a choice about a run_once task applies to all hosts.
+	if c.Host != host && (!first.once() || c.Reason == resume.Chosen) { // Only a doubt about a run_once task applies to all hosts.
 		return false
 	}
 	if first == n { // A choice about one for_each item does not repeat the other items.
-		return n.task.Items == nil
+		return n.task.Items == nil || c.Reason == resume.Chosen
 	}
 	// The choice is about the retry of one item. If n has the same item, that item has its own choice.
 	if c.Reason == resume.RetryMayRevert && w.startsOverByItem(first, n, host) {

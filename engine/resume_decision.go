@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
@@ -62,6 +63,9 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 		return resumption{}
 	}
 	pc := w.pastCallOf(n, c, s)
+	if w.skipsByChoice(n, c.host) {
+		return resumption{decision: chosenSkip, skipped: true, result: HostResult{Status: event.Skipped}}
+	}
 	// A finished call stays finished if its arguments need an output that is lost, such as a secret.
 	if result, lacksOutput := w.skipConsumerOfLostOutput(n, c); lacksOutput {
 		return resumption{skipped: true, result: result}

@@ -33,6 +33,7 @@ func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 	itemFinished := pc.node.task.Items != nil && pc.hasMadeChange() // Another item of the task may have failed.
 	facts.Finished = pc.recorded.IsDone() || itemFinished
 	facts.FollowsChange = w.followsNewChange(pc, fresh)
+	facts.FromPlace = w.engine.cfg.Place.From != "" && pc.node.index >= w.place
 	facts.Edited = w.newResultAltersArguments(pc)
 	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
 		w.addUserEdit(&facts, pc)

@@ -63,6 +63,8 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 		return decision, hadWork
 	case resume.FollowsChange, resume.Edited, resume.Undone, resume.CleanedUp: // The call starts over.
 		return decision, hp.mayChange()
+	case resume.Chosen:
+		return decision, decision == chosenSkip || recorded.HasRecord()
 	default:
 		return decision, true
 	}

@@ -79,7 +79,9 @@ func (u *undos) runUndo(ctx context.Context, p pendingUndo) {
 
 // pendingScriptUndos are the pending undos of this run's hooks and scripts, oldest first.
 func (u *undos) pendingScriptUndos() []pendingUndo {
-	return slices.DeleteFunc(u.listPending(), func(p pendingUndo) bool { return p.isBuiltIn() || p.Run != u.r.e.cfg.RunID })
+	return slices.DeleteFunc(u.listPending(), func(p pendingUndo) bool {
+		return p.isBuiltIn() || p.Run != u.r.e.cfg.RunID || slices.Contains(u.r.e.cfg.Postponed, p.Subject())
+	})
 }
 
 // mayRevert is false once the run has lost its lease, is handed over, or was interrupted twice.

@@ -3,6 +3,7 @@ package lua
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,6 +26,11 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 	// the cluster. A call that acts on a guest cannot do without the check, so it ends the script in that case too.
 	actsOnGuest := strings.HasPrefix(name, "guest:")
 	s.verifyGuests(l, actsOnGuest)
+	if strings.HasPrefix(name, "host:") && name != "host:run" && name != "host:write" {
+		if _, host := s.machineOfCall(name, args); scope.Postpones(host) {
+			s.endScript(l, fmt.Errorf("%s needs %s, which --limit leaves unfinished", name, host))
+		}
+	}
 	call.Changes = changedSubject(name, args) // what the call may change, such as a host or a guest
 	// Another process may have to run the script's undo functions, so the journal needs their current variables.
 	if err := s.saveUndoRecords(); err != nil {
@@ -33,6 +39,9 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 
 	results, err := s.callFunc(l, f, name, args, call)
 	s.must(l, s.meter.over) // The whole script may have been ended meanwhile, for example by a limit.
+	if call.Postponed && err == nil {
+		return 0
+	}
 	var luaResults []lua.LValue
 	if err == nil {
 		// If an earlier attempt began the change, this one may find nothing left to do. The script must still see a

@@ -2,6 +2,8 @@ package lua
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -42,7 +44,17 @@ func stepBuiltin(env Environment) builtin {
 
 func (s *session) runOrReplayStep(l *lua.LState, env Environment, name string, f *lua.LFunction) []lua.LValue {
 	outer := s.scopeOf(l)
+	if outer != nil && outer.IsSkipped(s.scopeName(name)) {
+		outer.VisitStep(s.scopeName(name), true)
+		if s.mayHaveResult(f) {
+			s.endScript(l, fmt.Errorf("the step %q cannot be skipped: it returns a value or sets an outer variable", name))
+		}
+		return nil
+	}
 	recordedResult, completed := s.recordStepBegin(l, env, outer, name)
+	if outer != nil {
+		outer.VisitStep(s.scopeName(name), completed)
+	}
 	switch {
 	case completed:
 		return s.repeatStep(l, name, f, recordedResult) // replays the step without repeating its work
@@ -52,6 +64,13 @@ func (s *session) runOrReplayStep(l *lua.LState, env Environment, name string, f
 	default:
 		return s.runStep(l, name, f)
 	}
+}
+
+func (s *session) mayHaveResult(f *lua.LFunction) bool {
+	search := replayedStep{changeSearch: s.newChangeSearch(f)}
+	// An instruction begins with its opcode, and a return ends with its number of values plus one.
+	returnsValue := func(code uint32) bool { return int(code>>26) == lua.OP_RETURN && code&0x1ff != 1 }
+	return f.IsG || slices.ContainsFunc(f.Proto.Code, returnsValue) || search.changeAfterFailedReplay().line > 0
 }
 
 // recordStepBegin tells the journal that a step begins. If the step was completed before a resume, it returns its result.

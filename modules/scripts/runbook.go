@@ -33,8 +33,10 @@ func Runbook(t module.Target, h Hands, http bool) lua.Environment {
 	}
 	all := env.Hosts
 	env.Hosts = nil
+	// A resume hides no further hosts, because recorded calls are found by their position.
+	resumed, ok := h.(interface{ Postpones(host string) bool })
 	for _, host := range all {
-		if t.Selected(host.Name()) {
+		if t.Selected(host.Name()) || ok && resumed.Postpones(host.Name()) {
 			env.Hosts = append(env.Hosts, handled{host, h})
 		} else {
 			env.Excluded = append(env.Excluded, host)

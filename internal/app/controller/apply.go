@@ -89,6 +89,9 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	if QuestionOf(err) != nil {
 		return err // Do not abandon the run: the resume discards this attempt, asks the user, and plans again.
 	}
+	if s.req.Place.From != "" && (err != nil || plan.Blocked() != nil) {
+		run.DiscardAttempt()
+	}
 	if err != nil {
 		s.engine.Abandon(ctx, "it could not be planned")
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -78,6 +79,7 @@ type Request struct {
 
 	// How to resume.
 
+	Place remedy.Place `json:",omitzero"`
 	// OnDoubt answers the questions of a resume.
 	OnDoubt resume.Choice `json:",omitempty"`
 	// Question limits OnDoubt to the doubts with this QuestionID; "" for any doubts.

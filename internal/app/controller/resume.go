@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if err != nil {
 		return err
 	}
-	if err := s.checkSources(info, r); err != nil {
+	if err := cmp.Or(s.narrowLimit(), s.checkSources(info, r)); err != nil {
 		return closeSession(s, err)
 	}
 	return s.resumeOrAsk(ctx, store, info, r, signals)

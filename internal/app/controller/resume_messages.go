@@ -24,7 +24,7 @@ func (s *session) refuseDoubts(id string, typed Request, cause error) error {
 		}
 		return argument
 	})
-	flags := s.c.CommandFlags(site) + remedy.Flags("--arg", arguments) + remedy.Flags("--accept", typed.Accept)
+	flags := s.c.CommandFlags(site) + remedy.Flags("--arg", arguments) + remedy.Flags("--accept", typed.Accept) + typed.Place.Flags(false)
 	if typed.Script.File != "" {
 		flags += remedy.Flags("--script", []string{typed.Script.File})
 	}

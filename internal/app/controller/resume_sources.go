@@ -43,8 +43,8 @@ func (s *session) checkSources(run journal.Info, asked Request) error {
 		s.c.View.Warn(text + ". The plan below uses the current files.")
 		return nil
 	}
-	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: undo your edits, or review and approve a new plan: pxrun resume %s%s\n"+
-		"Override: pxrun resume --auto-approve --accept-changes", text, run.ID, s.c.Hint(s.req)))
+	return Fail(engine.ExitRefused, fmt.Errorf("%s\nFix: undo your edits, or review and approve a new plan: pxrun resume %s%s%s\n"+
+		"Override: pxrun resume --auto-approve --accept-changes%[4]s", text, run.ID, s.c.Hint(s.req), asked.Place.Flags(false)))
 }
 
 // requiresApprovedSources reports whether a resume tolerates no edit at all: it is automatic, or its caller demands that.

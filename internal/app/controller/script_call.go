@@ -30,6 +30,9 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 	}
 	call := replay.CallOf(ctx)
 	tasks := (&engine.Runbook{Steps: steps}).Tasks()
+	if wholly, err := s.postponeCall(call, tasks); wholly || err != nil {
+		return engine.TaskResult{}, err
+	}
 	s.noteCall(ctx, call, lists.Map(tasks, func(t *engine.Task) string { return t.Path })...)
 
 	approved := false

@@ -40,6 +40,8 @@ func (s *session) replayConfig() replay.Config {
 		cfg.Attended = !s.req.unattended()
 		cfg.Edited = s.scriptWasEdited()
 		cfg.SiteEdited = s.edited
+		cfg.From = s.req.Place.From
+		cfg.Postponed = s.postponed
 	}
 	if s.run != nil {
 		cfg.Files = s.run // confidential results go to files in the run's local folder, not into the journal

@@ -21,7 +21,7 @@ import (
 // reviewScript decides what the resume of a script does, and stores that in s.scriptReview. It returns a *resume.DoubtError if a
 // person must choose.
 func (s *session) reviewScript(ctx context.Context) error {
-	if s.past == nil || len(s.past.Calls) == 0 {
+	if s.past == nil || len(s.past.Calls) == 0 && s.req.Place.From == "" {
 		return nil
 	}
 	series := s.engine.Preview(ctx, s.book) // This series only plans the tasks that it gets.
@@ -34,6 +34,10 @@ func (s *session) reviewScript(ctx context.Context) error {
 	if refusal, ok := errors.AsType[*replay.OverwrittenError](s.scriptReview.Refusal); ok {
 		refusal.Read = s.shortenItem(refusal.Read)
 		return Fail(engine.ExitRefused, refusal)
+	}
+	if err := s.scriptReview.Refusal; err != nil {
+		s.run.DiscardAttempt()
+		return Invalid("cannot continue at %s: %w", s.req.Place.From, err)
 	}
 	s.scriptReview.Items = lists.Map(s.scriptReview.Items, s.shortenItem)
 	return doubtError(s.scriptReview.Items)

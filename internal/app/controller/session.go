@@ -58,6 +58,7 @@ type session struct {
 	followsCrash bool           // the resume directly follows a crash
 	scriptReview replay.Review  // which earlier calls of a script are skipped or repeated
 	answer       *resume.Answer // if set, the attempt only plans this answer to a question
+	postponed    []string       // the hosts that resume --limit leaves out
 
 	// Only for a Lua script.
 	script       *runbooks.Script

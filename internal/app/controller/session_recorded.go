@@ -100,6 +100,8 @@ func (s *session) setEngineHistory(cfg *engine.Config, past *event.History) {
 	cfg.Past = past
 	cfg.Edited = s.edited
 	cfg.OnDoubt = s.req.OnDoubt
+	cfg.Place = s.req.Place
+	cfg.Postponed = s.postponed
 	// Directly after a crash, an unedited run trusts what it read before the crash, and asks the user nothing.
 	cfg.Replay = s.followsCrash
 	if cfg.Redial != nil && past != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/suggest"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
 // Look says what the place that a report is written to can show.
@@ -26,6 +27,8 @@ type Look struct {
 	CommandFlags func() string
 	// Mask, if set, hides secrets in the texts that a folded plan rearranges.
 	Mask func(string) string
+	// Place is repeated in a suggested resume.
+	Place remedy.Place
 }
 
 // role is what a piece of text means. Colours follow from it; meaning never rests on colour alone.

@@ -64,6 +64,9 @@ func (t transcript) next(b event.RunDone) []string {
 		return append(t.remedyLines(shown), t.releaseAdvice(b.Summary)...)
 	}
 	lead, command := "Fix the cause, then run:", "pxrun resume "+t.run+t.Flags
+	if b.Status != event.Deferred {
+		command += t.Place.Flags(t.acted)
+	}
 	switch {
 	case t.start.Command == "" && len(b.Summary.Refused) > 0: // the refusals of a release follow, with their own advice
 		return nil

@@ -21,6 +21,8 @@ type Call struct {
 	scope *Scope
 	// Digest identifies the function and its arguments. An approval covers only a call with the same digest.
 	Digest string
+	// Postponed says that resume --limit leaves the call unfinished, so it has no result.
+	Postponed bool
 	// Changes is what the call may change, such as a host or a guest.
 	Changes  Subject
 	isProbe  bool        // made by Probe, to find out before a resume what the call would return now

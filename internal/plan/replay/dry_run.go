@@ -26,6 +26,7 @@ type dryRun struct {
 	// calls has the calls in their order, and reached has the same calls by address.
 	calls   []*dryRunCall
 	reached map[address]*dryRunCall
+	steps   []dryRunStep
 	// divergedSteps has the completed steps that now make other calls.
 	divergedSteps   []string
 	unreplayedCalls map[string]int // their number, by digest

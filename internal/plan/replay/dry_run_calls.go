@@ -36,7 +36,7 @@ func (c *Call) Visit(describe func() Description) (needsAnswer bool) {
 	dry.reached[at] = c.inDryRun
 	_, answered := dry.hostAnswers[c.Digest]
 	_, hasAdjustedAnswer := dry.adjustedAnswers[at]
-	return dry.needsPresentAnswer[at] && !answered && !hasAdjustedAnswer
+	return dry.needsPresentAnswer[at] && !answered && !hasAdjustedAnswer && !c.scope.Postpones(dry.descriptions[at].Host)
 }
 
 // Recorded gives the call's recorded result, or "", and reports whether the call made a change.

@@ -66,6 +66,8 @@ const (
 	FileKept Kind = "kept"
 	// StepReopened says that the function of a completed step may make new calls.
 	StepReopened Kind = "reopened"
+	// StepSkipped says that --from has skipped a step. StepReopened cancels it.
+	StepSkipped Kind = "skipped"
 	// FailuresReviewed says that all earlier failures have been decided on.
 	FailuresReviewed Kind = "settled"
 )

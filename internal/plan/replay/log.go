@@ -35,6 +35,9 @@ type Config struct {
 	SiteEdited bool
 	// Attended says that a person has started the resume, and can answer a question.
 	Attended bool
+	// From is the step of --from, and Postponed are the hosts outside resume --limit.
+	From      string
+	Postponed []string
 	// Review has the decisions of a resume.
 	Review Review
 	// Planned are the clock readings of the approved plan.

@@ -30,7 +30,8 @@ type past struct {
 	steps        map[string]Entry // the entry with which the step began
 	completedAt  map[string]int   // a position; missing if an old release ran the step without recording its calls
 	reopened     map[string]bool  // the step was completed, but an undo or a review lets it make calls again
-	changeCounts map[string]int   // the number of changes in the step's last attempt
+	skipped      map[string]bool
+	changeCounts map[string]int // the number of changes in the step's last attempt
 
 	// The positions of failures.
 	failedAt       int   // the run's last failure
@@ -58,6 +59,7 @@ func readPast(entries []Entry) *past {
 		lastChange: map[Subject]int{}, completedAt: map[string]int{}, changeCounts: map[string]int{}, turnPositions: map[string]int{},
 		followUpNotes:   map[address][]string{},
 		lastAtPath:      map[string]*pastCall{},
+		skipped:         map[string]bool{},
 		unfinishedUndos: map[string]int{},
 	}
 	pendingUndos := map[string]int{} // by ID, the position at which each was registered
@@ -76,7 +78,10 @@ func readPast(entries []Entry) *past {
 			delete(p.changeCounts, e.Scope)
 		case StepCompleted:
 			p.completeStep(position, e.Scope)
+		case StepSkipped:
+			p.skipped[e.Scope] = true
 		case StepReopened:
+			delete(p.skipped, e.Scope)
 			p.reopenSteps(e.Scope)
 		case UnexplainedError, ExplainedError: // the script has raised an error, with or without an evident cause
 			p.errorPositions = append(p.errorPositions, position)

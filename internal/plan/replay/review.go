@@ -18,7 +18,7 @@ import (
 // Review is what a resume has decided before its first change.
 type Review struct {
 	Items   []resume.Item    // the decisions and questions, as the plan shows them
-	Refusal error            // an *OverwrittenError if no choice makes the resume safe
+	Refusal error            // an *OverwrittenError, or why Config.From is refused
 	entries []pendingEntry   // the decisions, for the journal
 	skipped map[address]bool // true for the calls that the plan does not announce as running again
 	// abandoned has the unfinished calls that the script no longer makes, if commands have succeeded within them.
@@ -28,7 +28,7 @@ type Review struct {
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
 func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFunc) Review {
 	r := newReviewer(cfg, run)
-	if len(r.recordedCalls) == 0 {
+	if len(r.recordedCalls) == 0 && cfg.From == "" {
 		return Review{}
 	}
 	r.choice = choice
@@ -44,6 +44,10 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	r.updatePrediction()
 	r.reopenEditedSteps()
 	r.stopKeepingEditedFiles(r.predictedResume) // again, for the writes in the steps that were just reopened
+	skips, err := r.continueAtStep()
+	if err != nil {
+		return Review{Refusal: err}
+	}
 
 	// 3. Find the work that runs again because of failures, undos and edits.
 	beforeRetries := r.predictedResume // A retry may lead the script to new calls, which must not be mistaken for edits.
@@ -71,7 +75,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again
 	}
 	r.markUnpredictedRepeats()
-	return Review{Items: r.items(), Refusal: r.refusal, entries: r.decisions, skipped: r.skippedCalls(), abandoned: abandoned}
+	return Review{Items: append(skips, r.items()...), Refusal: r.refusal, entries: r.decisions, skipped: r.skippedCalls(), abandoned: abandoned}
 }
 
 // reviewer is the state of ReviewPast.
@@ -104,7 +108,7 @@ func newReviewer(cfg Config, run DryRunFunc) *reviewer {
 	}
 	for _, c := range r.past.callAt {
 		isCall := c != nil && slices.Contains([]Kind{Read, GuestSelection, ChangeBegun, ChangeDone, TaskFailed}, c.Kind)
-		if isCall && r.past.calls[c.address()] == c {
+		if isCall && r.past.calls[c.address()] == c && !r.past.isSkipped(c) {
 			r.recordedCalls = append(r.recordedCalls, c)
 		}
 	}

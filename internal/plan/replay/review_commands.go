@@ -102,6 +102,7 @@ func (r *reviewer) reviewCommand(call *pastCall, c *pastCommand, at address) {
 func (r *reviewer) commandFacts(call *pastCall, c *pastCommand) resume.History {
 	facts := resume.History{
 		Finished:            true,
+		FromPlace:           call.facts.FromPlace && !r.log.Postpones(c.Command.Host),
 		CleanedUp:           call.facts.CleanedUp,
 		ChangesAfterFailure: call.facts.ChangesAfterFailure,
 		Undone:              c.surelyUndone,

@@ -22,7 +22,7 @@ func (r *reviewer) arrangeStartOvers() {
 		}
 		c.startOverArranged = true
 		r.addDecisions(c.amendment(Invalidated, ""))
-		if !c.facts.FollowsChange { // only the original cause, such as the write, marks followers
+		if !c.facts.FollowsChange && !c.facts.FromPlace { // only the original cause, such as the write, marks followers
 			r.markFollowers(c)
 		}
 	}

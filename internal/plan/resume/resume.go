@@ -20,6 +20,7 @@ type Reason string
 const (
 	Finished      Reason = "finished"       // The work is done, and no other reason applies.
 	Failed        Reason = "failed"         // It has failed or was interrupted.
+	Chosen        Reason = "chosen"         // The user has named the place.
 	CleanedUp     Reason = "cleaned_up"     // Its block failed later, and the block's cleanup may have reverted it.
 	Undone        Reason = "undone"         // It was a temporary change, and its undo has reverted it.
 	CheckFailed   Reason = "check_failed"   // The user starts over, and a check in its step has failed.

@@ -10,6 +10,8 @@ package resume
 // History has the facts about one piece of work. Several may be true at once.
 type History struct {
 	Finished            bool // it has neither failed nor been interrupted
+	BeforePlace         bool // it precedes the place of --from, which answers a doubt with "continue"
+	FromPlace           bool // it is at or after that place
 	CleanedUp           bool // its step or block failed later, and cleaned up, as by unmounting what the work had mounted
 	Undone              bool // an undo has reverted it
 	CheckFailed         bool // a check in its step has failed, and the user has chosen to start over
@@ -42,6 +44,7 @@ type Rule struct {
 // Rules lists the rows. The first one that applies decides, and the last one always applies.
 var Rules = []Rule{
 	{Decision{Retry, Failed}, "it failed or was interrupted", func(h History) bool { return !h.Finished }},
+	{Decision{StartOver, Chosen}, "you have chosen the place with --from", func(h History) bool { return h.FromPlace }},
 	{Decision{StartOver, CleanedUp}, "its step or block failed and cleaned up", func(h History) bool { return h.CleanedUp }},
 	{Decision{StartOver, Undone}, "an undo has reverted it", func(h History) bool { return h.Undone }},
 	{Decision{StartOver, CheckFailed}, "a check in its step failed, and you chose start-over", func(h History) bool { return h.CheckFailed }},
@@ -79,6 +82,9 @@ func Decide(history History, choice Choice) Decision {
 			decision = rule.Decision
 			break
 		}
+	}
+	if history.BeforePlace && !history.AnswerChanged {
+		choice = ChoiceContinue
 	}
 	if decision.Action == Ask {
 		decision.Action = choice.Action()

@@ -1,0 +1,95 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+var chosenSkip = resume.Decision{Action: resume.Skip, Reason: resume.Chosen}
+
+// continueAt turns --from into choices: each host starts over at the named task, and skips its unfinished tasks before it.
+func (w *pastWork) continueAt(name string) error {
+	found, err := (&selection{fullBook: w.book}).find(name)
+	if err != nil {
+		return err
+	}
+	place := found[0]
+	if !place.isUserTask() && len(found) == 1 {
+		return fmt.Errorf("%s is part of a built-in runbook or a hook", name)
+	}
+	w.place = place.index
+	for _, host := range w.book.hosts {
+		if !w.engine.limitAllows(host) { // a delegate
+			continue
+		}
+		choose := func(n *node, action resume.Action) {
+			w.addChoice(progress.Choice{
+				Work: progress.Work{Step: n.task.Path, Host: host}, Decision: resume.Decision{Action: action, Reason: resume.Chosen},
+			})
+		}
+		choose(place, resume.StartOver)
+		for _, n := range w.unfinishedBeforePlace(host) {
+			if why := w.whyNeeded(n, host); why != "" {
+				return fmt.Errorf("%s cannot be skipped on %s: %s", n.task.Name, host, why)
+			}
+			choose(n, resume.Skip)
+		}
+	}
+	return nil
+}
+
+// unfinishedBeforePlace omits rescue and always sections, which run as usual.
+func (w *pastWork) unfinishedBeforePlace(host string) (tasks []*node) {
+	passed := false
+	for _, n := range slices.Backward(w.book.nodes) {
+		if n.isDeselected() || !n.includes(host) || slices.ContainsFunc(n.enclosingBlocks, func(f flow.Frame) bool { return f.Section != flow.Body }) {
+			continue
+		}
+		_, recorded := w.hostAndProgressOf(n, host)
+		hadNoWork := !recorded.HasRecord() && (passed || w.hasFinishedHost(n, host))
+		if n.index < w.place && !recorded.IsDone() && !recorded.Handled && !hadNoWork {
+			tasks = append(tasks, n)
+		}
+		passed = passed || w.progressOf(n, host).IsDone()
+	}
+	return tasks
+}
+
+func (w *pastWork) whyNeeded(n *node, host string) string {
+	switch {
+	case !n.isUserTask() || n.isSupportingTask() || n.isSafetyGate():
+		return "it is a drain, a gate, a hook or part of a built-in runbook"
+	case n.block != nil && !w.engine.cfg.Past.Terms.Of(n.block.Name, host).Started:
+		return "its rolling block has not begun that host. Add --limit"
+	}
+	for _, user := range w.book.usersOf(n) {
+		if user.index >= w.place {
+			return user.task.Name + " needs its result"
+		}
+	}
+	return ""
+}
+
+// skipsByChoice reports whether --from has skipped a task, and the user has not gone back to it since.
+func (w *pastWork) skipsByChoice(n *node, host string) bool {
+	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
+		return c.Decision == chosenSkip && c.Step == n.task.Path && (c.Host == host || n.once()) && !w.startsOver(n, host, c.Position)
+	})
+}
+
+// suggestPlace names --from if a task has failed again.
+func (r *run) suggestPlace(ctx context.Context, step event.StepSummary) {
+	if step.Status != event.Failed || r.e.cfg.Past == nil {
+		return
+	}
+	failed := func(e progress.Entry) bool { return e.Kind == progress.Failed && e.Step == step.Step }
+	if n := r.b.byPath(step.Step); n != nil && n.isUserTask() && slices.ContainsFunc(r.e.cfg.Past.Progress, failed) {
+		r.e.tell(ctx, step.Step, "", event.Warning{Text: "the task has failed again. To continue at another task or step, resume with --from NAME"})
+	}
+}
