@@ -207,6 +207,8 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	r.owe(n, c, false)
 	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque, Identities: act.identity}
 	if act.asked != nil {
+		started.Receipt = r.newReceipt(n, act.asked, c)
+		ctx = context.WithValue(ctx, receiptKey{}, started.Receipt)
 		r.fresh.add(n, act.asked.host)
 		r.warnOfRepeatedCommand(ctx, n, act.asked.host, c)
 		if n.isDelegated() {

@@ -110,6 +110,8 @@ type Config struct {
 	AtWork func(ctx context.Context, c transport.Conn, run string) ([]string, error)
 	// Past is what an earlier process of the same run left in the journal.
 	Past *event.History
+	// Booted has the new boot ID of each host that has booted unexpectedly since the run's last command there.
+	Booted map[string]string
 	// Edited says that the files or arguments have changed since Past, so that the arguments of finished tasks are compared.
 	Edited bool
 	// OnDoubt answers the questions of a resume.

@@ -31,7 +31,7 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID s
 		return byFacts
 	}
 	toContinue := progress.Choice{Work: pc.work(), Decision: resume.Decide(facts, resume.ChoiceContinue), Occasion: doubtID}
-	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged // If the output of a read-only command has changed, ask even after a crash.
+	mayAsk := w.mayAsk(pc.node) || facts.AnswerChanged || facts.Booted // A new answer or a boot raises a question even after a crash.
 	if !mayAsk || w.wasChosenBefore(toContinue) {
 		return toContinue.Decision
 	}

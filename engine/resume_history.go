@@ -44,6 +44,7 @@ func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
 		facts.Finished = true
 		facts.CleanedUp = true
 	}
+	w.addBoot(&facts, pc)
 	w.addPreparation(&facts, pc)
 	w.addLateRetryDoubt(&facts, pc, fresh)
 	return facts

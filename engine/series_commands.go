@@ -48,16 +48,20 @@ func (r *run) recordScriptCommand(ctx context.Context, act *target, change modul
 	if footprint.IsCommand && footprint.HasGuard() {
 		return
 	}
-	command := replay.Command{
-		Task: n.nameInScriptLog(), Host: c.host, Item: c.item,
-		Arguments:   r.b.identities.Of(c.args, n.task.Sensitive),
-		Unchanged:   act.output != nil && act.output.unchanged,
-		InRunbook:   n.isInCalledRunbook(),
-		FromFile:    identity.HasSource(c.args),
-		MayBeNeeded: !footprint.IsCommand, // A lua task's undo may revert its work, so the retry may need the task again.
-	}
+	command := r.b.describeCommand(n, c)
+	command.Unchanged = act.output != nil && act.output.unchanged
 	if err := r.b.scriptCall.RecordCommand(ctx, command, r.outputsForScriptLog(act)); err != nil {
 		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "cannot record that the task succeeded, so a resume may repeat it: " + err.Error()})
+	}
+}
+
+func (b *book) describeCommand(n *node, c *call) replay.Command {
+	return replay.Command{
+		Task: n.nameInScriptLog(), Host: c.host, Item: c.item,
+		Arguments:   b.identities.Of(c.args, n.task.Sensitive),
+		InRunbook:   n.isInCalledRunbook(),
+		FromFile:    identity.HasSource(c.args),
+		MayBeNeeded: !footprintOf(c.args).IsCommand, // A lua task's undo may revert its work, so the retry may need the task again.
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -351,6 +352,9 @@ type acting struct {
 
 func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
 	c.Secrets = a.t.Secrets()
+	if receipt, _ := ctx.Value(receiptKey{}).(*replay.Receipt); receipt != nil {
+		c.Receipt = receipt.ID
+	}
 	if c.Sheltered {
 		c.Warn = func(text string) { a.t.Warn(a.k.host.Name, text) }
 	}

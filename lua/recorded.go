@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
@@ -24,6 +25,7 @@ import (
 func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value) int {
 	scope := s.scopeOf(l)
 	call := scope.NewCall(callTexts(name, args))
+	call.ResultUnused = discardsResults(l)
 	if file := writtenFile(name, args); file != nil {
 		call.SetFile(file)
 	}
@@ -66,6 +68,11 @@ func (s *session) callRecorded(l *lua.LState, f *Func, name string, args []Value
 		return s.callInDryRun(l, f, name, args, call)
 	}
 	return s.recordCall(l, f, name, args, call)
+}
+
+// discardsResults reports whether the running function was called as a statement. gopher-lua does not export that.
+func discardsResults(l *lua.LState) bool {
+	return reflect.ValueOf(l).Elem().FieldByName("currentFrame").Elem().FieldByName("NRet").Int() == 0
 }
 
 // replayResults gives the script what a call has returned or raised before.

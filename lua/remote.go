@@ -54,6 +54,9 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 		Abridge:   true, // a script has less memory than an answer may take
 		Sheltered: c.Mutates,
 	}
+	if c.call != nil && c.call.ResultUnused {
+		command.OKExit = []int{0}
+	}
 	for name, value := range c.Env {
 		command.Env[name] = value.Reveal()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -92,6 +93,8 @@ type (
 		HookDue bool `json:"hook_due,omitempty"`
 		// Raw says that it is the user's own command or script, whose effect pxrun does not verify.
 		Raw bool `json:"raw,omitempty"`
+		// Receipt is set for a raw change of the user's own tasks.
+		Receipt *replay.Receipt `json:"receipt,omitempty"`
 		// For is the host for which a delegated task acts.
 		For string `json:"for,omitempty"`
 		// Identities lets a resume tell whether the task was edited. It may be nil.

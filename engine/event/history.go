@@ -66,6 +66,8 @@ type Unfinished struct {
 	Step   string        `json:"step,omitempty"`
 	Since  time.Time     `json:"since"`
 	Change module.Change `json:"change"`
+	// Receipt may be nil.
+	Receipt *replay.Receipt `json:"-"`
 }
 
 // History is what the events of one run say about it. It tells about the run; about the cluster only the cluster does.
@@ -202,7 +204,7 @@ func (f *Folding) Add(e Event) {
 		h.Looked = slices.Compact(slices.Sorted(slices.Values(append(h.Looked, b.Hosts...))))
 	case ChangeStarted:
 		h.Began = true
-		f.open[changeKey{e.Step, e.Host, b.Change.ID}] = Unfinished{Step: e.Step, Since: e.Time, Change: b.Change}
+		f.open[changeKey{e.Step, e.Host, b.Change.ID}] = Unfinished{Step: e.Step, Since: e.Time, Change: b.Change, Receipt: b.Receipt}
 		f.takes(e, b.Change)
 		if b.HookDue {
 			f.setHook(e, true)

@@ -22,6 +22,22 @@ func (cs conditions) useOutput() bool {
 	return uses(cs.FailedWhen) || uses(cs.ChangedWhen)
 }
 
+// certainSuccesses lists the exit statuses that mean success whatever the command prints.
+func (cs conditions) certainSuccesses(okExit []int) (statuses []int) {
+	if cs.FailedWhen == nil {
+		return okExit
+	}
+	if cs.FailedWhen.UsesOutput {
+		return nil
+	}
+	for exit := range 128 { // higher ones stand for signals
+		if hasFailed, err := cs.FailedWhen.Holds(traits.CommandResult{Exit: exit}, true); err == nil && !hasFailed {
+			statuses = append(statuses, exit)
+		}
+	}
+	return statuses
+}
+
 // judge returns the failure of a command, and tells the target if the command does not count as a change.
 func (cs conditions) judge(t module.Target, r transport.Result, name string, okExit []int) error {
 	if r.Dropped > 0 && cs.useOutput() {

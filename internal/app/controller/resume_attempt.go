@@ -106,14 +106,15 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	if err := s.awaitRecovery(ctx, run.ID(), record, interrupted); err != nil {
 		return err
 	}
-	if err := s.startRecordedEngine(run, &record.History, engine.Config{Command: "resume"}, signals); err != nil {
+	s.booted = map[string]string{} // filled below, once the engine has restored the hosts' addresses
+	if err := s.startRecordedEngine(run, &record.History, engine.Config{Command: "resume", Booted: s.booted}, signals); err != nil {
 		return err
 	}
 	engineStarted = true
 	for _, text := range powerCycleMessages { // only now do warnings reach the journal
 		s.warn(text)
 	}
-	return nil
+	return s.recordSucceeded(ctx, s.askHostsAboutCommands(ctx, record))
 }
 
 // interruptedChanges returns the changes that may have continued on their own after the run stopped, such as a reboot.

@@ -37,6 +37,7 @@ func (s *session) replayConfig() replay.Config {
 	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact}
 	if resumed := s.past != nil; resumed {
 		cfg.Past = s.past.Calls
+		cfg.Booted = s.booted
 		cfg.Attended = !s.req.unattended()
 		cfg.Edited = s.scriptWasEdited()
 		cfg.SiteEdited = s.edited

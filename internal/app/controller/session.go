@@ -59,6 +59,8 @@ type session struct {
 	scriptReview replay.Review  // which earlier calls of a script are skipped or repeated
 	answer       *resume.Answer // if set, the attempt only plans this answer to a question
 	postponed    []string       // the hosts that resume --limit leaves out
+	// booted is engine.Config.Booted.
+	booted map[string]string
 
 	// Only for a Lua script.
 	script       *runbooks.Script

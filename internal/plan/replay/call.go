@@ -23,6 +23,8 @@ type Call struct {
 	Digest string
 	// Postponed says that resume --limit leaves the call unfinished, so it has no result.
 	Postponed bool
+	// ResultUnused says that the script discards what the call returns.
+	ResultUnused bool
 	// Changes is what the call may change, such as a host or a guest.
 	Changes  Subject
 	isProbe  bool        // made by Probe, to find out before a resume what the call would return now

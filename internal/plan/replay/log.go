@@ -33,6 +33,8 @@ type Config struct {
 	Edited bool
 	// SiteEdited says that the site's files have changed, which may define the runbooks that the script calls.
 	SiteEdited bool
+	// Booted has the new boot ID of each host that has booted unexpectedly since the run's last command there.
+	Booted map[string]string
 	// Attended says that a person has started the resume, and can answer a question.
 	Attended bool
 	// From is the step of --from, and Postponed are the hosts outside resume --limit.

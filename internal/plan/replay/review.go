@@ -64,6 +64,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	// 4. Knowing that work, judge what other people have changed on the hosts. More work may start over.
 	r.reviewAnswers()
 	r.reviewFiles()
+	r.reviewBoots()
 	r.arrangeStartOvers()
 	before := len(r.decisions)
 	abandoned := r.reviewCommands()

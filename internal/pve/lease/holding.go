@@ -57,6 +57,14 @@ func (h *holding) proven(host string) *proof {
 	return p
 }
 
+// BootID is the boot in which the host last had the lease, or "".
+func (h *holding) BootID(host string) string {
+	p := h.proven(host)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return p.boot
+}
+
 // step does one step on one host.
 func (h *holding) step(ctx context.Context, verb, host string) (answer, error) {
 	conn, err := h.connect(ctx, host)

@@ -100,7 +100,7 @@ guarded() {
 	judge
 	did=away
 	case $does.$state in
-	drop.mine) rm -f "$file" && did=ok;;
+	drop.mine) rm -f "$file" "$dir/receipts" && did=ok;;
 	drop.*) did=ok;;
 	take.mine) if replace; then did=ok; fi;;
 	take.stale) rm -f "$file"; if create; then did=new; else did=again; fi;;
@@ -124,7 +124,7 @@ local_lease() {
 		case $does.$state in
 		drop.mine)
 			if [ "$left" -gt "$margin" ]; then
-				if rm -f "$file"; then answer ok; else answer away; fi
+				if rm -f "$file" "$dir/receipts"; then answer ok; else answer away; fi
 				return
 			fi;;
 		drop.*) answer ok; return;;

@@ -6,9 +6,12 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -125,8 +128,8 @@ func mark(marker, status string) string {
 	return line + ";" + line + " >&2"
 }
 
-// definition gives a shared shell the function that ends each frame. The function keeps the exit status.
-const definition = `__pxrun(){ set -- "$1" "$?";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};`
+// definition gives a shared shell the function that ends each frame. The function keeps the exit status, unless it is given one.
+const definition = `__pxrun(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};`
 
 // replacedWord is printed by a zsh that the login started in place of /bin/sh.
 const replacedWord = "pxrun-found-zsh"
@@ -178,6 +181,10 @@ func builtin(c transport.Command) []string {
 	return words
 }
 
+// endWithReceipt ends a line without starting a process. It avoids another user's folder, in which the file could be a link.
+const endWithReceipt = ";__exit=$?;case $__exit in %[1]s)[ ! -L %[2]s ]&&[ -O %[2]s ]&&[ -e %[2]s/lease.json ]&&" +
+	"echo %[3]s >>%[4]s;;esac 2>/dev/null;__pxrun %[5]s $__exit\n"
+
 // appendLine appends one command as it is written to a shared shell.
 func appendLine(b []byte, c transport.Command, marker string) []byte {
 	if c.EmptyIf != "" {
@@ -191,6 +198,10 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 	default:
 		b = appendQuoted(append(b, "printf %s "...), string(c.Stdin))
 		b = appendSubshell(append(b, " 2>/dev/null|"...), c)
+	}
+	if c.Receipt != "" && len(c.OKExit) > 0 {
+		statuses := strings.Join(lists.Map(c.OKExit, strconv.Itoa), "|")
+		return fmt.Appendf(b, endWithReceipt, statuses, path.Dir(transport.ReceiptFile), quote(c.Receipt), transport.ReceiptFile, marker)
 	}
 	b = append(append(b, ";__pxrun "...), marker...)
 	return append(b, '\n')

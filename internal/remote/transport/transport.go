@@ -59,6 +59,10 @@ type Command struct {
 	// Sheltered is for a command of the user that may install packages. While it does, neither its limit nor its context kills
 	// it, and it outlives the connection. It first waits for installations that an earlier connection has left that way.
 	Sheltered bool `json:"-"`
+	// Receipt, if set, is a word that the host adds to ReceiptFile if the command ends with a status in OKExit, even after the
+	// connection is gone. A command that needs a session of its own leaves no receipt.
+	Receipt string `json:"-"`
+	OKExit  []int  `json:"-"`
 	// Warn is told that a sheltered command waits, or is left running. May be nil.
 	Warn func(text string) `json:"-"`
 	// Abridge lets a Result leave out the middle of a long output: for commands whose output is shown to people or
@@ -69,6 +73,9 @@ type Command struct {
 	// Request, if set, is the API request that Argv stands for. A connection that can send it does not run Argv.
 	Request *Request `json:"-"`
 }
+
+// ReceiptFile lists the commands that have succeeded. It is written only while the lease's file exists, and is removed with that file.
+const ReceiptFile = "/run/lock/pxrun/receipts"
 
 // DefaultTimeout bounds a command that names no other limit.
 const DefaultTimeout = 60 * time.Second

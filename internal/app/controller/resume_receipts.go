@@ -1,0 +1,90 @@
+package controller
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/sourcegraph/conc/iter"
+)
+
+// askHostsAboutCommands returns the commands that have succeeded after a kill. It also fills s.booted, if a person can be asked.
+func (s *session) askHostsAboutCommands(ctx context.Context, record *journal.Record) []event.Unfinished {
+	expected := expectedBoots(record.Events)
+	hosts := slices.Collect(maps.Keys(expected))
+	answers := iter.Mapper[string, string]{MaxGoroutines: maxLooks}.Map(hosts, func(host *string) string { return s.readBootAndReceipts(ctx, *host) })
+	for i, host := range hosts {
+		boot, _, _ := strings.Cut(answers[i], "\n")
+		if boot != "" && expected[host] != "" && boot != expected[host] && !s.req.unattended() && !s.Postpones(host) {
+			s.booted[host] = boot
+		}
+	}
+	receipts := strings.Fields(strings.Join(answers, "\n"))
+	return lists.Filter(record.History.Unknown, func(u event.Unfinished) bool {
+		return u.Receipt != nil && slices.Contains(receipts, u.Receipt.ID)
+	})
+}
+
+// readBootAndReceipts returns "" if the host does not answer. The plan reports such a host.
+func (s *session) readBootAndReceipts(ctx context.Context, host string) string {
+	conn, err := s.net.Conn(ctx, host)
+	if err != nil {
+		return ""
+	}
+	r, _ := conn.Run(ctx, transport.Command{Script: `cat /proc/sys/kernel/random/boot_id || echo; cat ` + transport.ReceiptFile})
+	return r.Out()
+}
+
+var rebootCommand = lazy.Compile(`\b(reboot|kexec|poweroff|shutdown -\w+)($|[^\w-])`)
+
+// expectedBoots returns the boot ID at the run's last command on each host, or "" if the run itself has ended that boot.
+func expectedBoots(events []event.Event) map[string]string {
+	expected := map[string]string{}
+	ended := map[string]bool{} // The ID comes from the lease, so the commands just after a reboot may still have the old one.
+	for _, e := range events {
+		started, _ := e.Body.(event.ChangeStarted)
+		if started.Receipt != nil {
+			expected[e.Host] = started.Receipt.Boot
+		}
+		if started.Change.Action == module.Reboot || (started.Raw && rebootCommand.MatchString(started.Change.Summary+" "+started.Change.Shown)) {
+			ended[expected[e.Host]] = true
+		}
+	}
+	for host, boot := range expected {
+		if ended[boot] {
+			expected[host] = ""
+		}
+	}
+	return expected
+}
+
+// recordSucceeded writes the events that the killed process would have written. The usual rules then apply to the commands.
+func (s *session) recordSucceeded(ctx context.Context, commands []event.Unfinished) error {
+	if own := s.run.History(); len(own.Progress) != len(s.past.Progress) || len(own.Calls) != len(s.past.Calls) {
+		return nil // Another run has executed an undo of this one, which may have reverted the commands.
+	}
+	for _, u := range commands {
+		if len(u.Receipt.IfDone) > 0 {
+			if err := s.writeBatch(ctx, replay.Batch{Entries: u.Receipt.IfDone}); err != nil {
+				return err
+			}
+		}
+		if err := s.bus.Emit(ctx, u.Step, u.Change.Host, event.ChangeDone{ID: u.Change.ID}); err != nil {
+			return err
+		}
+		s.c.View.Info(u.Change.Host + ": this command succeeded after the run had stopped: " + u.Change.Summary)
+		now := s.run.History()
+		s.past.Progress = now.Progress
+		s.past.Calls = now.Calls
+		s.past.Unknown = now.Unknown
+	}
+	return nil
+}
