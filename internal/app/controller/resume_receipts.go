@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -67,24 +68,20 @@ func expectedBoots(events []event.Event) map[string]string {
 }
 
 // recordSucceeded writes the events that the killed process would have written. The usual rules then apply to the commands.
-func (s *session) recordSucceeded(ctx context.Context, commands []event.Unfinished) error {
+func (s *session) recordSucceeded(ctx context.Context, commands []event.Unfinished) (err error) {
 	if own := s.run.History(); len(own.Progress) != len(s.past.Progress) || len(own.Calls) != len(s.past.Calls) {
 		return nil // Another run has executed an undo of this one, which may have reverted the commands.
 	}
 	for _, u := range commands {
 		if len(u.Receipt.IfDone) > 0 {
-			if err := s.writeBatch(ctx, replay.Batch{Entries: u.Receipt.IfDone}); err != nil {
-				return err
-			}
+			err = errors.Join(err, s.writeBatch(ctx, replay.Batch{Entries: u.Receipt.IfDone}))
 		}
-		if err := s.bus.Emit(ctx, u.Step, u.Change.Host, event.ChangeDone{ID: u.Change.ID}); err != nil {
-			return err
-		}
+		err = errors.Join(err, s.bus.Emit(ctx, u.Step, u.Change.Host, event.ChangeDone{ID: u.Change.ID}))
 		s.c.View.Info(u.Change.Host + ": this command succeeded after the run had stopped: " + u.Change.Summary)
 		now := s.run.History()
 		s.past.Progress = now.Progress
 		s.past.Calls = now.Calls
 		s.past.Unknown = now.Unknown
 	}
-	return nil
+	return err
 }
