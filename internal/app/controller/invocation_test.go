@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -41,4 +42,17 @@ func TestValuesWithSecretsStayOffTheNodesAndAreAskedFor(t *testing.T) {
 	r = r.withRecordedRun(m)
 	require.Equal(t, []string{"url=typed"}, r.Vars)
 	require.Equal(t, []string{"n=1", "word=typed"}, r.Arguments)
+}
+
+func TestOnlyAPersonWidensTheLimitOfAResume(t *testing.T) {
+	for stored, want := range map[string][]string{
+		`{"resumed":[{"controller":"a"}]}`:                                      nil,
+		`{"resumed":[{"controller":"a"},{"controller":"a","limit":["!pve3"]}]}`: {"!pve3"},
+	} {
+		var m journal.Meta
+		require.NoError(t, json.Unmarshal([]byte(stored), &m))
+		require.Equal(t, want, Request{Takeover: true}.withRecordedRun(m).Place.Limit)
+		require.Equal(t, want, Request{Schedule: "night"}.withRecordedRun(m).Place.Limit)
+		require.Empty(t, Request{}.withRecordedRun(m).Place.Limit)
+	}
 }

@@ -204,6 +204,9 @@ func (r Request) withRecordedRun(m journal.Meta) Request {
 	r = r.withRecordedSite(m)
 	r.timestamp = recordedTimestamp(m)
 	r.Limit, r.Tags, r.SkipTags, r.Only = m.Limit, m.Tags, m.SkipTags, m.Only
+	if r.unattended() && len(m.Resumed) > 0 { // Only a person may widen the limit of a resume.
+		r.Place.Limit = m.Resumed[len(m.Resumed)-1].Limit
+	}
 	if isScriptFile := m.Command == "run"; isScriptFile {
 		return r.withRecordedScriptFile(m)
 	}

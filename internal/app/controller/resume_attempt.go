@@ -149,7 +149,7 @@ func (s *session) recordResume(run *journal.Run) error {
 	if err := s.c.removeUnit(run.Meta()); err != nil {
 		s.c.View.Warn(err.Error()) // harmless, because the unit acts only while m.HandedOver is set
 	}
-	resumed := journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule, Automatic: s.req.Takeover}
+	resumed := journal.Resumption{At: s.c.Now(), Controller: s.c.Owner, Schedule: s.req.Schedule, Automatic: s.req.Takeover, Limit: s.req.Place.Limit}
 	return run.Update(func(m *journal.Meta) {
 		m.Resumed = append(slices.Clone(m.Resumed), resumed)
 		// Other runs record --accept when their plan is approved. A script file has no such approval.

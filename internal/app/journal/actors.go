@@ -16,6 +16,8 @@ type Resumption struct {
 	Schedule string `json:"schedule,omitempty"`
 	// Automatic says that the controller went on by itself after a boot.
 	Automatic bool `json:"automatic,omitempty"`
+	// Limit has the patterns of resume --limit.
+	Limit []string `json:"limit,omitempty"`
 }
 
 // By names the person or schedule that started the run, and those that resumed it.
