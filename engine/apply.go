@@ -50,6 +50,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	}
 	s := r.summary(p, err)
 	status, err := r.verdict(ctx, s, err)
+	r.suggestPlace(ctx, status, s.Steps)
 	if err != nil {
 		r.checkFinishedWork(ctx)
 	}
@@ -67,7 +68,6 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	}
 	for _, step := range s.Steps {
 		status = worse(status, step.Status)
-		r.suggestPlace(ctx, step)
 	}
 	if blocked, ok := errors.AsType[*BlockedError](err); ok && !r.e.isHandingOver() {
 		return blocked.Status, err

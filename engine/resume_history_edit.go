@@ -36,17 +36,16 @@ func (w *pastWork) addUserEdit(h *callFacts, pc pastCall) {
 }
 
 // isSucceededCommand reports whether an edited call is a command of the user that has succeeded. That is not so if the edit has
-// shifted a for_each list: the journal then has the new command for another item, or another item now has the old command.
+// shifted a for_each list: some item then has another item's recorded command.
 func (w *pastWork) isSucceededCommand(pc pastCall) bool {
 	if !pc.node.isUserTask() || !pc.isFinishedCommand() {
 		return false
 	}
 	recorded := pc.recorded.Identities
-	hasOldCommand := func(other pastCall) bool {
-		return other.call.runs() && w.argumentsDigest(other) == recorded[pc.call.item]
-	}
-	return !slices.Contains(slices.Collect(maps.Values(recorded)), w.argumentsDigest(pc)) &&
-		!slices.ContainsFunc(w.callsOf(pc.node, pc.call.host, pc.scope.Results), hasOldCommand)
+	digests := slices.Collect(maps.Values(recorded))
+	return !slices.ContainsFunc(w.callsOf(pc.node, pc.call.host, pc.scope.Results), func(other pastCall) bool {
+		return other.call.runs() && w.argumentsDigest(other) != recorded[other.call.item] && slices.Contains(digests, w.argumentsDigest(other))
+	})
 }
 
 // addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the

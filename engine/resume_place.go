@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -67,6 +68,8 @@ func (w *pastWork) whyNeeded(n *node, host string) string {
 		return "it is a drain, a gate, a hook or part of a built-in runbook"
 	case n.block != nil && !w.engine.cfg.Past.Terms.Of(n.block.Name, host).Started:
 		return "its rolling block has not begun that host. Add --limit"
+	case n.once() && len(w.engine.cfg.Postponed) > 0 && w.recordedHosts[n.task.Path] == nil:
+		return "it runs once for all hosts. Continue at that task, or omit --limit"
 	}
 	for _, user := range w.book.usersOf(n) {
 		if user.index >= w.place {
@@ -83,13 +86,21 @@ func (w *pastWork) skipsByChoice(n *node, host string) bool {
 	})
 }
 
-// suggestPlace names --from if a task has failed again.
-func (r *run) suggestPlace(ctx context.Context, step event.StepSummary) {
-	if step.Status != event.Failed || r.e.cfg.Past == nil {
+// suggestPlace names --from if a task has failed again, or a script in which a step had raised an error.
+func (r *run) suggestPlace(ctx context.Context, status event.Status, steps []event.StepSummary) {
+	past := r.e.cfg.Past
+	if status != event.Failed || past == nil {
 		return
 	}
-	failed := func(e progress.Entry) bool { return e.Kind == progress.Failed && e.Step == step.Step }
-	if n := r.b.byPath(step.Step); n != nil && n.isUserTask() && slices.ContainsFunc(r.e.cfg.Past.Progress, failed) {
-		r.e.tell(ctx, step.Step, "", event.Warning{Text: "the task has failed again. To continue at another task or step, resume with --from NAME"})
+	failedAgain := func(step event.StepSummary) bool {
+		failed := func(e progress.Entry) bool { return e.Kind == progress.Failed && e.Step == step.Step }
+		n := r.b.byPath(step.Step)
+		return step.Status == event.Failed && n != nil && n.isUserTask() && slices.ContainsFunc(past.Progress, failed)
+	}
+	raised := func(e replay.Entry) bool {
+		return e.Scope != "" && (e.Kind == replay.ExplainedError || e.Kind == replay.UnexplainedError)
+	}
+	if slices.ContainsFunc(steps, failedAgain) || slices.ContainsFunc(past.Calls, raised) {
+		r.e.tell(ctx, "", "", event.Warning{Text: "the run has failed again. To continue at another task or step, resume with --from NAME"})
 	}
 }

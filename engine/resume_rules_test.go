@@ -296,6 +296,13 @@ func TestAFailedItemThatMovesUpIsRetried(t *testing.T) {
 	assert.Equal(t, ",1,", s.values("work"))
 }
 
+func TestANewItemOfAShiftedListRuns(t *testing.T) {
+	s := failedSite(t, `task "exec" "grow" {{ hosts = ["b"]; for_each = [{ k = "x" }, { k = "y" }, { k = "work" }]; key = each.value.k }}`)
+	s.replace(`{ k = "x" }, { k = "y" }`, `{ k = "new" }`)
+	require.NoError(t, s.start(edited).run())
+	assert.Equal(t, []string{",1,", ",1,"}, []string{s.values("new"), s.values("work")})
+}
+
 func TestAnEditInTheMiddleOfAFinishedBlockAsks(t *testing.T) {
 	for want, choice := range map[string]func(*engine.Config){"abbbc v1,v2,v1": continuing, "aabbbcc v2,v2,v2": startingOver} {
 		s := failedSite(t, `block "convert" {{ task "exec" "stop" {{ key = "stop" }}

@@ -432,6 +432,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	sum := r.summary(&Plan{}, nil)
 	sum.Steps = s.steps
 	status, err := r.verdict(ctx, sum, failed)
+	r.suggestPlace(ctx, status, sum.Steps)
 	if s.previews {
 		for _, t := range s.plan.Tasks {
 			for _, h := range t.Hosts {
