@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/sourcegraph/conc"
 )
 
@@ -23,7 +24,7 @@ const releaseWithin = 30 * time.Second
 // did not announce is refused. The error is nil only if everything was done. The summary is complete in any case: it
 // tells of every task and host what was and what was not done.
 func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary, error) {
-	if err := p.rejectDoubts(); err != nil {
+	if err := resume.RejectDoubts(p.Resume); err != nil {
 		return event.Summary{}, err
 	}
 	start := e.cfg.Clock.Now()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -14,27 +15,29 @@ import (
 //
 // In a progress.Task, End and LastChange are positions in the journal (0 is never), and Handled means ignored or rescued.
 
-// resumeInBlock decides on c, the task n for one host and item, if the task is in a block or its failure is ignored. If
+// resumeInBlock decides on a call if its task is in a block or its failure is ignored. If
 // decided is false, the caller treats it like any other task. fresh has the changes that the resume itself makes.
-func (w *pastWork) resumeInBlock(n *node, c *call, s Scope, fresh *freshChanges) (_ resumption, decided bool) {
+func (w *pastWork) resumeInBlock(pc pastCall, fresh *freshChanges) (_ resumption, decided bool) {
+	n, host, recorded := pc.node, pc.host, pc.recorded
 	if !n.isInBlockOrIgnored() {
 		return resumption{}, false
 	}
-	host, recorded := w.hostAndProgressOf(n, c.host)
-	failedOn, hasFailed := w.hostWithFailureToReplay(n, host)
+	failedOn, hasFailed := lists.Find(w.recordedHosts[n.task.Path], func(other string) bool {
+		return (other == host || n.isClusterWide()) && w.shouldReplayInBlock(n, other)
+	})
 	// An earlier task changes the host in this resume, or has done so since n ended.
-	followsNewChange := fresh.requiresRerun(w.book, n, host, s) || !w.isStillValid(n, host, recorded.End)
+	followsNewChange := fresh.requiresRerun(w.book, n, host, pc.scope) || !w.isStillValid(n, host, recorded.End)
 
 	// The new change may have removed the cause of an ignored failure.
 	retriesIgnoredFailure := n.task.OnFailure == Ignore && followsNewChange
 	switch {
 	case hasFailed && !retriesIgnoredFailure:
-		return w.replayFailure(n, c, failedOn)
+		return w.replayFailure(n, pc.call, failedOn)
 	case recorded.Ending == progress.Skipped && recorded.LastChange == 0:
 		planAsInNewRun := resumption{}
 		return planAsInNewRun, n.mustReconsiderSkip()
 	case recorded.IsDone() && !followsNewChange && w.cleanupRanAfter(n, host):
-		return n.keepResultAfterCleanup(w.itemResult(n, host, c, recorded))
+		return n.keepResultAfterCleanup(w.recordedResult(pc))
 	}
 	return resumption{}, false
 }
@@ -56,16 +59,6 @@ func (n *node) keepResultAfterCleanup(result HostResult) (_ resumption, decided 
 		return resumption{result: result}, false
 	}
 	return resumption{skipped: true, result: result}, true
-}
-
-// hostWithFailureToReplay checks the given host, or every host for a cluster-wide task.
-func (w *pastWork) hostWithFailureToReplay(n *node, host string) (failedOn string, found bool) {
-	for _, other := range w.recordedHosts[n.task.Path] {
-		if (other == host || n.isClusterWide()) && w.shouldReplayInBlock(n, other) {
-			return other, true
-		}
-	}
-	return "", false
 }
 
 // shouldReplayInBlock reports whether a task has a failure that the resume replays, instead of retrying the task.

@@ -38,10 +38,7 @@ func (w *pastWork) replayFailure(n *node, c *call, failedOn string) (resumption,
 
 // loadFailure returns the failure that this controller has stored for an item, or nil.
 func (w *pastWork) loadFailure(n *node, host, item string) *replayedError {
-	if w.engine.cfg.Outputs == nil {
-		return nil
-	}
-	data, _ := w.engine.cfg.Outputs.LoadOutputs(n.failureKey(host, item))
+	data := w.engine.loadRecord(n.failureKey(host, item))
 	var f replayedError
 	_ = json.Unmarshal(data, &f) // a missing or torn record has no status
 	if !isFailure(f.Status) {

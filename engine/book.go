@@ -77,9 +77,7 @@ type node struct {
 	turn     sync.Mutex
 	doneOnce *outcome
 
-	// plainWhen is the task's condition without the follow-ups that earlier processes have left due.
-	plainWhen func(Scope) (bool, *Unknown, diag.List)
-	general   struct {
+	general struct {
 		once sync.Once
 		is   bool
 	}

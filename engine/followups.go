@@ -64,7 +64,6 @@ func (b *book) linkFollowUps() {
 		}
 		if n.hasFollowUpSources() {
 			b.followUps.declared[n] = n.task
-			n.plainWhen = n.task.When // the condition as declared
 			n.task = b.asFollowUp(n)
 		}
 	}

@@ -25,18 +25,14 @@ func (b *book) refuseIfPendingForOtherItem(followUp *node, s Scope) diag.List {
 	for _, change := range b.dueFollowUps().changesToFollowUp(followUp, s.Host.Name, s.Item) {
 		taskThatChanged := b.byPath(change.Step)
 		if b.isNoteOfOtherItem(change, taskThatChanged, s) {
-			return refuseFollowUpOfOtherItem(followUp.task, change)
+			const format = "Task %q is pending since run %s, but the items of its loop have changed. " +
+				"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed " +
+				"or ~/.local/state/pxrun/owed on %s."
+			detail := fmt.Sprintf(format, followUp.task.Name, change.Run, change.Token, change.Machine)
+			return diag.Error("Follow-up of another item", detail, followUp.task.Range)
 		}
 	}
 	return nil
-}
-
-func refuseFollowUpOfOtherItem(followUp *Task, change followup.Note) diag.List {
-	const format = "Task %q is pending since run %s, but the items of its loop have changed. " +
-		"Run `pxrun resume %[2]s`. Alternatively, do the task's work manually, then remove %s.* from /var/lib/pxrun/owed " +
-		"or ~/.local/state/pxrun/owed on %s."
-	detail := fmt.Sprintf(format, followUp.Name, change.Run, change.Token, change.Machine)
-	return diag.Error("Follow-up of another item", detail, followUp.Range)
 }
 
 // lacksCompletionForLoopItem applies rule 2. It reports whether a follow-up in a loop has no completion for its present item.

@@ -82,3 +82,10 @@ func (e *Engine) loadOutputs(n *node, key taskHostItem) cty.Value {
 	}
 	return decodeOutputs(e.loadStored(n, key).Outputs)
 }
+
+func (e *Engine) loadRecord(key string) (data []byte) {
+	if e.cfg.Outputs != nil {
+		data, _ = e.cfg.Outputs.LoadOutputs(key)
+	}
+	return data
+}

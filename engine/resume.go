@@ -111,6 +111,10 @@ func (w *pastWork) progressOf(n *node, host string) progress.Task {
 
 func (n *node) keyOn(host string) progress.Key { return progress.Key{Step: n.task.Path, Host: host} }
 
+func (n *node) workOn(host, item string) progress.Work {
+	return progress.Work{Step: n.task.Path, Host: host, Item: item}
+}
+
 func (w *pastWork) collectRecordedHosts() {
 	for key, recorded := range w.Tasks {
 		w.recordedHosts[key.Step] = append(w.recordedHosts[key.Step], key.Host)

@@ -36,7 +36,10 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty
 		return externalChange{}
 	}
 	if original != cty.NilVal && present == w.book.answerDigest(pc.node, original) {
-		return w.judgeRevertedAnswer(pc, atStop.outputs(), now.outputs, isKnownAtStop)
+		// Case 2. If the stop recorded no answer, it may never have been "v2", so nothing counts as reverted.
+		found := externalChange{oldValue: w.showAnswer(pc, atStop.outputs()), newValue: w.showAnswer(pc, now.outputs)}
+		found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
+		return found
 	}
 	return w.judgeChangedAnswer(ctx, pc, original, now.outputs, isKnownAtStop)
 }
@@ -65,28 +68,22 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, origina
 	return changedDuringRun && w.haveSameEffect(ctx, pc, atStop, present)
 }
 
-// judgeRevertedAnswer handles case 2. If the stop recorded no answer, it may never have been "v2", so nothing counts as reverted.
-func (w *pastWork) judgeRevertedAnswer(pc pastCall, atStop, present cty.Value, isKnownAtStop bool) (found externalChange) {
-	found.WorkReverted = isKnownAtStop && w.hasCommandAfter(pc)
-	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, atStop), w.showAnswer(pc, present))
-	return found
-}
-
 // judgeChangedAnswer handles case 3. The read is normally repeated, so that later tasks get the present answer.
 //
 // The exception is a saved value. Suppose that a run reads a limit of 100 in order to restore it later, lowers the limit to 10,
 // and is killed. The present answer, 10, is the run's own work. Later tasks must still get 100, unless the user starts over.
 func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original, present cty.Value, isKnownAtStop bool) externalChange {
-	w.rememberAnswer(pc, present)
-	matters := w.altersWork(ctx, pc)
+	results := w.resultsWithAnswers(pc.host, w.rememberAnswer(pc, present))
+	matters := w.altersWork(ctx, pc, results)
 	hasOriginal := original != cty.NilVal
 	mayBeOwnWork := hasOriginal && !isKnownAtStop && w.mayHaveOverwritten(pc)
-	isSavedValue := mayBeOwnWork && !w.answerFailsAssertion(ctx, pc) // The original must not hide a failing assertion.
+	isSavedValue := mayBeOwnWork && !w.answerFailsAssertion(ctx, pc, results) // The original must not hide a failing assertion.
 	startsOver := matters && w.userStartsOverAtRead(pc)
 
 	found := externalChange{keepsOld: isSavedValue, repeatsRead: !isSavedValue || startsOver, oldLost: !hasOriginal}
 	found.AnswerChanged = matters
-	found.oldValue, found.newValue = excerpts(w.showAnswer(pc, original), w.showAnswer(pc, present))
+	found.oldValue = w.showAnswer(pc, original)
+	found.newValue = w.showAnswer(pc, present)
 	return found
 }
 
@@ -108,10 +105,9 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 }
 
 // answerFailsAssertion reports whether an assertion that uses the read fails with the changed answers found so far.
-func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall) bool {
-	results := w.resultsWithAnswers(pc.host, w.rememberedAnswers())
+func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, results map[string]TaskResult) bool {
 	for _, dependent := range w.book.usersOf(pc.node) {
-		hosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: results})
+		hosts := w.hostsOf(dependent, results)
 		if !dependent.isAssertion() {
 			continue
 		}

@@ -20,11 +20,9 @@ import (
 //  2. it is still to run; or
 //  3. it is finished, but would have to run again (altersFinishedCall).
 
-// altersWork reports whether any dependent of a read would now do something else. It uses all new answers that
-// rememberAnswer has collected for the read's host.
-func (w *pastWork) altersWork(ctx context.Context, read pastCall) bool {
+// altersWork reports whether any dependent of a read would now do something else. after has the new answers so far.
+func (w *pastWork) altersWork(ctx context.Context, read pastCall, after map[string]TaskResult) bool {
 	before := w.originalResults()
-	after := w.resultsWithAnswers(read.host, w.rememberedAnswers())
 	for _, dependent := range w.book.usersOf(read.node) {
 		if dependent.isSelectedForRun() && w.altersDependent(ctx, read, dependent, before, after) {
 			return true
@@ -34,8 +32,8 @@ func (w *pastWork) altersWork(ctx context.Context, read pastCall) bool {
 }
 
 func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent *node, before, after map[string]TaskResult) bool {
-	oldHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: before})
-	newHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: after})
+	oldHosts := w.hostsOf(dependent, before)
+	newHosts := w.hostsOf(dependent, after)
 	if areUnknown := newHosts == nil; areUnknown || !slices.Equal(newHosts, oldHosts) {
 		return true
 	}
@@ -100,15 +98,10 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 }
 
 // rememberAnswer adds the new answer of a read to those found so far, because a task may combine several reads.
-func (w *pastWork) rememberAnswer(read pastCall, answer cty.Value) {
+func (w *pastWork) rememberAnswer(read pastCall, answer cty.Value) (all map[progress.Work]cty.Value) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.newAnswers[read.work()] = answer
-}
-
-func (w *pastWork) rememberedAnswers() map[progress.Work]cty.Value {
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	return maps.Clone(w.newAnswers)
 }
 

@@ -46,8 +46,8 @@ type answerPair struct {
 
 func (p answerPair) agreesOnTask(ctx context.Context, dependent *node) bool {
 	w := p.past
-	hosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: p.withOne})
-	otherHosts, _, _ := w.engine.selectHosts(w.book, dependent, Scope{Results: p.withOther})
+	hosts := w.hostsOf(dependent, p.withOne)
+	otherHosts := w.hostsOf(dependent, p.withOther)
 	if areUnknown := hosts == nil; areUnknown {
 		return p.isVolatile || dependent.isDeselected()
 	}

@@ -27,7 +27,7 @@ func (w *pastWork) pastCallOf(n *node, c *call, s Scope) pastCall {
 }
 
 func (pc pastCall) work() progress.Work {
-	return progress.Work{Step: pc.node.task.Path, Host: pc.host, Item: pc.call.item}
+	return pc.node.workOn(pc.host, pc.call.item)
 }
 
 // journalKeyOf returns the key of a for_each item. A task without for_each has one nil item.
@@ -65,6 +65,11 @@ func (pc pastCall) isFinishedCommand() bool {
 
 // runs reports whether the call could be evaluated, and its condition is true.
 func (c *call) runs() bool { return c.known() && c.skip == "" }
+
+func (w *pastWork) hostsOf(n *node, results map[string]TaskResult) []string {
+	hosts, _, _ := w.engine.selectHosts(w.book, n, Scope{Results: results})
+	return hosts
+}
 
 // callsOf evaluates all items of a task for a host. A for_each that cannot be evaluated gives one unknown call.
 func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) (calls []pastCall) {
@@ -112,7 +117,7 @@ func (w *pastWork) rebuildResult(n *node, host string, results map[string]TaskRe
 	for i, item := range items {
 		key := journalKeyOf(item)
 		parts[i] = w.itemResult(n, ranOn, &call{item: key}, recorded)
-		if value, replaced := outputs[progress.Work{Step: n.task.Path, Host: ranOn, Item: key}]; replaced {
+		if value, replaced := outputs[n.workOn(ranOn, key)]; replaced {
 			parts[i] = HostResult{Status: event.OK, Outputs: value}
 		}
 	}

@@ -37,7 +37,11 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID s
 	}
 
 	facts.BeforePlace = pc.node.index < w.place
-	chosen := resume.Decide(facts, w.engine.cfg.OnDoubt)
+	return w.choose(pc, resume.Decide(facts, w.engine.cfg.OnDoubt), doubtID)
+}
+
+// choose records a decision as the user's choice, unless it is still a question, and returns it.
+func (w *pastWork) choose(pc pastCall, chosen resume.Decision, doubtID string) resume.Decision {
 	if chosen.Action != resume.Ask {
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: doubtID})
 	}

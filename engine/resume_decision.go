@@ -44,12 +44,10 @@ type resumption struct {
 	// tasks get the original "on".
 	ownAnswerDigest string
 
-	// These fields describe a value that has changed since the call ran.
-
-	oldValue, newValue string            // They are shown in the question to the user.
-	keepsOld           bool              // If the user chooses to continue, the old value is used.
-	oldLost            bool              // The old value is not available.
-	assumedCause       *certainty.Change // A later change of this run may be the cause. It is nil if there is none.
+	// external is how the call differs on the host now.
+	external externalChange
+	// assumedCause is a later change of this run that may have altered the call's work, or nil.
+	assumedCause *certainty.Change
 }
 
 // decideResumption decides how to resume a call. fresh lists the tasks that make new changes in this resume. If a
@@ -67,8 +65,8 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 		return resumption{decision: chosenSkip, skipped: true, result: HostResult{Status: event.Skipped}}
 	}
 	// A finished call stays finished if its arguments need an output that is lost, such as a secret.
-	if result, lacksOutput := w.skipConsumerOfLostOutput(n, c); lacksOutput {
-		return resumption{skipped: true, result: result}
+	if w.skipConsumerOfLostOutput(pc) {
+		return resumption{skipped: true, result: w.recordedResult(pc)}
 	}
 	if r, applies := w.resumeTemporaryChange(pc); applies {
 		return r
@@ -87,12 +85,12 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
 	isFinishedFollowUp := pc.node.isUserTask() && pc.node.hasFollowUpSources() && pc.recorded.IsDone() && pc.hasMadeChange()
 	if w.book.scripted && isFinishedFollowUp && !pc.node.outputsUsed() && !w.followsNewChange(pc, fresh) {
-		return w.skipCall(pc, decisionForFinishedWork()) // A called runbook makes each follow-up once.
+		return w.skipCall(pc, decisionForFinishedWork) // A called runbook makes each follow-up once.
 	}
 	if w.engine.cfg.Edited || w.callStartsOver(pc) {
 		return resumption{}
 	}
-	r, isHandled := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh) // If isHandled is false, r does not skip the call.
+	r, isHandled := w.resumeInBlock(pc, fresh) // If isHandled is false, r does not skip the call.
 	if isHandled || !pc.node.usesSiteModule() {
 		return r
 	}
@@ -164,7 +162,7 @@ func (w *pastWork) loadRecordedResult(pc pastCall) resumption {
 	}
 	return resumption{
 		result:  w.recordedResult(pc),
-		refusal: w.refuseIfConditionFlipped(pc.node, pc.call, pc.recorded),
+		refusal: w.refuseIfConditionFlipped(pc),
 	}
 }
 
@@ -193,4 +191,8 @@ func (r resumption) hasAlreadyRun(changes []module.Change) bool {
 func (t *target) countsAsChangedEarlier() bool {
 	commandHasRun := t.madeBefore
 	return t.resumed.result.Changed || (commandHasRun && !t.resumed.ranUnchanged)
+}
+
+func (n *node) refuseResume(host, saw, want, fix string) *module.Refusal {
+	return &module.Refusal{Host: host, Gate: "resume task " + n.task.Name, Saw: saw, Want: want, Fix: fix}
 }

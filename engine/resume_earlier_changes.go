@@ -48,11 +48,8 @@ func (t *target) NoteWritten(path, sum string) {
 
 // HasWritten compares with the record of NoteWritten.
 func (t *target) HasWritten(path, sum string) bool {
-	if t.e.cfg.Outputs == nil || sum == "" {
-		return false
-	}
-	stored, _ := t.e.cfg.Outputs.LoadOutputs(t.writtenKey(path))
-	return string(stored) == resume.Checksum(t.e.cfg.RunID, sum)
+	stored := t.e.loadRecord(t.writtenKey(path))
+	return sum != "" && string(stored) == resume.Checksum(t.e.cfg.RunID, sum)
 }
 
 func (t *target) writtenKey(path string) string { return "written " + t.Host().Name + "/" + path }

@@ -19,7 +19,9 @@ func (w *pastWork) compareArguments(pc pastCall) identity.Match {
 		return identity.Unknown
 	}
 	match := w.book.identities.Compare(pc.recorded.Identities[present.item], present.args)
-	if match == identity.Same || w.matchesIdentityAtStop(pc, present) {
+	// The run has recorded a second identity when it stopped, because it may itself have changed a fact that the arguments use.
+	atStop := w.Checks[pc.work()].Identity
+	if match == identity.Same || w.book.identities.Compare(atStop, present.args) == identity.Same {
 		return identity.Same
 	}
 	if match == identity.Unknown && w.matchesWithoutIdentity(pc, present) {
@@ -35,13 +37,6 @@ func (w *pastWork) callOnOriginalHost(pc pastCall) *call {
 	}
 	scope := w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, pc.scope.Results)
 	return pc.node.evaluate(scope, nil)
-}
-
-// matchesIdentityAtStop compares with a second identity, which the run recorded when it stopped. Arguments may use a fact about
-// the host that the run itself has changed, and such a difference is not an edit.
-func (w *pastWork) matchesIdentityAtStop(pc pastCall, present *call) bool {
-	atStop := w.Checks[pc.work()].Identity
-	return w.book.identities.Compare(atStop, present.args) == identity.Same
 }
 
 // matchesWithoutIdentity is the fallback for runs of older versions, which only stored a digest with the task's outputs. That

@@ -27,6 +27,11 @@ func (f *replayedError) Error() string { return f.Text }
 
 func (f *replayedError) outputs() cty.Value { return decodeOutputs(f.Outputs) }
 
+func encodeOutputs(outputs cty.Value) []byte {
+	data, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+	return data
+}
+
 // decodeOutputs returns cty.NilVal if no outputs were stored.
 func decodeOutputs(data []byte) cty.Value {
 	outputs, err := ctyjson.Unmarshal(data, cty.DynamicPseudoType)
@@ -79,7 +84,7 @@ func (r *run) encodeFailure(n *node, o *outcome) []byte {
 		if r.e.mayBeSecret(r.b, n, nil, outputs) {
 			return nil
 		}
-		f.Outputs, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+		f.Outputs = encodeOutputs(outputs)
 	}
 	data, _ := json.Marshal(f) //nolint:errchkjson // the outputs are valid JSON
 	return data

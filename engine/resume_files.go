@@ -29,9 +29,7 @@ const changedFilePrefix = "file "
 // choice. Only the planner calls it. The run follows the recorded choice.
 func (w *pastWork) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.engine.cfg.OnDoubt)
-	if decision.Action != resume.Ask {
-		w.addChoice(progress.Choice{Work: pc.work(), Decision: decision, Occasion: w.doubtIDOfChangedFile(pc)})
-	}
+	w.choose(pc, decision, w.doubtIDOfChangedFile(pc))
 	return w.repeatOrSkipCall(pc, decision)
 }
 

@@ -125,7 +125,7 @@ func (f *freshChanges) triggersFollowUp(b *book, n *node, host string, s Scope) 
 		}
 		s.Results[source.task.Name] = taskResult(onlyFresh)
 	}
-	condition := n.plainWhen // the task's `when` as the user has written it
+	condition := b.taskAsDeclared(n).When // the task's `when` as the user has written it
 	if !followsFreshChange || condition == nil {
 		return followsFreshChange
 	}

@@ -51,7 +51,7 @@ func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (
 	// The for_each has changed from ["a", "b"] to ["b"]. Item 0 looks edited, but "b" has already run as item 1.
 	if facts.Edited {
 		if result, hasMoved := w.resultOfMovedItem(pc); hasMoved {
-			return resumption{decision: decisionForFinishedWork(), skipped: true, result: result}, true
+			return resumption{decision: decisionForFinishedWork, skipped: true, result: result}, true
 		}
 	}
 	return resumption{}, false
@@ -69,7 +69,7 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 	switch {
 	case !changesHost || !hasRun:
 		// The call cannot make a second change, so it is planned again whatever the choice. The plan lists it as finished work.
-		return w.repeatCall(pc, decisionForFinishedWork())
+		return w.repeatCall(pc, decisionForFinishedWork)
 	case choice.Action == resume.Skip:
 		return w.skipCall(pc, choice.Decision)
 	}
@@ -104,7 +104,7 @@ func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision 
 		return w.repeatCall(pc, decision)
 	}
 	// Otherwise the rules of blocks come first. For example, a failure that has led into a rescue section stays a failure.
-	if r, decided := w.resumeInBlock(pc.node, pc.call, pc.scope, fresh); decided {
+	if r, decided := w.resumeInBlock(pc, fresh); decided {
 		return r
 	}
 	if facts.FollowsChange {

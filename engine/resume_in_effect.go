@@ -47,17 +47,15 @@ func (e *Engine) checkCall(ctx context.Context, b *book, n *node, c *call) check
 	if err == nil && isRead(f) {
 		outputs, err = t.readOutputs(ctx, c.args)
 	}
-	if err != nil {
-		// A timeout proves nothing, and a file that cannot be read may still be intact.
-		if ctx.Err() != nil || !isVerdictOfCheck(err) || n.declaresState(f) {
-			return checkResult{state: stateUndetermined}
-		}
-		return alteredCheckResult(changes)
+	// A timeout proves nothing, and a file that cannot be read may still be intact.
+	if err != nil && (ctx.Err() != nil || !isVerdictOfCheck(err) || n.declaresState(f)) {
+		return checkResult{state: stateUndetermined}
 	}
 	stateDiffers := slices.ContainsFunc(changes, isVerifiable) // A restart, which is always planned, does not count.
 	commandWouldRun := len(changes) > 0 && !n.declaresState(f)
-	if stateDiffers || commandWouldRun {
-		return alteredCheckResult(changes)
+	if err != nil || stateDiffers || commandWouldRun {
+		replaces := func(change module.Change) bool { return change.Action != module.Create }
+		return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
 	}
 	return checkResult{state: progress.Intact, outputs: outputs}
 }
@@ -71,12 +69,6 @@ func (w *pastWork) checkNow(ctx context.Context, pc pastCall) checkResult {
 func isVerdictOfCheck(err error) bool {
 	isOrdinaryFailure := statusOf(err) == event.Failed && retryable(err) // retryable excludes a lost connection and a panic.
 	return isRefusal(err) || isOrdinaryFailure
-}
-
-// alteredCheckResult is the result for a call that needs these changes to be in effect again.
-func alteredCheckResult(changes []module.Change) checkResult {
-	replaces := func(change module.Change) bool { return change.Action != module.Create }
-	return checkResult{state: progress.Altered, onlyCreates: !slices.ContainsFunc(changes, replaces)}
 }
 
 // isCheckable reports whether reading the host can show that a finished call is no longer in effect.

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
@@ -65,12 +64,11 @@ func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Re
 }
 
 func lateDoubtError(pc pastCall, saw string) error {
-	return safeguardError{&module.Refusal{
-		Host: pc.call.host, Gate: "resume task " + pc.node.task.Name,
-		Saw:  saw,
-		Want: "a choice between continuing and starting over",
-		Fix:  "resume the run again, and answer the question",
-	}}
+	return safeguardError{pc.node.refuseResume(pc.call.host,
+		saw,
+		"a choice between continuing and starting over",
+		"resume the run again, and answer the question",
+	)}
 }
 
 // The next resume finds the recorded doubts in w.LateDoubts, and calls the two functions below.
@@ -92,16 +90,13 @@ func (w *pastWork) addLateDoubts() {
 		if n == nil { // An edit has removed the task.
 			continue
 		}
-		item := resume.Item{Decision: doubt.Decision, Work: n.task.Name, Host: doubt.Host}
+		item := resume.Item{Decision: doubt.Decision, Host: doubt.Host}
 		item.Action = w.engine.cfg.OnDoubt.Action()
-		if doubt.Item != "" {
-			item.Work += "[" + doubt.Item + "]"
-		}
 		if doubt.Reason == resume.AnswerChanged {
 			item.Old = "(not recorded)"
 			item.New = "(read during the run)"
 			item.OldLost = true
 		}
-		w.decisions[decisionKey{n.index, doubt.Host, doubt.Item}] = item
+		w.listItem(n, doubt.Item, item)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
@@ -34,17 +33,23 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	if !isListed {
 		return
 	}
-	item := resume.Item{
-		Decision: decision, Work: n.task.Name, Host: hp.Host, Retried: r.retriedTask,
+	change := r.external
+	w.listItem(n, hp.Item, resume.Item{
+		Decision: decision, Host: hp.Host, Retried: r.retriedTask,
 		// A question about a changed value shows both values, and says which of them the run would continue with.
-		Old: r.oldValue, New: r.newValue, KeepsOld: r.keepsOld, OldLost: r.oldLost,
-	}
-	if hp.Item != "" {
-		item.Work += "[" + hp.Item + "]"
+		Old: resume.Excerpt(change.oldValue, change.newValue), New: resume.Excerpt(change.newValue, change.oldValue),
+		KeepsOld: change.keepsOld && decision.Action != resume.StartOver, OldLost: change.oldLost,
+	})
+}
+
+func (w *pastWork) listItem(n *node, key string, item resume.Item) {
+	item.Work = n.task.Name
+	if key != "" {
+		item.Work += "[" + key + "]"
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.decisions[decisionKey{n.index, hp.Host, hp.Item}] = item
+	w.decisions[decisionKey{n.index, item.Host, key}] = item
 }
 
 // decisionToList says whether a call is listed, and with which decision. The given decision was made before the call was
@@ -53,7 +58,7 @@ func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPla
 	_, recorded := w.hostAndProgressOf(n, hp.Host)
 	switch decision.Reason {
 	case simplyPlannedAgain, resume.Failed:
-		return decisionToRetry(), retriesStartedWork(decision.Reason, recorded, hp)
+		return decisionToRetry, retriesStartedWork(decision.Reason, recorded, hp)
 	case resume.Finished:
 		hasWorkAgain := len(withoutQuestions(hp.Changes)) > 0 || hp.isDeferred()
 		if hasWorkAgain { // So the work was reverted, and the plan restores it.
@@ -81,13 +86,10 @@ func retriesStartedWork(reason resume.Reason, recorded progress.Task, hp *HostPl
 // simplyPlannedAgain is the Reason of a call that needs no decision, because its module reads from the host what is left to do.
 const simplyPlannedAgain resume.Reason = ""
 
-func decisionForFinishedWork() resume.Decision {
-	return decisionWithoutChoice(resume.History{Finished: true})
-}
-
-func decisionToRetry() resume.Decision {
-	return decisionWithoutChoice(resume.History{Finished: false})
-}
+var (
+	decisionForFinishedWork = decisionWithoutChoice(resume.History{Finished: true})
+	decisionToRetry         = decisionWithoutChoice(resume.History{})
+)
 
 // listAsFinished lists a call as finished because its rolling block skips the host. An unanswered doubt is left
 // unchanged.
@@ -97,7 +99,7 @@ func (w *pastWork) listAsFinished(n *node, hp HostPlan) {
 	}
 	key := decisionKey{n.index, hp.Host, hp.Item}
 	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
-		item.Decision = decisionForFinishedWork()
+		item.Decision = decisionForFinishedWork
 		w.decisions[key] = item
 	}
 }
@@ -114,13 +116,4 @@ func (w *pastWork) listDecisions() (items []resume.Item) {
 		items = append(items, w.decisions[key])
 	}
 	return items
-}
-
-// rejectDoubts fails if a plan has a question that nobody has answered.
-func (p *Plan) rejectDoubts() error {
-	doubts := lists.Filter(p.Resume, func(item resume.Item) bool { return item.Action == resume.Ask })
-	if len(doubts) == 0 {
-		return nil
-	}
-	return &resume.DoubtError{Doubts: doubts}
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
@@ -25,12 +24,11 @@ func (w *pastWork) refuseIfLoopItemMoved(pc pastCall, decision resume.Decision) 
 	if !w.hasOtherLoopItem(pc) {
 		return nil
 	}
-	return &module.Refusal{
-		Host: pc.call.host, Gate: "resume task " + n.task.Name,
-		Saw:  "the task has run for another item than the one that now has its position in the loop",
-		Want: "the same items in the same order",
-		Fix:  "resume with --on-doubt=start-over, or start a new run",
-	}
+	return n.refuseResume(pc.call.host,
+		"the task has run for another item than the one that now has its position in the loop",
+		"the same items in the same order",
+		"resume with --on-doubt=start-over, or start a new run",
+	)
 }
 
 // hasOtherLoopItem evaluates the loop's item with the run's original results and with the present ones. It reports whether

@@ -50,20 +50,15 @@ func (w *pastWork) hasLostOutputOfFinishedWork(pc pastCall) bool {
 	return isLost && !w.needsOutput(pc.node, pc.host)
 }
 
-// skipConsumerOfLostOutput returns the recorded result of a finished call that cannot be evaluated because it uses a lost
-// output. applies is false for any other call.
+// skipConsumerOfLostOutput reports whether a finished call cannot be evaluated because it uses a lost output.
 //
-// w.unneededOutputs has the tasks whose lost output no remaining work needs. Only their consumers are skipped. Task n is
+// w.unneededOutputs has the tasks whose lost output no remaining work needs. Only their consumers are skipped. The task is
 // then added to that set, so that its own finished consumers are skipped in the same way.
-func (w *pastWork) skipConsumerOfLostOutput(n *node, c *call) (_ HostResult, applies bool) {
-	if !c.problems.HasErrors() {
-		return HostResult{}, false
-	}
-	host, t := w.hostAndProgressOf(n, c.host)
+func (w *pastWork) skipConsumerOfLostOutput(pc pastCall) bool {
 	isUnneeded := func(r Ref) bool { return w.unneededOutputs.has(r.Path) }
-	if !t.IsDone() || !slices.ContainsFunc(n.referencedResults(), isUnneeded) {
-		return HostResult{}, false
+	if !pc.call.problems.HasErrors() || !pc.recorded.IsDone() || !slices.ContainsFunc(pc.node.referencedResults(), isUnneeded) {
+		return false
 	}
-	w.unneededOutputs.add(n.task.Path)
-	return w.itemResult(n, host, c, t), true
+	w.unneededOutputs.add(pc.node.task.Path)
+	return true
 }

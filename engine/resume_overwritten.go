@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
@@ -128,13 +127,12 @@ func (w *pastWork) isStableAnswer(ctx context.Context, read pastCall, digest str
 
 // refuseIfOverwritten returns the refusal for a read that the plan has recorded as overwritten, or nil for any other call.
 func (w *pastWork) refuseIfOverwritten(n *node, c *call) error {
-	if !w.overwrittenReads.has(progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}) {
+	if !w.overwrittenReads.has(n.workOn(c.host, c.item)) {
 		return nil
 	}
-	return safeguardError{&module.Refusal{
-		Host: c.host, Gate: "resume task " + n.task.Name,
-		Saw:  "the task" + resume.OverwrittenProblem,
-		Want: "the value that the task read first",
-		Fix:  resume.OverwrittenFix,
-	}}
+	return safeguardError{n.refuseResume(c.host,
+		"the task"+resume.OverwrittenProblem,
+		"the value that the task read first",
+		resume.OverwrittenFix,
+	)}
 }

@@ -5,9 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
 // A resume may need the output of a finished task that was not saved, such as a generated password. The task (node) then runs
@@ -41,8 +38,8 @@ func (w *pastWork) blockUsesRegeneratedOutput(block *Rolling) bool {
 
 // refuseIfGuardedCommandUsed refuses to regenerate an output that a guarded command (one with creates or unless) has already used.
 // That command would not run with the new value, so a database and its client could end up with different passwords.
-// c is task n evaluated for one host, and f is its footprint.
-func (w *pastWork) refuseIfGuardedCommandUsed(n *node, c *call, f traits.Footprint) error {
+func (w *pastWork) refuseIfGuardedCommandUsed(n *node, c *call) error {
+	f := footprintOf(c.args)
 	if !f.IsCommand || f.HasGuard() { // Only a command without a guard is sure to run again.
 		return nil
 	}
@@ -50,14 +47,13 @@ func (w *pastWork) refuseIfGuardedCommandUsed(n *node, c *call, f traits.Footpri
 		for _, host := range w.recordedHosts[consumer.task.Path] {
 			getsThisOutput := host == c.host || n.once()
 			if getsThisOutput && w.hasRunGuardedCommand(consumer, host) {
-				return &module.Refusal{
-					Host: c.host, Gate: "resume task " + n.task.Name,
-					Saw: "the task's output is needed but was not saved. Task " + consumer.task.Name + " has already used the output. " +
+				return n.refuseResume(c.host,
+					"the task's output is needed but was not saved. Task "+consumer.task.Name+" has already used the output. "+
 						"That task has a condition, so it may not run again with a new output",
-					Want: "the same output value for all tasks",
-					Fix: "resume on the machine that started the run. " +
+					"the same output value for all tasks",
+					"resume on the machine that started the run. "+
 						"Alternatively, revert the work of the task that used the output, then start a new run",
-				}
+				)
 			}
 		}
 	}
@@ -76,19 +72,19 @@ func (w *pastWork) hasRunGuardedCommand(n *node, host string) bool {
 
 // refuseIfConditionFlipped refuses the resume if a task has already started, but a regenerated output makes its condition false.
 // Skipping the task would also skip the tasks that must follow it. After an edit of the runbook, the skip may be intended.
-func (w *pastWork) refuseIfConditionFlipped(n *node, c *call, t progress.Task) error {
-	isSkippedNow, hasStarted := c.skip != "", t.BegunItems[c.item]
+func (w *pastWork) refuseIfConditionFlipped(pc pastCall) error {
+	n, c := pc.node, pc.call
+	isSkippedNow, hasStarted := c.skip != "", pc.recorded.BegunItems[c.item]
 	if !isSkippedNow || !hasStarted || w.engine.cfg.Edited {
 		return nil
 	}
 	for _, ref := range n.referencedResults() {
 		if w.regeneratedOutputs.has(ref.Path) {
-			return &module.Refusal{
-				Host: c.host, Gate: "resume task " + n.task.Name,
-				Saw:  "the task's condition was true earlier in this run, but is false with the new result of " + ref.Path,
-				Want: "the result that " + ref.Path + " had",
-				Fix:  "resume on the machine that started the run, or finish the remaining tasks manually",
-			}
+			return n.refuseResume(c.host,
+				"the task's condition was true earlier in this run, but is false with the new result of "+ref.Path,
+				"the result that "+ref.Path+" had",
+				"resume on the machine that started the run, or finish the remaining tasks manually",
+			)
 		}
 	}
 	return nil

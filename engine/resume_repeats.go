@@ -61,7 +61,7 @@ func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPl
 	host, recorded := w.hostAndProgressOf(n, hp.Host) // A run_once task may have run on another host.
 	switch decision.Reason {
 	case resume.Finished:
-		return w.stateAtStop(n, progress.Work{Step: n.task.Path, Host: host, Item: hp.Item}) == progress.Intact
+		return w.stateAtStop(n, n.workOn(host, hp.Item)) == progress.Intact
 	case simplyPlannedAgain: // This is the reason for Proxmox objects. They are not checked at a stop, so assume that they were intact.
 		return recorded.IsDone() && n.isUserTask() && (n.usesSiteModule() || n.footprintOfModule().Reads == traits.Objects)
 	case resume.Undone:

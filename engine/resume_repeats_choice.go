@@ -46,12 +46,6 @@ func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) res
 	return w.decideWithChoice(pc, doubt, doubtID)
 }
 
-// askWhetherToRepeat asks whether to repeat a command after an added task. The choice holds only for this resume.
-func (w *pastWork) askWhetherToRepeat(pc pastCall) resume.Decision {
-	doubt := resume.History{Finished: true, MayFollow: true}
-	return w.decideWithChoice(pc, doubt, w.doubtIDOfThisResume())
-}
-
 // doubtIDOfThisResume returns the doubt ID for a choice that holds only for this resume: how often the run has stopped so far.
 func (w *pastWork) doubtIDOfThisResume() string {
 	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))

@@ -36,7 +36,7 @@ func (w *pastWork) reuseResult(pc pastCall) resumption {
 		return resumption{skipped: true, result: HostResult{Status: event.Skipped}}
 	}
 	if w.hasFailedAssertionOn(n, pc.host) {
-		return w.repeatCall(pc, decisionToRetry())
+		return w.repeatCall(pc, decisionToRetry)
 	}
 	return w.reuseOutputs(pc)
 }
@@ -92,7 +92,7 @@ func (w *pastWork) resumeWithLostOutputs(pc pastCall, r resumption, laterWork su
 	// 3. Run the call again, with a warning. Refuse if a command with `creates` or `unless` has used the old outputs, because
 	// that command would not run with the new ones.
 	r.decision = decisionWithoutChoice(resume.History{Finished: true, OutputLost: true})
-	r.refusal = cmp.Or(r.refusal, w.refuseIfGuardedCommandUsed(n, c, footprintOf(c.args)))
+	r.refusal = cmp.Or(r.refusal, w.refuseIfGuardedCommandUsed(n, c))
 	w.noteRegeneratedOutput(n, pc.host)
 	return r
 }

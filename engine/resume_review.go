@@ -84,7 +84,7 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 
 // repeatOnlyIfChosen returns repeat if the user has chosen to start over. Otherwise the command does not run again.
 func (w *pastWork) repeatOnlyIfChosen(pc pastCall, repeat resumption) resumption {
-	decision := w.askWhetherToRepeat(pc)
+	decision := w.decideWithChoice(pc, resume.History{Finished: true, MayFollow: true}, w.doubtIDOfThisResume())
 	if decision.Action != resume.StartOver {
 		return w.skipCall(pc, decision)
 	}

@@ -3,7 +3,6 @@ package engine
 import (
 	"strconv"
 
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
@@ -46,20 +45,12 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 		return p.resumptionAfterChange(pc, decision, change)
 	}
 	if userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice; userHasChosen && change.repeatsRead {
-		accepted := w.acceptNewAnswer(pc, doubtID)
+		// If a task runs on "installed && enabled", the user may have been asked about only one read, but the run needs both.
+		// Skip is how the choice to continue is stored. The read is still repeated, because of its doubt ID.
+		accepted := w.choose(pc, resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}, doubtID)
 		return p.resumptionAfterChange(pc, accepted, change)
 	}
 	return fromJournal
-}
-
-// acceptNewAnswer records that the run continues with a new answer that raised no question of its own. Suppose that a task runs if
-// "installed && enabled", and that both reads have become true. The user was asked only about "enabled", but the run needs both.
-func (w *pastWork) acceptNewAnswer(read pastCall, doubtID string) resume.Decision {
-	// Skip is how the choice to continue is stored. The read is not skipped: resumeByJournal repeats a call if the doubt ID of
-	// its choice begins with repeatedReadPrefix.
-	toContinue := resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}
-	w.addChoice(progress.Choice{Work: read.work(), Decision: toContinue, Occasion: doubtID})
-	return toContinue
 }
 
 // doubtIDOfExternalChange returns an ID that tells this change from later changes of the same call. It is stored with the
@@ -81,10 +72,7 @@ func (w *pastWork) doubtIDOfExternalChange(pc pastCall, change externalChange) s
 func (p *planner) resumptionAfterChange(pc pastCall, decision resume.Decision, change externalChange) resumption {
 	r := p.b.past.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
 	r.decision = decision
-	r.oldValue = change.oldValue
-	r.newValue = change.newValue
-	r.oldLost = change.oldLost
-	r.keepsOld = change.keepsOld && decision.Action != resume.StartOver
+	r.external = change
 	r.assumedCause = nil // What the host has shown replaces the journal's guess at a cause.
 	return r
 }

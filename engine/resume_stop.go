@@ -89,7 +89,7 @@ func (r *run) finishedCalls(n *node, host string) []performedCall {
 // checkCallAtStop checks one finished call, and returns the entry for the journal. It also stores the output of a read-only task.
 func (r *run) checkCallAtStop(ctx context.Context, n *node, done performedCall) progress.Check {
 	c := done.call
-	check := progress.Check{Work: progress.Work{Step: n.task.Path, Host: c.host, Item: c.item}}
+	check := progress.Check{Work: n.workOn(c.host, c.item)}
 	// The run may have changed host facts that the arguments use, such as the kernel version. Record the digest of the
 	// arguments as they are now, or a resume would mistake the difference for an edit.
 	if n.task.NeedsFacts && ctx.Err() == nil && !r.e.links.failed(c.host) {

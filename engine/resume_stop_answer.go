@@ -34,7 +34,7 @@ func (r *run) storeAnswerAtStop(n *node, c *call, work progress.Work, outputs ct
 	answer := storedAnswer{Digest: r.b.answerDigest(n, outputs), CheckNumber: r.b.past.checkCount(work) + 1}
 	if !r.e.mayBeSecret(r.b, n, c.args, outputs) {
 		checksum = r.e.checksumOf(n, outputs)
-		answer.Outputs, _ = ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
+		answer.Outputs = encodeOutputs(outputs)
 	}
 	data, _ := json.Marshal(answer)                                        //nolint:errchkjson // the outputs are valid JSON
 	_ = r.e.cfg.Outputs.SaveOutputs(n.stopRecordKey("answer", work), data) // a resume can do without it

@@ -25,11 +25,7 @@ func (w *pastWork) stateAtStop(n *node, work progress.Work) string {
 		return check.State
 	}
 	// Older versions of pxrun stored the states with the outputs instead of in the journal.
-	if w.engine.cfg.Outputs == nil {
-		return stateUndetermined
-	}
-	state, _ := w.engine.cfg.Outputs.LoadOutputs(n.stopRecordKey("state", work))
-	return string(state)
+	return string(w.engine.loadRecord(n.stopRecordKey("state", work)))
 }
 
 // answerAtStop returns the answer that a read gave when the previous process stopped. It returns the zero value if the
@@ -44,10 +40,7 @@ func (w *pastWork) answerAtStop(pc pastCall) storedAnswer {
 // lastCheckedAnswer returns the answer from the newest check, even if a resume has run and been killed since. It returns the zero
 // value if this controller does not have that answer.
 func (w *pastWork) lastCheckedAnswer(pc pastCall) storedAnswer {
-	if w.engine.cfg.Outputs == nil {
-		return storedAnswer{}
-	}
-	data, _ := w.engine.cfg.Outputs.LoadOutputs(pc.node.stopRecordKey("answer", pc.work()))
+	data := w.engine.loadRecord(pc.node.stopRecordKey("answer", pc.work()))
 	var answer storedAnswer
 	if json.Unmarshal(data, &answer) != nil {
 		return storedAnswer{}

@@ -46,17 +46,13 @@ func (w *pastWork) findSupersession(pc pastCall) supersession {
 	if s.declaresState {
 		return s.judgeDeclaredState()
 	}
-	return s.judgeCommandOrRead()
+	// A command or read is skipped if any later work may have affected it.
+	return supersession{supersedes: s.usesChangedFacts() || (s.call.runs() && s.findLaterWork() != nil)}
 }
 
 // awaitsItsOnlyRun reports whether this is a run_once task of a rolling block that the hosts so far have skipped.
 func (pc pastCall) awaitsItsOnlyRun() bool {
 	return pc.node.once() && pc.node.block != nil && pc.recorded.Ending == progress.Skipped && pc.recorded.LastChange == 0
-}
-
-// judgeCommandOrRead skips the call if any later work may have affected it.
-func (s laterChangeSearch) judgeCommandOrRead() supersession {
-	return supersession{supersedes: s.usesChangedFacts() || (s.call.runs() && s.findLaterWork() != nil)}
 }
 
 // judgeDeclaredState handles a task that declares a state, such as a file's content. Planning it again restores what a person

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/preview"
@@ -109,6 +110,12 @@ func (e *Engine) newSeries(ctx context.Context, rb *Runbook) *Series {
 	return s
 }
 
+func (s *Series) bookOf(steps []Step) (*book, diag.List) {
+	rb := s.rb
+	rb.Steps = steps
+	return s.e.readBook(&rb)
+}
+
 // Context ends when nothing new may begin: after an interrupt, or when the lease is lost. Its cause says why.
 func (s *Series) Context() context.Context { return s.going }
 
@@ -130,8 +137,7 @@ func (s *Series) AddPlanned(t TaskPlan) {
 
 // Target is for reads of whoever decides on the tasks. Nothing of what it reads is remembered.
 func (s *Series) Target() module.Target {
-	rb := s.rb
-	b, _ := s.e.readBook(&rb) // it has no steps that could be wrong
+	b, _ := s.bookOf(nil) // it has no steps that could be wrong
 	n := &node{task: &Task{Name: s.rb.Name}, spec: module.Spec{Name: s.rb.Name}}
 	return &looking{target{e: s.e, b: b, n: n, run: s.e.newRun(b, s.stop, s.state)}}
 }
@@ -160,9 +166,7 @@ func (s *Series) Forget() {
 // finished, as after an interrupt, and the series may go on. The error is nil only if everything was done; in a preview,
 // if it could be. The result is that of the task; of several only whether they changed anything.
 func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, error) {
-	rb := s.rb
-	rb.Steps = steps
-	b, problems := s.e.readBook(&rb)
+	b, problems := s.bookOf(steps)
 	if problems.HasErrors() {
 		return TaskResult{}, problems
 	}
@@ -414,12 +418,9 @@ func (r *run) failed() error {
 // End ends the series: after an interrupt it cancels what is safe. failed is why whoever decides on the tasks has given
 // up; nil if all went well. The summary tells of every task; the error is nil only if everything was done.
 func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
-	rb := s.rb
-	rb.Steps = s.done
-	b, _ := s.e.readBook(&rb)
+	b, _ := s.bookOf(s.done)
 	if b == nil { // two tasks of one name
-		rb.Steps = nil
-		b, _ = s.e.readBook(&rb)
+		b, _ = s.bookOf(nil)
 	}
 	r := s.e.newRun(b, s.stop, s.state)
 	r.dropped = s.dropped

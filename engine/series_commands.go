@@ -8,8 +8,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/replay"
-	"github.com/zclconf/go-cty/cty"
-	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
 
 // A Lua script calls task("command", …) for three hosts, and the command fails on one. A resume retries that task() call, but must
@@ -74,8 +72,7 @@ func (r *run) outputsForScriptLog(act *target) string {
 	if r.e.mayBeSecret(r.b, act.n, act.currentCall().args, outputs) {
 		return ""
 	}
-	data, _ := ctyjson.Marshal(outputs, cty.DynamicPseudoType) // it fails only for marked and unknown values
-	return string(data)
+	return string(encodeOutputs(outputs))
 }
 
 // resumeInScript decides how to resume a task within a script's task() call. A finished command that the script has called

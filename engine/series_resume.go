@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/progress"
@@ -71,9 +70,7 @@ func (s *Series) ReviewCall(ctx context.Context, steps []Step) []resume.Item {
 	if scriptCall.RunbookPath() == "" || !scriptCall.IsRetried() {
 		return nil
 	}
-	rb := s.rb
-	rb.Steps = steps
-	b, problems := s.e.readBook(&rb)
+	b, problems := s.bookOf(steps)
 	if problems.HasErrors() {
 		return nil // Do reports them.
 	}
@@ -81,14 +78,14 @@ func (s *Series) ReviewCall(ctx context.Context, steps []Step) []resume.Item {
 	s.planBook(ctx, b, nil)
 	items := b.past.listDecisions()
 	for i := range items {
-		items[i].Work = strings.TrimPrefix(scriptCall.RunbookPath(), rb.Name+"/") + "/" + items[i].Work
+		items[i].Work = strings.TrimPrefix(scriptCall.RunbookPath(), s.rb.Name+"/") + "/" + items[i].Work
 	}
 	return items
 }
 
 // rejectLateDoubt stops a call with a doubt that ReviewCall could not foresee.
 func (b *book) rejectLateDoubt() error {
-	if slices.ContainsFunc(b.past.listDecisions(), func(item resume.Item) bool { return item.Action == resume.Ask }) {
+	if resume.RejectDoubts(b.past.listDecisions()) != nil {
 		return fmt.Errorf("finished work of %s may have to run again. Resume again, and choose with --on-doubt", b.scriptCall.RunbookPath())
 	}
 	return nil

@@ -63,7 +63,11 @@ func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a 
 	if json.Unmarshal([]byte(text), &stored) != nil {
 		return a
 	}
-	a.Value = stored.textWithStrings(func(text string) string { return text })
+	var texts []string
+	a.Value = stored.textWithStrings(func(text string) string {
+		texts = append(texts, text)
+		return text
+	})
 	a.WithOtherText = stored.textWithStrings(func(string) string { return "0" })
 	a.WithLongerText = stored.textWithStrings(func(text string) string { return text + "1" })
 	if len(stored.Values) == 1 {
@@ -71,7 +75,7 @@ func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a 
 	}
 	a.Failed = stored.Error != ""
 	// The strings are also checked one by one, because their encoding in JSON can hide a secret.
-	texts := append(stored.decodedStrings(), stored.Error, a.Value)
+	texts = append(texts, stored.Error, a.Value)
 	a.Secret = slices.ContainsFunc(texts, s.scopeOf(l).IsSecret)
 	a.Text = cmp.Or(stored.Error, showStored(stored.Values))
 	if optionsOf(args)["sensitive"] == true {
@@ -84,15 +88,6 @@ func (s *session) answerFromStored(l *lua.LState, args []Value, text string) (a 
 func (r storedResults) textWithStrings(change func(string) string) string {
 	values, _ := changeStrings(r.Values, change).([]any)
 	return storedResults{Values: values, Error: r.Error}.text()
-}
-
-// decodedStrings lists the strings in the values, except for the keys of tables.
-func (r storedResults) decodedStrings() (all []string) {
-	changeStrings(r.Values, func(text string) string {
-		all = append(all, text)
-		return text
-	})
-	return all
 }
 
 // changeStrings copies a stored value, and changes the strings in it except for the keys of tables.

@@ -33,11 +33,6 @@ func (s *session) visitCall(l *lua.LState, f *Func, name string, args []Value, c
 		call.SetAdjustedAnswer(s.currentGuestsAnswer(l, recordedResults)) // case 1; the answer leaves out the run's own changes
 		return
 	}
-	s.answerByProbe(l, f, name, args, call, changed)
-}
-
-// answerByProbe handles cases 2 to 4. changed says that the original call made a change, and so was not a read.
-func (s *session) answerByProbe(l *lua.LState, f *Func, name string, args []Value, call *replay.Call, changed bool) {
 	isCommand := name == "task" && args[0] == "command" // this task declares no state, but it may be a read
 	declares := slices.Contains(declarativeCalls, name) && !isCommand
 	reads := callReadsState(name, args) || isCommand

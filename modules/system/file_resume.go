@@ -44,6 +44,8 @@ type overwrittenFile struct {
 	shared bool
 	// hasBackup says that the task saves its own copy.
 	hasBackup bool
+	// isRemoved says that the change removes the path.
+	isRemoved bool
 }
 
 // needsResumeCopy reports whether an earlier attempt of the run has begun a change of the file. The ID of such a change
@@ -73,15 +75,8 @@ func (f overwrittenFile) addRemovalCopy(t module.Target, change *module.Change) 
 	if !isRepeated {
 		return
 	}
-	remove := change.Apply
+	f.isRemoved = true
 	f.saveBefore(change)
-	saveAndRemove := change.Apply
-	change.Apply = func(ctx context.Context, t module.Target) error {
-		if f.wasCreatedDuringResume(ctx, t) { // it may be a temporary secret, which must leave no copy
-			return remove(ctx, t)
-		}
-		return saveAndRemove(ctx, t)
-	}
 }
 
 // wasCreatedDuringResume reports whether the resume has seen the path absent, and the path is newer than the resume.
@@ -149,6 +144,9 @@ func (f overwrittenFile) saveBefore(change *module.Change) {
 
 // saveResumeCopy saves the file once in each resume. Later changes find only what the resume itself has written.
 func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) error {
+	if f.isRemoved && f.wasCreatedDuringResume(ctx, t) { // it may be a temporary secret, which must leave no copy
+		return nil
+	}
 	host := t.Host().Name
 	handled := counterOf(t, "resume copies of "+host+"/"+f.path)
 	if resumed, ok := t.(ability.Resumed); ok && resumed.HasWritten(f.path, f.sum) { // it has no repair, and may be a temporary secret

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
 // This file is the sequence of `pxrun apply`. Apply loads the site, connects and creates the run's journal. planAndApply,
@@ -84,7 +85,7 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 	}
 	plan, err := s.planWithObligations(ctx) // Obligations are what earlier runs have left open, such as a soak.
 	if err == nil {
-		err = doubtError(plan.Resume)
+		err = resume.RejectDoubts(plan.Resume)
 	}
 	if QuestionOf(err) != nil {
 		return err // Do not abandon the run: the resume discards this attempt, asks the user, and plans again.

@@ -21,7 +21,7 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	if endedByItself := past.Ended && past.Status != event.Cancelled; endedByItself {
 		return nil
 	}
-	for _, begun := range append(interruptedChanges(past), past.Rebooted...) {
+	for _, begun := range append(goesOn(past), past.Rebooted...) {
 		if host, known := s.doc.Site.Host(begun.Change.Host); known && host.Cluster != "" && begun.Change.Action == module.Reboot {
 			limit := min(recoverWithin, begun.Since.Add(restartWithin).Sub(s.c.Now()))
 			return s.awaitNode(ctx, host, limit, "was rebooting", begun.Since, s.describeCephRecovery)

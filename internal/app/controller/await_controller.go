@@ -26,7 +26,7 @@ func (s *session) awaitController(ctx context.Context, m journal.Meta, past even
 	name, _, _ := strings.Cut(machineOf(owner), ".") // root@pve1.example.com gives pve1
 	h, known := s.doc.Site.Host(name)
 	// If the run itself has rebooted that node, awaitRecovery has already waited for it.
-	interrupted := interruptedChanges(past)
+	interrupted := goesOn(past)
 	awaited := slices.ContainsFunc(interrupted, func(u event.Unfinished) bool {
 		return u.Change.Host == name && u.Change.Action == module.Reboot
 	})

@@ -98,7 +98,7 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 		return err
 	}
 	s.followsCrash = directlyFollowsCrash(record.Events, s.req.unattended(), s.c.Now())
-	interrupted := interruptedChanges(record.History)
+	interrupted := goesOn(record.History)
 	powerCycleMessages, err := s.powerCycleHungNodes(ctx, run.ID(), interrupted)
 	if err != nil {
 		return err
@@ -116,9 +116,6 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	}
 	return s.recordSucceeded(ctx, s.askHostsAboutCommands(ctx, record))
 }
-
-// interruptedChanges returns the changes that may have continued on their own after the run stopped, such as a reboot.
-func interruptedChanges(past event.History) []event.Unfinished { return goesOn(past) }
 
 // awaitRecovery waits for the nodes that were restarting, for the node on which the run's last process ran, and for Ceph.
 func (s *session) awaitRecovery(ctx context.Context, id string, record *journal.Record, interrupted []event.Unfinished) error {

@@ -43,19 +43,20 @@ func (s *session) resumeOrAsk(ctx context.Context, store *journal.Store, run jou
 //
 // The request may already have an answer, r.OnDoubt. If r.Question is set, that answer is only for the doubts with this QuestionID.
 func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resume.Choice) error, explain func(*resume.DoubtError) error) error {
-	if answersAnyDoubt := r.OnDoubt != noDoubtChoice && r.Question == ""; answersAnyDoubt {
+	if answersAnyDoubt := r.OnDoubt != resume.NoChoice && r.Question == ""; answersAnyDoubt {
 		return try(r.OnDoubt)
 	}
-	answer := doubtAnswer{choice: r.OnDoubt, questionID: r.Question}
+	var shown []resume.Item // the doubts of the last prompt
 	for {
-		err := try(noDoubtChoice)
+		err := try(resume.NoChoice)
 		question := QuestionOf(err)
 		if question == nil {
 			return err
 		}
 		doubts := question.Doubts
-		if answer.choice != noDoubtChoice && answer.covers(doubts) {
-			return try(answer.choice)
+		areCovered := QuestionID(doubts) == r.Question || containsWork(shown, doubts)
+		if r.OnDoubt != resume.NoChoice && areCovered {
+			return try(r.OnDoubt)
 		}
 		if err := explain(question); err != nil {
 			return err
@@ -63,29 +64,13 @@ func (c *Controller) resolveDoubts(ctx context.Context, r Request, try func(resu
 		if c.Prompter == nil || r.AutoApprove || r.unattended() || len(question.Choices()) == 0 {
 			return err
 		}
-		choice, err := c.Prompter.ChooseOnDoubt(ctx, question)
+		r.OnDoubt, err = c.Prompter.ChooseOnDoubt(ctx, question)
 		if err != nil {
 			return err
 		}
-		answer = doubtAnswer{choice: choice, shown: doubts}
+		r.Question = "" // the new answer is not for the request's question
+		shown = doubts
 	}
-}
-
-// noDoubtChoice makes an attempt stop if it finds doubts.
-const noDoubtChoice resume.Choice = ""
-
-// doubtAnswer is the user's choice, together with the doubts for which it was made.
-type doubtAnswer struct {
-	choice     resume.Choice
-	shown      []resume.Item // the doubts, if the choice was made at the prompt
-	questionID string        // their QuestionID, if the choice came with the request
-}
-
-func (a doubtAnswer) covers(doubts []resume.Item) bool {
-	if fromPrompt := len(a.shown) > 0; fromPrompt {
-		return containsWork(a.shown, doubts)
-	}
-	return QuestionID(doubts) == a.questionID
 }
 
 // containsWork reports whether all current doubts were shown. It ignores their values: a counter differs at each read,
@@ -125,15 +110,6 @@ func ParseChoice(text string) (resume.Choice, error) {
 		return "", fmt.Errorf("%q is not a valid choice: use %s or %s", text, resume.ChoiceContinue, resume.ChoiceStartOver)
 	}
 	return choice, nil
-}
-
-// doubtError is a *resume.DoubtError if one of the items needs a choice, and otherwise nil.
-func doubtError(items []resume.Item) error {
-	doubts := lists.Filter(items, func(item resume.Item) bool { return item.Action == resume.Ask })
-	if len(doubts) == 0 {
-		return nil
-	}
-	return &resume.DoubtError{Doubts: doubts}
 }
 
 // discardOnDoubt removes an attempt from the journal if it stopped before any work: because of doubts, or because the

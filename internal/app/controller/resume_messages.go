@@ -65,3 +65,13 @@ func (s *session) maskAnswer(text string) string {
 	shown, _ := secret.Shown(s.c.Secrets.WithholdOld(text, "")).(string)
 	return s.c.Secrets.Redact(strings.ReplaceAll(shown, " old text withheld:", " withheld:"))
 }
+
+// shortenItem masks a decision of a resume, and then cuts its values, which can be whole files.
+func (s *session) shortenItem(item resume.Item) resume.Item {
+	mask := func(text string) string { return s.c.Secrets.RedactCommand(s.c.Secrets.Redact(text)) }
+	before, now := mask(s.maskAnswer(item.Old)), mask(s.maskAnswer(item.New))
+	item.Work = strings.ReplaceAll(resume.Excerpt(mask(item.Work), ""), "\n", " ")
+	item.Old = resume.Excerpt(before, now)
+	item.New = resume.Excerpt(now, before)
+	return item
+}

@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/plan/replay"
@@ -38,14 +37,19 @@ func (s *scriptRun) approveChanges(ctx context.Context, p *engine.Plan, call *re
 		}
 		return errors.New("no terminal to ask for approval; use --auto-approve, or --check to preview the changes")
 	}
-	task := withArgsDigest(p, call)
-	unshown := s.approvedPlan.consumeApproved(task, s.stemOf)
+	task := checklistEntries(p, s.stemOf)
+	if call != nil {
+		for i := range task {
+			task[i].argsDigest = call.Digest
+		}
+	}
+	unshown := s.approvedPlan.consumeApproved(task)
 	switch {
 	case len(unshown) == 0:
 		return nil
 	case s.canAskForApproval():
 		return s.ask(ctx, p)
-	case s.approvedPlan.incomplete && !s.approvedPlan.replacesCertainChange(task, s.stemOf):
+	case s.approvedPlan.incomplete && !s.approvedPlan.replacesCertainChange(task):
 		return nil
 	}
 	return &engine.StaleError{Differences: unshown}
@@ -73,17 +77,4 @@ func (r Request) approvesAnyPlan() bool {
 	// A command for several clusters saves its plans only internally, so nobody has read those.
 	appliesReviewedPlan := r.Saved != nil && !r.combinedPlanApproved
 	return r.AutoApprove && !appliesReviewedPlan
-}
-
-// withArgsDigest returns a copy of a plan whose tasks carry the digest of the call's arguments, as those of the approved plan do.
-func withArgsDigest(p *engine.Plan, call *replay.Call) *engine.Plan {
-	if call == nil {
-		return p
-	}
-	marked := *p
-	marked.Tasks = slices.Clone(p.Tasks)
-	for i := range marked.Tasks {
-		marked.Tasks[i].Call = call.Digest
-	}
-	return &marked
 }

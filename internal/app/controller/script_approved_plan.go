@@ -50,8 +50,8 @@ func newChecklist(p *engine.Plan, stemOf func(string) string, readings []replay.
 
 // consumeApproved removes a task's changes from the approved list, and returns those that the plan did not show. A
 // command that was shown once may run once.
-func (s *checklist) consumeApproved(p *engine.Plan, stemOf func(string) string) (unshown []string) {
-	for _, now := range checklistEntries(p, stemOf) {
+func (s *checklist) consumeApproved(task []checklistEntry) (unshown []string) {
+	for _, now := range task {
 		i := slices.IndexFunc(s.remaining, func(was checklistEntry) bool { return was.covers(now) })
 		switch {
 		case i < 0:

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 )
@@ -76,7 +75,7 @@ func (s *scriptRun) newLog() *replay.Scope {
 		cfg.Planned = s.approvedPlan.clockReadings // the script sees the same times as in the approved plan
 	}
 	cfg.Write = s.writeBatch
-	cfg.Warn = func(text string) { _ = s.bus.Emit(context.Background(), "", "", event.Warning{Text: text}) }
+	cfg.Warn = s.warn
 	return replay.New(cfg)
 }
 

@@ -2,8 +2,6 @@ package controller
 
 import (
 	"context"
-	"errors"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
@@ -34,41 +32,24 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 		sender := outside.DoorOf(s.series.Target()) // It calls send, except in a rehearsal.
 		return sender.Send(ctx, a, send)
 	}
-	task := externalActionTask{action: a, path: s.path(ctx, a.Name), call: replay.CallOf(ctx)}
-	if !a.Kind.Informs() && s.previews {
-		s.noteCall(ctx, task.call, task.path) // This lets the run find the call in the approved plan.
-		_ = task.markAsChange(ctx)            // It cannot fail, since a preview writes no journal.
-	}
-	beforeSending := func(ctx context.Context, p *engine.Plan) error { return s.approveAndRecordAction(ctx, task, p) }
-	return s.series.Send(ctx, task.path, a, beforeSending, send) // A preview calls neither function.
-}
-
-// externalActionTask is the task that stands for an action.
-type externalActionTask struct {
-	action outside.Action
-	path   string       // the task's name in the plan
-	call   *replay.Call // the script's call, in the log from which a resume learns what has run
-}
-
-// markAsChange notes in that log that the call begins a change.
-func (t externalActionTask) markAsChange(ctx context.Context) error {
+	path := s.path(ctx, a.Name)
+	call := replay.CallOf(ctx)
 	const imperative = true // Like a command, the action cannot tell whether it is needed.
-	return t.call.BeginChange(ctx, imperative)
-}
-
-// approveAndRecordAction must succeed before an action is sent. p is the plan of just this action.
-func (s *scriptRun) approveAndRecordAction(ctx context.Context, task externalActionTask, p *engine.Plan) error {
-	if err := s.approveSending(ctx, task.action, p); err != nil {
-		if !errors.Is(err, engine.ErrInterrupted) { // The script may catch the error, so keep it for a warning.
-			unstarted := unstartedTask{strings.TrimPrefix(task.path, s.book.Name+"/"), err}
-			s.updateNotes(func(n *scriptNotes) { n.unstarted = append(n.unstarted, unstarted) })
+	if !a.Kind.Informs() && s.previews {
+		s.noteCall(ctx, call, path)           // This lets the run find the call in the approved plan.
+		_ = call.BeginChange(ctx, imperative) // It cannot fail, since a preview writes no journal.
+	}
+	beforeSending := func(ctx context.Context, p *engine.Plan) error {
+		if err := s.approveSending(ctx, a, p); err != nil {
+			s.noteUnstartedTask(path, err)
+			return err
 		}
-		return err
+		if err := call.BeginChange(ctx, imperative); err != nil {
+			return err
+		}
+		return s.recordForTakeover(ctx, a)
 	}
-	if err := task.markAsChange(ctx); err != nil {
-		return err
-	}
-	return s.recordForTakeover(ctx, task.action)
+	return s.series.Send(ctx, path, a, beforeSending, send) // A preview calls neither function.
 }
 
 // approveSending returns nil if the action may be sent.

@@ -40,7 +40,7 @@ func (s *session) reviewScript(ctx context.Context) error {
 		return Invalid("cannot continue at %s: %w", s.req.Place.From, err)
 	}
 	s.scriptReview.Items = lists.Map(s.scriptReview.Items, s.shortenItem)
-	return doubtError(s.scriptReview.Items)
+	return resume.RejectDoubts(s.scriptReview.Items)
 }
 
 const recordAnswersWithin = 30 * time.Second

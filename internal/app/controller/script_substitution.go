@@ -3,17 +3,16 @@ package controller
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 )
 
-// replacesCertainChange reports whether a script's task, planned as p, alters a change that the approved plan showed as certain.
+// replacesCertainChange reports whether a script's task alters a change that the approved plan showed as certain.
 //
 // An incomplete plan warns that the script may do more than it shows, so its approval covers additional changes. It
 // does not cover a substitute: if the plan was sure that the script runs `rm /tmp/a`, the run must not execute
 // `rm /tmp/b` instead. s.remaining are the approved changes that the run has not made yet.
-func (s *checklist) replacesCertainChange(p *engine.Plan, stemOf func(string) string) bool {
-	for _, now := range checklistEntries(p, stemOf) {
+func (s *checklist) replacesCertainChange(task []checklistEntry) bool {
+	for _, now := range task {
 		for _, was := range s.remaining {
 			if shownAsCertain := s.calls[was.path].Fixed; shownAsCertain && now.replaces(was) {
 				return true

@@ -60,9 +60,14 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	if call := replay.CallOf(ctx); call.IsProbe() || (s.dryRun && call != nil && !call.IsRecorded()) {
 		call.SetSourceDigest(s.identities.Of(decoded, t.Sensitive))
 	}
-	t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return decoded, nil, nil }
+	t.Args = constant(decoded)
 	result, err := s.do(ctx, t)
 	return resultOf(result, m.Spec().Scope == module.PerCluster), err
+}
+
+// constant is an expression with the same value in every scope.
+func constant[T any](value T) func(engine.Scope) (T, *engine.Unknown, diag.List) {
+	return func(engine.Scope) (T, *engine.Unknown, diag.List) { return value, nil, nil }
 }
 
 // folder is where the relative paths of a script begin. The prompt has no file.
@@ -94,7 +99,7 @@ func (s *scriptRun) common(t *engine.Task, args map[string]lua.Value) (rest map[
 			if hosts, err = s.hostsOf(v); err != nil {
 				return nil, fmt.Errorf("hosts: %w", err)
 			}
-			t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return hosts, nil, nil }
+			t.Hosts = constant(hosts)
 		case "sensitive":
 			t.Sensitive, ok = v.(bool)
 		case "timeout":
@@ -115,7 +120,7 @@ func (s *scriptRun) common(t *engine.Task, args map[string]lua.Value) (rest map[
 	} else if hosts == nil {
 		hosts = s.book.Cluster.Nodes
 	}
-	t.Hosts = func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return hosts, nil, nil }
+	t.Hosts = constant(hosts)
 	return rest, nil
 }
 
@@ -167,9 +172,7 @@ func resultOf(r engine.TaskResult, whole bool) map[string]lua.Value {
 	for host, one := range r.Hosts {
 		outputs := scripts.Values(one.Outputs)
 		if whole || len(r.Hosts) == 1 {
-			for name, v := range outputs {
-				all[name] = v
-			}
+			maps.Copy(all, outputs)
 		}
 		outputs["changed"] = one.Changed
 		results[host] = outputs
@@ -211,8 +214,8 @@ func (s *scriptRun) act(ctx context.Context, host string, m module.Module, v cty
 		return err
 	}
 	_, err = s.do(ctx, &engine.Task{
-		Module: m, Hosts: func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{host}, nil, nil },
-		Args: func(engine.Scope) (any, *engine.Unknown, diag.List) { return args, nil, nil },
+		Module: m, Hosts: constant([]string{host}),
+		Args: constant(args),
 	})
 	return err
 }
@@ -221,7 +224,7 @@ func (s *scriptRun) act(ctx context.Context, host string, m module.Module, v cty
 func (s *scriptRun) Perform(ctx context.Context, host, name string, m module.Module) (bool, error) {
 	t := &engine.Task{
 		Path: s.path(ctx, name), Module: m,
-		Hosts: func(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{host}, nil, nil },
+		Hosts: constant([]string{host}),
 		Args:  func(engine.Scope) (any, *engine.Unknown, diag.List) { return m.NewArgs(), nil, nil },
 	}
 	result, err := s.runSteps(ctx, t.Path, []engine.Step{t})

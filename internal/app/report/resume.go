@@ -180,10 +180,7 @@ func (l Look) valueExcerpt(line, other string) string {
 	if l.Whole || len(own) <= valueWidth {
 		return cmp.Or(string(own), "(empty)")
 	}
-	same := 0
-	for same < min(len(own), len(others)) && own[same] == others[same] {
-		same++
-	}
+	same := resume.FirstDifference(own, others)
 	if same > 2*context {
 		return l.fit("..."+string(own[same-context:]), valueWidth)
 	}

@@ -62,14 +62,11 @@ func (r *reviewer) guessCauseOfScriptBug(calls []*pastCall) []*pastCall {
 // guessCheck picks the last likely check, or else the last possible one. That need not be the last call, because a script
 // may clean up before it raises its error.
 func (r *reviewer) guessCheck(calls []*pastCall) []*pastCall {
-	for i, c := range slices.Backward(calls) {
-		if r.isLikelyCheck(c) {
-			return r.callsToRetryFor(c, calls[:i])
-		}
-	}
-	for i, c := range slices.Backward(calls) {
-		if r.isPossibleCheck(c) {
-			return r.callsToRetryFor(c, calls[:i])
+	for _, isCheck := range []func(*pastCall) bool{r.isLikelyCheck, r.isPossibleCheck} {
+		for i, c := range slices.Backward(calls) {
+			if isCheck(c) {
+				return r.callsToRetryFor(c, calls[:i])
+			}
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (r *reviewer) markUnpredictedRepeats() {
 		if r.isResultLost(c) {
 			scopesWithLostResult = lists.AppendNew(scopesWithLostResult, c.Scope)
 		}
-		followsLostResult := r.past.restartsWithAnyOf(c.Scope, scopesWithLostResult)
+		followsLostResult := slices.ContainsFunc(scopesWithLostResult, func(outer string) bool { return r.past.restartsWith(c.Scope, outer) })
 		if !r.predictedResume.executesAgain(c) {
 			c.repeatsIfReached = followsLostResult || afterDecisions.calls[c.address()].invalidated
 		}
@@ -51,12 +51,6 @@ func (p *past) staysInCompletedStep(scope string) bool {
 		_, completed := p.completedAt[step]
 		return completed && !p.reopened[step]
 	})
-}
-
-// restartsWithAnyOf reports whether scope is one of the restarted scopes, or a part that starts over with one, such as a
-// parallel item.
-func (p *past) restartsWithAnyOf(scope string, restarted []string) bool {
-	return slices.ContainsFunc(restarted, func(outer string) bool { return p.restartsWith(scope, outer) })
 }
 
 // skippedCalls says for each recorded call whether the plan shows it as skipped. The real run uses this to recognize a repeat

@@ -2,6 +2,8 @@
 // collect the facts from their own records, and share the decision.
 package resume
 
+import "github.com/pxrun/pxrun/internal/base/lists"
+
 // Action is what a resume does with one piece of work.
 type Action string
 
@@ -111,3 +113,12 @@ func (e *DoubtError) Choices() (offered []Choice) {
 }
 
 func (e *DoubtError) Error() string { return "the run cannot be resumed without a choice" }
+
+// RejectDoubts returns a *DoubtError if one of the items needs a choice.
+func RejectDoubts(items []Item) error {
+	doubts := lists.Filter(items, func(item Item) bool { return item.Action == Ask })
+	if len(doubts) == 0 {
+		return nil
+	}
+	return &DoubtError{Doubts: doubts}
+}
