@@ -21,12 +21,15 @@ func (r *run) newReceipt(n *node, c *call, change module.Change) *replay.Receipt
 		return nil
 	}
 	receipt := &replay.Receipt{Boot: r.bootID(change.Host)}
-	needsOutput := n.outputsUsed()
+	isUsed := n.outputsUsed()
 	if script := r.b.scriptCall; script != nil {
-		needsOutput = needsOutput && (n.isInCalledRunbook() || !script.ResultUnused)
+		if !n.isInCalledRunbook() {
+			isUsed = !script.ResultUnused
+		}
 		receipt.IfDone = []replay.Entry{script.SuccessEntry(r.b.describeCommand(n, c), outputsNotNeeded)}
 	}
-	if change.Imperative && !needsOutput {
+	receipt.NeedsOutput = isUsed || footprintOf(c.args).FailedWhen.ReadsOutput()
+	if change.Imperative {
 		receipt.ID = rand.Text()
 	}
 	return receipt

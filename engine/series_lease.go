@@ -90,7 +90,9 @@ func (s *Series) giveBack() {
 	s.holding <- struct{}{}
 	defer func() { <-s.holding }()
 	if s.e.cfg.Past != nil && s.e.cfg.Locker != nil && s.stop.stopped() == nil {
-		left := slices.DeleteFunc(slices.Clone(s.e.cfg.Past.Looked), func(host string) bool { return s.leases[host] != nil })
+		left := slices.DeleteFunc(slices.Clone(s.e.cfg.Past.Looked), func(host string) bool {
+			return s.leases[host] != nil || slices.Contains(s.e.cfg.Postponed, host)
+		})
 		var ahead atomic.Pointer[func(string) ([]command, int)]
 		for _, g := range s.e.reachable(s.work, s.rb.Site, groups(s.rb.Site, left)) {
 			if len(g.hosts) == 0 {

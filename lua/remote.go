@@ -54,7 +54,7 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 		Abridge:   true, // a script has less memory than an answer may take
 		Sheltered: c.Mutates,
 	}
-	if c.call != nil && c.call.ResultUnused {
+	if c.call != nil {
 		command.OKExit = []int{0}
 	}
 	for name, value := range c.Env {

@@ -266,7 +266,7 @@ func (cs conditions) perform(ctx context.Context, t module.Target, c transport.C
 		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: "command-" + fingerprint(c), Command: c, Timeout: limit(ctx, detachedLimit)})
 	} else {
 		c.Sheltered = true
-		c.OKExit = cs.certainSuccesses(ok)
+		c.OKExit = cs.possibleSuccesses(ok)
 		r, err = look(ctx, t, c)
 	}
 	if err != nil {

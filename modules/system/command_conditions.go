@@ -18,20 +18,16 @@ type conditions struct {
 }
 
 func (cs conditions) useOutput() bool {
-	uses := func(one *traits.Condition) bool { return one != nil && one.UsesOutput }
-	return uses(cs.FailedWhen) || uses(cs.ChangedWhen)
+	return cs.FailedWhen.ReadsOutput() || cs.ChangedWhen.ReadsOutput()
 }
 
-// certainSuccesses lists the exit statuses that mean success whatever the command prints.
-func (cs conditions) certainSuccesses(okExit []int) (statuses []int) {
+// possibleSuccesses lists the exit statuses that may mean success.
+func (cs conditions) possibleSuccesses(okExit []int) (statuses []int) {
 	if cs.FailedWhen == nil {
 		return okExit
 	}
-	if cs.FailedWhen.UsesOutput {
-		return nil
-	}
 	for exit := range 128 { // higher ones stand for signals
-		if hasFailed, err := cs.FailedWhen.Holds(traits.CommandResult{Exit: exit}, true); err == nil && !hasFailed {
+		if hasFailed, err := cs.FailedWhen.Holds(traits.CommandResult{Exit: exit}, true); cs.FailedWhen.UsesOutput || (err == nil && !hasFailed) {
 			statuses = append(statuses, exit)
 		}
 	}

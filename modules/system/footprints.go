@@ -78,7 +78,7 @@ func (a commandArgs) Footprint() traits.Footprint {
 	if a.ReadOnly {
 		return traits.Footprint{Reads: traits.Anything, Volatile: a.isVolatile()}
 	}
-	return a.guards.footprint(a.ChangedWhen)
+	return a.guards.footprint(a.conditions)
 }
 
 func (a commandArgs) isVolatile() bool {
@@ -89,11 +89,11 @@ func (a commandArgs) isVolatile() bool {
 }
 
 // Footprint implements traits.Footprinter.
-func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint(a.ChangedWhen) }
+func (a scriptArgs) Footprint() traits.Footprint { return a.guards.footprint(a.conditions) }
 
 // footprint is that of a command with these guards. Without any, it runs whatever the state is.
-func (g guards) footprint(changedWhen *traits.Condition) traits.Footprint {
-	f := traits.Footprint{Writes: traits.Anything, IsCommand: true, GuardShowsResult: g.proving(), ChangedWhen: changedWhen}
+func (g guards) footprint(cs conditions) traits.Footprint {
+	f := traits.Footprint{Writes: traits.Anything, IsCommand: true, GuardShowsResult: g.proving(), ChangedWhen: cs.ChangedWhen, FailedWhen: cs.FailedWhen}
 	for _, pattern := range []string{g.Creates, g.Removes} {
 		if pattern != "" {
 			f.Reads = traits.System

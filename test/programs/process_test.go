@@ -38,6 +38,8 @@ type process struct {
 	exit   int
 	events []event.Event
 	unread []byte
+	// outputLost says that a resume was refused because of a command that had finished after the kill.
+	outputLost bool
 	// decisions are the plan of a resume, and its questions.
 	decisions []resume.Item
 	// killed is the journal of a process that was killed.
@@ -67,6 +69,14 @@ func (p *process) run(args []string) {
 	_, _ = fmt.Fprintln(&p.site.log, "exit", p.exit)
 }
 
+// repeatIfOutputIsLost makes the admin's choice after that refusal, and after no other.
+func (p *process) repeatIfOutputIsLost(args []string) *process {
+	if p.exit != 6 || !p.outputLost {
+		return p
+	}
+	return p.site.pxrun(p.state, append(slices.Clone(args), "--on-doubt=start-over")...)
+}
+
 // Write reads events.
 func (p *process) Write(data []byte) (int, error) {
 	p.unread = append(p.unread, data...)
@@ -79,6 +89,7 @@ func (p *process) Write(data []byte) (int, error) {
 		var e event.Event
 		if err := json.Unmarshal(line, &e); err != nil || e.Seq == 0 { // such as a problem in the files
 			_, _ = fmt.Fprintf(&p.site.log, "%s\n", line)
+			p.outputLost = p.outputLost || bytes.Contains(line, []byte("the run needs its lost output"))
 			var shown struct{ Items, Doubts []resume.Item }
 			if json.Unmarshal(line, &shown) == nil {
 				p.decisions = slices.Concat(p.decisions, shown.Items, shown.Doubts)

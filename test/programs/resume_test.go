@@ -57,6 +57,7 @@ func (tr trial) checkResume(whole *process, want map[string]generator.State, dra
 		written = p.killed
 		p = tr.pxrun(p.state, resume...)
 	}
+	p = p.repeatIfOutputIsLost(resume)
 
 	if p.exit != 0 && afterPlanning(p.events) == nil {
 		return tr.judgeRefusedResume(p, whole)

@@ -292,6 +292,7 @@ func (tr scriptTrial) checkResume(fits func(event.Event) bool, whole *process, w
 		tr.wait(time.Minute)
 		p = tr.pxrun(p.state, resume...)
 	}
+	p = p.repeatIfOutputIsLost(resume)
 	if p.exit == 6 && slices.ContainsFunc(p.events, func(e event.Event) bool { return namedLine.MatchString(describe(e)) }) {
 		tr.counts["refused resumes"]++
 		return

@@ -3,16 +3,18 @@ package controller
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -36,6 +38,9 @@ func (s *session) askHostsAboutCommands(ctx context.Context, record *journal.Rec
 
 // readBootAndReceipts returns "" if the host does not answer. The plan reports such a host.
 func (s *session) readBootAndReceipts(ctx context.Context, host string) string {
+	if h, _ := s.doc.Site.Host(host); s.Postpones(host) && h.Cluster == "" { // A cluster's lease removes the receipts of all nodes.
+		return ""
+	}
 	conn, err := s.net.Conn(ctx, host)
 	if err != nil {
 		return ""
@@ -43,8 +48,6 @@ func (s *session) readBootAndReceipts(ctx context.Context, host string) string {
 	r, _ := conn.Run(ctx, transport.Command{Script: `cat /proc/sys/kernel/random/boot_id || echo; cat ` + transport.ReceiptFile})
 	return r.Out()
 }
-
-var rebootCommand = lazy.Compile(`\b(reboot|kexec|poweroff|shutdown -\w+)($|[^\w-])`)
 
 // expectedBoots returns the boot ID at the run's last command on each host, or "" if the run itself has ended that boot.
 func expectedBoots(events []event.Event) map[string]string {
@@ -55,7 +58,7 @@ func expectedBoots(events []event.Event) map[string]string {
 		if started.Receipt != nil {
 			expected[e.Host] = started.Receipt.Boot
 		}
-		if started.Change.Action == module.Reboot || (started.Raw && rebootCommand.MatchString(started.Change.Summary+" "+started.Change.Shown)) {
+		if started.Change.Action == module.Reboot {
 			ended[expected[e.Host]] = true
 		}
 	}
@@ -73,6 +76,14 @@ func (s *session) recordSucceeded(ctx context.Context, commands []event.Unfinish
 		return nil // Another run has executed an undo of this one, which may have reverted the commands.
 	}
 	for _, u := range commands {
+		if u.Receipt.NeedsOutput {
+			if s.req.unattended() || s.req.OnDoubt == resume.ChoiceStartOver || s.req.Place.From != "" {
+				continue
+			}
+			s.run.DiscardAttempt()
+			return Fail(engine.ExitRefused, fmt.Errorf("%s: %q has finished, but the run needs its lost output. "+
+				"Repeat it with --on-doubt=start-over, or choose the place with --from", u.Change.Host, u.Change.Summary))
+		}
 		if len(u.Receipt.IfDone) > 0 {
 			err = errors.Join(err, s.writeBatch(ctx, replay.Batch{Entries: u.Receipt.IfDone}))
 		}

@@ -18,9 +18,8 @@ func TestTheRunsOwnRebootIsExpected(t *testing.T) {
 		return expectedBoots(lists.Map(bodies, func(b event.Body) event.Event { return event.Event{Host: "a", Body: b} }))["a"]
 	}
 	reboot := event.ChangeStarted{Change: module.Change{Action: module.Reboot}}
-	assert.Equal(t, "1", expected(command("rm /run/reboot-required", "1")))
+	assert.Equal(t, "1", expected(command("qm reboot 100", "1")))
 	assert.Equal(t, "2", expected(command("stop", "1"), reboot, command("start", "2")))
 	assert.Empty(t, expected(command("stop", "1"), reboot, command("start", "1")))
-	assert.Empty(t, expected(command("systemctl reboot", "1")))
 	assert.Empty(t, expected(event.ChangeStarted{Raw: true}), "an older release has recorded no boot")
 }

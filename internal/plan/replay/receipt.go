@@ -6,8 +6,10 @@ import "slices"
 type Receipt struct {
 	// Boot is the host's boot ID.
 	Boot string `json:"boot,omitempty"`
-	// ID is the transport.Command.Receipt. It is "" if the run needs the command's output, which the host does not keep.
+	// ID is the transport.Command.Receipt.
 	ID string `json:"id,omitempty"`
+	// NeedsOutput says that the run uses the output, which the host does not keep.
+	NeedsOutput bool `json:"needs_output,omitempty"`
 	// IfDone is added to the script's log if the host has the ID.
 	IfDone []Entry `json:"if_done,omitempty"`
 }

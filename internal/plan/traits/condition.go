@@ -64,3 +64,6 @@ func (c *Condition) Holds(r CommandResult, fallback bool) (bool, error) {
 
 // IsFalse reports whether the condition is given, and false for every result.
 func (c *Condition) IsFalse() bool { return c != nil && c.Evaluate == nil && !c.Constant }
+
+// ReadsOutput is false for nil.
+func (c *Condition) ReadsOutput() bool { return c != nil && c.UsesOutput }

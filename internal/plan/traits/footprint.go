@@ -52,6 +52,7 @@ type Footprint struct {
 	GuardShowsResult bool
 	// ChangedWhen, if set, decides whether the task's command counts as a change.
 	ChangedWhen *Condition
+	FailedWhen  *Condition
 }
 
 // HasGuard reports whether a command has an argument, such as `creates` or `unless`, that reads the host to decide whether it runs.
