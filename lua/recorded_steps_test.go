@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -123,6 +124,9 @@ func TestACompletedStepFollowsOtherArguments(t *testing.T) {
 	_, err := r.process(`local arg = "a"` + src)
 	require.Error(t, err)
 	r.edited = true
+	_, err = r.process(`local arg = "b"` + src)
+	require.ErrorIs(t, err, errDoubt)
+	r.choice = resume.ChoiceStartOver
 	_, err = r.process(`local arg = "b"` + src)
 	require.ErrorContains(t, err, "not ready")
 	assert.Equal(t, []string{"a", "b"}, r.changes)

@@ -38,6 +38,10 @@ func redactBody(body Body, redact func(string) string) Body {
 		return b
 	case ChangeStarted:
 		b.Change = redactChange(b.Change, redact)
+		if b.Receipt != nil {
+			b.Receipt = new(*b.Receipt)
+			b.Receipt.IfDone = redactEntries(b.Receipt.IfDone, redact)
+		}
 		return b
 	case ChangeDone:
 		b.Error = redact(b.Error)
@@ -83,11 +87,7 @@ func redactBody(body Body, redact func(string) string) Body {
 		b.Result = redactValue(b.Result, redact)
 		return b
 	case replay.Batch:
-		b.Entries = slices.Clone(b.Entries)
-		for i := range b.Entries {
-			b.Entries[i].Value = redact(b.Entries[i].Value)
-			b.Entries[i].On = replay.Subject(redact(string(b.Entries[i].On)))
-		}
+		b.Entries = redactEntries(b.Entries, redact)
 		return b
 	case module.Moved:
 		b.Error = redact(b.Error)
@@ -377,4 +377,13 @@ func redactValue(v any, redact func(string) string) any {
 		}
 		return redactValue(plain, redact)
 	}
+}
+
+func redactEntries(entries []replay.Entry, redact func(string) string) []replay.Entry {
+	entries = slices.Clone(entries)
+	for i := range entries {
+		entries[i].Value = redact(entries[i].Value)
+		entries[i].On = replay.Subject(redact(string(entries[i].On)))
+	}
+	return entries
 }
