@@ -172,6 +172,7 @@ generate: ## write the reference pages that come from the code
 	$(PLAIN) $(GO) generate ./...
 	$(PLAIN) $(GO) $(TEST) ./cli -run TestReference -update
 	$(PLAIN) $(GO) $(TEST) ./runbooks -run TestFunctionsPage -update
+	$(PLAIN) $(GO) $(TEST) ./internal/pve/releases -update
 
 # Packages with expected files declare the flag -update. Scripts compare their output with a section named *.golden.
 GOLDEN_PACKAGES = $(filter-out ./cli,$(call having,flag.Bool."update",'*_test.go'))

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -25,7 +26,7 @@ var installDoc string
 
 // software is what to install, for ceph_install and ceph_init.
 type software struct {
-	Version        string        `hcl:"version,optional" doc:"The Ceph release: quincy, reef or squid on Proxmox VE 8, and squid or tentacle on Proxmox VE 9. By default, pxrun uses the cluster's current release. If Ceph is not installed yet, pxrun uses the release that another task specifies. If no task specifies a release, pxrun uses the Proxmox VE default." example:"\"squid\""`
+	Version        string        `hcl:"version,optional" doc:"The Ceph release. By default, pxrun uses the cluster's current release. If Ceph is not installed yet, pxrun uses the release that another task specifies. If no task specifies a release, pxrun uses the Proxmox VE default." example:"\"squid\""`
 	Repository     string        `hcl:"repository,optional" oneof:"enterprise no-subscription test manual" doc:"The package repository. The default is the Ceph repository that the runbook chooses elsewhere, or else enterprise. The enterprise repository requires a subscription on every node. With \"manual\", pxrun does not change the APT sources."`
 	Experimental   bool          `hcl:"experimental,optional" doc:"Allow the installation of a Ceph release that Proxmox marks as a technology preview."`
 	InstallTimeout time.Duration `hcl:"install_timeout,optional" default:"30m" min:"1m" doc:"How long the installation may take on a node."`
@@ -38,9 +39,8 @@ func (s software) ChosenRelease() string { return s.Version }
 func (s software) ChosenRepository() string { return s.Repository }
 
 func (s software) validate() error {
-	if known := append(ceph.Offered(8, ""), ceph.Offered(9, "")...); s.Version != "" && !slices.Contains(known, s.Version) {
-		slices.Sort(known)
-		return schema.At("version", fmt.Errorf("%q is not a release of Ceph that Proxmox VE ships: %s", s.Version, strings.Join(slices.Compact(known), ", ")))
+	if known := releases.Ceph.Names(); s.Version != "" && !slices.Contains(known, s.Version) {
+		return schema.At("version", fmt.Errorf("%q is not a release of Ceph that pxrun knows: %s. For a newer one, update pxrun", s.Version, strings.Join(known, ", ")))
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (w *world) offers(host, gate string, s software) bool {
 	version, installed := w.states[host].Version(), w.states[host].Packages
 	if s.Version == "" {
 		w.refuse(host, gate, "the nodes have a Ceph release that pxrun does not support", "a supported release",
-			"dpkg-query -W ceph-common", "update pxrun, or run pveceph install on the node")
+			"dpkg-query -W ceph-common", "run pveceph install on the node")
 		return false
 	}
 	if offered := ceph.Offered(pve.Major(version), w.states[host].Arch); !slices.Contains(offered, s.Version) {
@@ -151,24 +151,35 @@ func (w *world) offers(host, gate string, s software) bool {
 		return false
 	}
 	has := func(f pve.Feature, what, otherwise string) bool {
-		if f == (pve.Feature{}) || f.In(installed) {
+		if f.Since == "" || f.In(installed) {
 			return true
 		}
 		w.refuse(host, gate, what+" in "+f.Saw(installed), f.Want(), f.Look(), "upgrade the node, or "+otherwise)
 		return false
 	}
-	if !has(ceph.Installable[s.Version], "Ceph "+s.Version+" is not supported", "set another version") {
+	release := releases.Ceph.Named(s.Version)
+	if !has(ceph.Manager(release.Since), "Ceph "+s.Version+" is not supported", "set another version") {
 		return false
 	}
 	if s.Repository == "manual" {
 		return has(ceph.ManualRepository, `repository = "manual" is not supported`, "set another repository")
 	}
-	return s.Experimental || has(ceph.Stable[s.Version], "Ceph "+s.Version+" is a technology preview", "set experimental = true")
+	return s.Experimental || has(ceph.Manager(release.Stable), "Ceph "+s.Version+" is a technology preview", "set experimental = true")
 }
 
 // installable checks the release against Proxmox VE, against what is there, and against the other nodes.
 func (w *world) installable(host, gate string, s software) bool {
 	n := w.local[host]
+	for _, node := range w.nodes {
+		o := w.local[node]
+		matters := node == host || o.Installed() || s.Version == "" // without a version, every client decides the release
+		version := cmp.Or(o.Packages["ceph-common"], o.Packages["ceph-mon"])
+		if matters && ceph.TooNew(version) && (s.Version != "" || !n.Installed()) {
+			d := ceph.Newer(version)
+			w.refuse(host, gate, d.Saw, d.Want, d.Look, d.Fix)
+			return false
+		}
+	}
 	if !n.Installed() && !w.offers(host, gate, s) {
 		return false
 	}

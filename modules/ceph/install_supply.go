@@ -66,7 +66,7 @@ func (w *world) readSupplies(ctx context.Context, t module.Target) {
 // release is the release for a task that names none. It is "" if the nodes have one that pxrun does not know.
 func (w *world) release(t module.Target, repository string) string {
 	var daemons, clients, archs []string
-	current := true
+	var installed []map[string]string
 	enabled := ""
 	for _, node := range w.nodes {
 		n := w.local[node]
@@ -78,7 +78,7 @@ func (w *world) release(t module.Target, repository string) string {
 		if n.Binary && n.Packages["ceph-mon"] != "" {
 			daemons = append(daemons, n.Packages["ceph-mon"])
 		}
-		current = current && ceph.TentacleByDefault.In(w.states[node].Packages)
+		installed = append(installed, w.states[node].Packages)
 		newest, _ := w.supplies[node].Newest("")
 		enabled = max(enabled, newest, ceph.ReleaseOf(w.supplies[node].Candidate))
 	}
@@ -94,8 +94,8 @@ func (w *world) release(t module.Target, repository string) string {
 	switch {
 	case repository == "manual":
 		return max(oldest, enabled)
-	case current && !w.Conf.Inited():
-		return "tentacle"
+	case !w.Conf.Inited():
+		return max(oldest, ceph.DefaultOn(installed))
 	}
 	return oldest
 }
@@ -113,7 +113,7 @@ func declaredRepository(t module.Target, host string) string {
 // checkSupply refuses an installation that apt cannot make. pveceph overwrites the repository before it finds that out.
 func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 	supply := w.supplies[host]
-	if client := w.local[host].Packages["ceph-common"]; ceph.TooNew(client) || ceph.ReleaseOf(client) > s.Version {
+	if client := w.local[host].Packages["ceph-common"]; ceph.ReleaseOf(client) > s.Version {
 		w.refuse(host, gate, "Ceph's client "+client+" is installed, and apt does not downgrade it",
 			"a client of "+s.Version+" or older", "dpkg-query -W ceph-common", "set the argument \"version\" to the client's release")
 		return

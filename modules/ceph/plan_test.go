@@ -336,7 +336,8 @@ func TestANewNodeGetsTheReleaseOfItsCluster(t *testing.T) {
 	require.Equal(t, "install Ceph squid on pve2", testkit.Plan(t, cephInstall(), s.target(), "")[0].Summary)
 
 	s.nodes["pve1"].ceph = "21.2.0-pve1"
-	require.Contains(t, refused(t, cephInstall(), s.target(), ""), "pxrun does not support")
+	require.Contains(t, refused(t, cephInstall(), s.target(), ""), "is newer than")
+	require.Contains(t, refused(t, cephInstall(), s.target(), `version = "tentacle"`), "update pxrun")
 
 	s.nodes["pve1"].ceph = "20.2.0-pve1"
 	require.Equal(t, []string{"install Ceph tentacle on pve2"}, testkit.Summaries(testkit.Plan(t, cephInstall(), s.target(), "")))

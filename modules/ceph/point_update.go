@@ -133,6 +133,8 @@ func judgePoint(all []hosted, release string, unasked bool) *checks.Diagnosis {
 				Saw: fmt.Sprintf("ceph-%s is not completely installed on %s", d.Kind, d.host), Want: "a finished installation",
 				Look: look, Fix: "pxrun apply rolling_upgrade",
 			}
+		case ceph.TooNew(d.installed):
+			return ceph.Newer(d.installed)
 		case next != release || ceph.ReleaseOf(d.Version) != release:
 			return &checks.Diagnosis{
 				Saw:  fmt.Sprintf("a Ceph release upgrade is unfinished: %s runs %s, but %s has %s installed", d, d.Version, d.host, d.installed),

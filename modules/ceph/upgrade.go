@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -26,7 +27,7 @@ import (
 
 // upgradeArgs are shared by the three modules of a release upgrade.
 type upgradeArgs struct {
-	To     string        `hcl:"to" oneof:"reef squid tentacle" doc:"The Ceph release to upgrade to. This must be the next release after the cluster's current release." example:"\"squid\""`
+	To     string        `hcl:"to" doc:"The Ceph release to upgrade to. This must be the next release after the cluster's current release." example:"\"squid\""`
 	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait for Ceph to become healthy. The limit applies to each wait separately."`
 
@@ -36,6 +37,11 @@ type upgradeArgs struct {
 // Traits implements traits.Declarer.
 func (*upgradeArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Steps, Rank: 16, Effects: forecast.Ceph, Part: traits.BeforeRestore, NeedsEveryNode: true}
+}
+
+// ChoicesByField replaces a oneof tag.
+func (*upgradeArgs) ChoicesByField() map[string][]string {
+	return map[string][]string{"to": releases.Ceph[1:].Names()}
 }
 
 // Validate checks the names of incidents.

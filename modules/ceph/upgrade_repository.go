@@ -1,10 +1,13 @@
 package ceph
 
 import (
+	"regexp"
+	"strings"
+
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -19,10 +22,10 @@ const (
 // rename replaces the name of a repository, such as ceph-reef, in a file of apt's sources.
 type rename struct{ file, from, to string }
 
-var releaseInPath = lazy.Compile(`[^/]/((ceph[-_])(?:pacific|quincy|reef|squid))\b`)
-
 // repositoryRenames point Ceph's sources at a release. Server, suite and component stay, so a mirror stays a mirror.
 func repositoryRenames(sources []pve.Source, release string) []rename {
+	older := strings.Join(releases.Ceph[:len(releases.Ceph)-1].Names(), "|")
+	releaseInPath := regexp.MustCompile(`[^/]/((ceph[-_])(?:pacific|` + older + `))\b`)
 	var out []rename
 	for _, s := range sources {
 		if m := releaseInPath.FindStringSubmatch(s.URIs[0]); m != nil && m[1] != m[2]+release {

@@ -22,6 +22,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -185,13 +187,14 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 		return out.Add(&module.Refusal{Host: host, Gate: "choose the repositories", Saw: saw, Want: want, Look: look, Fix: fix})
 	}
 	major := pve.Major(s.packages["pve-manager"])
-	want := map[int]string{8: "bookworm", 9: "trixie"}[major]
+	want := releases.PVE.Of(major).Name
 	switch {
 	case major == 0:
 		add("Proxmox VE is not installed", "a Proxmox VE node", "dpkg-query -W pve-manager", "")
 		return out
 	case want == "" || s.codename != want:
-		add(fmt.Sprintf("Proxmox VE %d on Debian %s", major, strconv.Quote(s.codename)), "8 on bookworm or 9 on trixie", "pveversion; cat /etc/os-release", "")
+		d := packages.WrongRelease(strconv.Itoa(major), s.codename)
+		add(d.Saw, d.Want, d.Look, d.Fix)
 		return out
 	}
 	for _, e := range s.sources {
@@ -208,13 +211,13 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 			"pvesubscription get", `run pvesubscription set KEY, or choose the "no-subscription" repository`)
 	}
 	if client := s.packages["ceph-common"]; a.Ceph != "" && ceph.TooNew(client) {
-		add("Ceph "+client+" is installed", "a release of Ceph that pxrun knows", "dpkg-query -W ceph-common",
+		add("Ceph "+client+releases.Newer, "a known release", "dpkg-query -W ceph-common",
 			"update pxrun, or remove the \"ceph\" argument from this task")
 		return out
 	}
 	if offered := ceph.Offered(major, s.arch); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
 		add(fmt.Sprintf("ceph_release is %q", a.CephRelease),
-			fmt.Sprintf("a Ceph release that Proxmox VE %d supports: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release")
+			fmt.Sprintf("a Ceph release that Proxmox VE %d supports: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release; for a newer release, update pxrun")
 	}
 	for _, name := range cephDaemons {
 		if have := ceph.ReleaseOf(s.packages[name]); a.Ceph != "" && s.packages[name] != "" && have != a.CephRelease {

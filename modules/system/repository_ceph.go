@@ -99,7 +99,7 @@ func (s repositoryState) cephRelease(nodes []cephNode, named string) string {
 	}
 	client := ceph.ReleaseOf(s.packages["ceph-common"])
 	var running, enabled, used, clients, archs []string
-	current := true
+	var installed []map[string]string
 	for _, n := range append([]cephNode{{packages: s.packages, arch: s.arch, sources: s.sources}}, nodes...) {
 		running = append(running, ceph.ReleaseOf(daemonVersion(n.packages)))
 		enabled = append(enabled, s.enabledRelease(n.sources))
@@ -108,7 +108,7 @@ func (s repositoryState) cephRelease(nodes []cephNode, named string) string {
 		}
 		clients = append(clients, n.packages["ceph-common"])
 		archs = append(archs, n.arch)
-		current = current && ceph.TentacleByDefault.In(n.packages)
+		installed = append(installed, n.packages)
 	}
 	offered := ceph.Offered(pve.Major(s.packages["pve-manager"]), s.arch)
 	for _, release := range slices.Concat(running, []string{named}, enabled, used) {
@@ -116,10 +116,7 @@ func (s repositoryState) cephRelease(nodes []cephNode, named string) string {
 			return release
 		}
 	}
-	if current {
-		return "tentacle"
-	}
-	return ceph.ReleaseFor(nil, clients, archs...)
+	return max(ceph.DefaultOn(installed), ceph.ReleaseFor(nil, clients, archs...))
 }
 
 // enabledRelease is the newest release in the sources that the host could use. That excludes the installer's

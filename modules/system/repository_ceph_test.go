@@ -58,3 +58,8 @@ func TestANewNodeGetsTheCurrentCephRepository(t *testing.T) {
 		require.True(t, readCephNode(t.Context(), target, "pve1").usesCeph)
 	})
 }
+
+func TestTheRepositoriesOfANewerProxmoxNeedANewerPxrun(t *testing.T) {
+	s := repositoryState{codename: "forky", packages: map[string]string{"pve-manager": "99.0.1"}}
+	require.ErrorContains(t, repositoryArgs{PVE: "test"}.refuse("pve1", s), "update pxrun")
+}

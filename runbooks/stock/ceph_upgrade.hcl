@@ -5,8 +5,8 @@ runbook "ceph_upgrade" {
 
   argument "to" {
     type        = string
-    description = "The next Ceph release for this cluster: reef, squid or tentacle"
-    choices     = ["reef", "squid", "tentacle"]
+    description = "The next Ceph release for this cluster"
+    choices     = ["CEPH_RELEASES"]
   }
   argument "ceph_accept" {
     type        = list(string)

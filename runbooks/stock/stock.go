@@ -2,12 +2,14 @@
 package stock
 
 import (
+	"bytes"
 	"embed"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
 //go:embed *.hcl
@@ -41,6 +43,7 @@ func Source(name string) ([]byte, bool) {
 		return nil, false
 	}
 	text = traitComment.Compiled().ReplaceAll(expandSettingsOf(expandTaskOf(expandStepsWithout(expandArguments(text)))), nil)
+	text = bytes.ReplaceAll(text, []byte("CEPH_RELEASES"), []byte(strings.Join(releases.Ceph[1:].Names(), `", "`)))
 	expanded.Store(name, string(text))
 	return text, true
 }

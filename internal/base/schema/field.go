@@ -67,6 +67,9 @@ func newField(owner reflect.Type, sf reflect.StructField, index []int, outer []r
 		EachMin: sf.Tag.Get("each_min"), EachMax: sf.Tag.Get("each_max"),
 		literalOK: sf.Tag.Get("literal") == "ok", index: index, typ: sf.Type,
 	}
+	if source, ok := reflect.New(owner).Interface().(interface{ ChoicesByField() map[string][]string }); ok {
+		f.OneOf = append(f.OneOf, source.ChoicesByField()[name]...)
+	}
 	f.readSpelling(sf.Tag)
 	switch how {
 	case "":

@@ -74,6 +74,7 @@ var maintenanceChecks = []Entry{
 	{Name: "esp", Forms: []string{"esp:NODE:UUID"}, Accept: ByPattern, OutageRisk: everyProblem},
 	{Name: "old_code", Forms: []string{"old_code:NODE:CURE", "old_code:NODE:CURE:libraries"}, Accept: ByPattern},
 	{Name: "subscription", Forms: []string{"subscription:NODE"}, Accept: ByPattern, Levels: []string{"invalid"}},
+	{Name: "support", Forms: []string{"support:RELEASE", "support:RELEASE:newer"}, Accept: ByPattern},
 	{Name: "ceph_upgrade", Forms: []string{"ceph_upgrade"}, Accept: ByPattern},
 	{Name: "failover", Forms: []string{"failover:GUEST", "failover:rule:RULE"}, Accept: ByPattern},
 	{Name: "stranded", Forms: []string{"stranded:DIRECTORY"}, Accept: ByFullName},

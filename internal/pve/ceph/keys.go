@@ -30,5 +30,5 @@ var newCipherSince = map[string]string{"squid": "19.2.6", "tentacle": "20.2.4"}
 // HasNewCipher reports whether a version of Ceph knows the new cipher.
 func HasNewCipher(version string) bool {
 	since, ok := newCipherSince[ReleaseOf(version)]
-	return TooNew(version) || (ok && pve.CompareVersions(version, since) >= 0)
+	return pve.Major(version) > 20 || (ok && pve.CompareVersions(version, since) >= 0)
 }

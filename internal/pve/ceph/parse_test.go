@@ -80,8 +80,8 @@ func TestReleases(t *testing.T) {
 	for version, want := range map[string]string{"17.2.7-pve3": "quincy", "18.2.4-pve1": "reef", "19.2.3-pve2": "squid", "20.2.0-pve1": "tentacle", "16.2.1": "", "": ""} {
 		require.Equal(t, want, ceph.ReleaseOf(version), version)
 	}
-	require.Contains(t, ceph.Offered(8, "x86_64"), ceph.DefaultRelease)
-	require.Contains(t, ceph.Offered(9, "x86_64"), ceph.DefaultRelease)
+	require.Contains(t, ceph.Offered(8, "x86_64"), ceph.ReleaseFor(nil, nil))
+	require.Contains(t, ceph.Offered(9, "x86_64"), ceph.ReleaseFor(nil, nil))
 	require.NotContains(t, ceph.Offered(9, "x86_64"), "reef")
 	require.Equal(t, []string{"tentacle"}, ceph.Offered(9, "aarch64"))
 	require.Equal(t, "tentacle", ceph.ReleaseFor(nil, []string{"19.2.3-pve1"}, "x86_64", "aarch64"))

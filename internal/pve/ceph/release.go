@@ -4,20 +4,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
-// releases are the names of Ceph's major versions that Proxmox VE ships (reference §0).
-var releases = map[int]string{17: "quincy", 18: "reef", 19: "squid", 20: "tentacle"}
-
 // ReleaseOf is the name of the release of a package's version such as "19.2.3-pve2"; "" if it is not known.
-func ReleaseOf(version string) string { return releases[pve.Major(version)] }
-
-// newestMajor is the last of the releases.
-const newestMajor = 20
+func ReleaseOf(version string) string { return releases.Ceph.Of(pve.Major(version)).Name }
 
 // TooNew reports whether a version belongs to a later release than pxrun knows.
-func TooNew(version string) bool { return pve.Major(version) > newestMajor }
+func TooNew(version string) bool { return pve.Major(version) > releases.Ceph.Last() }
+
+// Newer explains the refusal of such a version.
+func Newer(version string) *checks.Diagnosis {
+	return &checks.Diagnosis{Saw: "Ceph " + version + releases.Newer, Want: "a known release", Look: "ceph --version", Fix: "update pxrun"}
+}
 
 // Chooser is implemented by the arguments of a task that can name a release of Ceph.
 type Chooser interface {
@@ -27,25 +28,17 @@ type Chooser interface {
 	ChosenRepository() string
 }
 
-// arm64 is that architecture as uname names it. Proxmox builds Ceph for it from tentacle on (PVE/Ceph/Releases.pm).
+// arm64 is that architecture as uname names it.
 const arm64 = "aarch64"
 
 // Offered are the releases that pveceph install knows on a major version of Proxmox VE, oldest first. arch is what
 // uname -m says; "" stands for any.
 func Offered(major int, arch string) []string {
-	switch {
-	case major <= 0:
+	if major <= 0 {
 		return nil
-	case arch == arm64:
-		return []string{"tentacle"}
-	case major < 9:
-		return []string{"quincy", "reef", "squid"}
 	}
-	return []string{"squid", "tentacle"}
+	return releases.CephOn(major, arch == arm64)
 }
-
-// DefaultRelease is the one that every supported release of Proxmox VE can install on amd64.
-const DefaultRelease = "squid"
 
 // ReleaseFor is the release for a site that names none, given the versions of Ceph's daemons and of its client on the nodes: that of the
 // daemons, else the oldest that exists for their architectures unless a client is newer, since apt would not downgrade it.
@@ -54,10 +47,7 @@ func ReleaseFor(daemons, clients []string, archs ...string) string {
 	if len(daemons) > 0 {
 		return ReleaseOf(daemons[0])
 	}
-	release := DefaultRelease
-	if slices.Contains(archs, arm64) {
-		release = "tentacle"
-	}
+	release := releases.CephOn(releases.PVE.Last(), slices.Contains(archs, arm64))[0]
 	for _, version := range clients {
 		if TooNew(version) {
 			return ""
@@ -67,17 +57,22 @@ func ReleaseFor(daemons, clients []string, archs ...string) string {
 	return release
 }
 
-func manager(since string) pve.Feature { return pve.Feature{Package: "pve-manager", Since: since} }
+// Manager is a feature of pve-manager.
+func Manager(since string) pve.Feature { return pve.Feature{Package: "pve-manager", Since: since} }
 
-// What pveceph install can do, by the version of pve-manager (its debian/changelog and PVE/Ceph/Releases.pm, read at 8.4 and 9.2.11).
-var (
-	// Installable says from when a release is known, Stable from when it is no longer a technology preview.
-	Installable = map[string]pve.Feature{"reef": manager("8.0.6"), "squid": manager("8.2.8"), "tentacle": manager("9.1.5")}
-	Stable      = map[string]pve.Feature{"squid": manager("8.3.0"), "tentacle": TentacleByDefault}
+// ManualRepository is an option of pveceph install.
+var ManualRepository = Manager("9.0.11")
 
-	TentacleByDefault = manager("9.1.13")
-	ManualRepository  = manager("9.0.11")
-)
+// DefaultOn is the newest release that has become the default on all nodes, if any.
+func DefaultOn(nodes []map[string]string) (name string) {
+	for _, r := range releases.Ceph {
+		lacks := func(installed map[string]string) bool { return !Manager(r.Default).In(installed) }
+		if r.Default != "" && !slices.ContainsFunc(nodes, lacks) {
+			name = r.Name
+		}
+	}
+	return name
+}
 
 // RepositoryOf is the component of the first source of Ceph that is switched on: "enterprise", "no-subscription" or "test"; ""
 // if there is none.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
 const (
@@ -61,7 +62,7 @@ func (v Versions) Unfinished(installed ...string) Unfinished {
 	if from == newest {
 		return Unfinished{}
 	}
-	name := func(major int) string { return cmp.Or(releases[major], strconv.Itoa(major)) }
+	name := func(major int) string { return cmp.Or(releases.Ceph.Of(major).Name, strconv.Itoa(major)) }
 	return Unfinished{From: name(from), To: name(newest), Behind: behind}
 }
 
@@ -71,5 +72,8 @@ func (u Unfinished) String() string {
 
 // Remedy says how to finish it.
 func (u Unfinished) Remedy() string {
+	if TooNew(u.To) {
+		return "do not reboot any node; update pxrun to finish the upgrade"
+	}
 	return "do not reboot any node; finish the upgrade with pxrun resume, or pxrun apply ceph_upgrade --arg to=" + u.To
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
 // Step is the upgrade from one release of Ceph to the next.
@@ -19,11 +19,10 @@ type Step struct {
 	Oldest string
 }
 
-var steps = []Step{{"quincy", "reef", "17.2.6-pve1"}, {"reef", "squid", "18.2.4-pve3"}, {"squid", "tentacle", "19.2.3-pve3"}}
-
 // StepTo returns the step that ends at a release.
 func StepTo(release string) (Step, bool) {
-	return lists.Find(steps, func(s Step) bool { return s.To == release })
+	r := releases.Ceph.Named(release)
+	return Step{releases.Ceph.Of(r.Major - 1).Name, r.Name, r.From}, r.From != ""
 }
 
 // CorePackages are those whose release is the release of a node.
@@ -44,6 +43,9 @@ func (s Step) Missing(installed map[string]string) []string {
 // JudgeCluster says why the running cluster is not before, within or after the step.
 func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
 	for _, p := range r.Processes {
+		if TooNew(p.Version) {
+			return Newer(p.Version)
+		}
 		if release := ReleaseOf(p.Version); release != s.From && release != s.To {
 			fix := "upgrade one release at a time: to " + s.From + " first"
 			if release > s.To {
@@ -82,7 +84,9 @@ func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
 func (s Step) JudgeNode(installed map[string]string) *checks.Diagnosis {
 	const update = "install the node's updates first: pxrun apply rolling_upgrade"
 	manager, have := installed["pve-manager"], installed["ceph-base"]
-	switch needs := Installable[s.To]; {
+	switch needs := Manager(releases.Ceph.Named(s.To).Since); {
+	case TooNew(have):
+		return Newer(have)
 	case !slices.Contains(Offered(pve.Major(manager), ""), s.To):
 		return &checks.Diagnosis{Saw: "Proxmox VE " + manager + " does not support Ceph " + s.To, Want: "a Proxmox VE release that supports this Ceph release",
 			Look: "pveversion", Fix: "upgrade Proxmox VE first: pxrun apply major_upgrade"}

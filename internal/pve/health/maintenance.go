@@ -100,6 +100,7 @@ func judgeMaintenance(s Snapshot, cache UpdateCache, lists *BackupLists) *Mainte
 		u.rejected(n, kernels)
 		u.esps(n)
 		u.certificates(n)
+		u.support(n)
 	}
 	if s.shared >= 0 {
 		u.guests = s.Nodes[s.shared].Guests

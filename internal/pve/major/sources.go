@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
 const (
@@ -21,9 +22,10 @@ const (
 	debianKeyring  = "/usr/share/keyrings/debian-archive-keyring.gpg"
 	proxmoxKeyring = "/usr/share/keyrings/proxmox-archive-keyring.gpg"
 	backupServer   = "proxmox-backup-server"
-	// sharedCeph is the only release of Ceph that is built for both 8 and 9.
-	sharedCeph = "squid"
 )
+
+// sharedCeph is the only release of Ceph that is built for both 8 and 9.
+var sharedCeph = releases.CephOn(9, false)[0]
 
 // SourceChoices are what the admin says about the sources of 9.
 type SourceChoices struct {
@@ -148,7 +150,7 @@ func outranked(e pve.Source, all []pve.Source) bool {
 	})
 }
 
-var cephOf8 = lazy.Compile(`(/ceph[-_])(quincy|reef)`)
+var cephOf8 = lazy.Compile(`(/ceph[-_])(` + strings.Join(releases.CephOn(8, false), "|") + `)`)
 
 func (c SourceChoices) addressesOf9(e pve.Source) []string {
 	for _, from := range slices.Sorted(maps.Keys(c.Mirrors)) {
@@ -185,7 +187,7 @@ func withWords(list []string, words ...string) []string {
 
 // debianEntries merges entries by address. Only Debian's own servers are asked for more than the node had: a mirror may lack it.
 func debianEntries(entries []sourceEntry) []sourceEntry {
-	const security = newSuite + "-security"
+	security := newSuite + "-security"
 	if entries[0].Official() && !slices.ContainsFunc(entries, func(e sourceEntry) bool { return slices.Contains(e.Suites, security) }) {
 		entries = append(entries, sourceEntry{Source: pve.Source{URIs: []string{"http://security.debian.org/debian-security"}, Suites: []string{security}}})
 	}

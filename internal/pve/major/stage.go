@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -33,12 +34,10 @@ const (
 
 func (s Stage) String() string { return [...]string{"old", "switched", "torn", "installed", "new"}[s] }
 
-const (
-	oldSuite = "bookworm"
-	newSuite = "trixie"
-	// firstKernel is the oldest kernel series of 9.
-	firstKernel = "6.14"
-)
+var oldSuite, newSuite = releases.PVE.Of(8).Name, releases.PVE.Of(9).Name
+
+// firstKernel is the oldest kernel series of 9.
+const firstKernel = "6.14"
 
 // releasePackages carry the number of the release in their versions.
 var releasePackages = []string{"pve-manager", "proxmox-ve", "qemu-server"}
@@ -80,7 +79,11 @@ func stageOf(answers frame.Answers) (Stage, error) {
 	if versions["pve-manager"] == "" {
 		return Old, errors.New("pve-manager is not installed")
 	}
-	if release := pve.Major(versions["pve-manager"]); release != 8 && release != 9 {
+	release := pve.Major(versions["pve-manager"])
+	if release > releases.PVE.Last() {
+		return Old, fmt.Errorf("pve-manager %s%s: update pxrun", versions["pve-manager"], releases.Newer)
+	}
+	if release != 8 && release != 9 {
 		return Old, fmt.Errorf("pve-manager %s is neither Proxmox VE 8 nor 9", versions["pve-manager"])
 	}
 	for _, name := range releasePackages {

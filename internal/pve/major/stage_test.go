@@ -49,6 +49,8 @@ func TestStages(t *testing.T) {
 	}
 	_, err := stageOf(answersOf8("installed", "pve-manager 7.4-3 installed\n"))
 	require.ErrorContains(t, err, "neither Proxmox VE 8 nor 9")
+	_, err = stageOf(answersOf8("installed", "pve-manager 99.0.1 installed\n"))
+	require.ErrorContains(t, err, "update pxrun")
 	_, err = stageOf(frame.Answers{})
 	require.Error(t, err)
 }

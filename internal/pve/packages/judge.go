@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
 // Limits are what an upgrade is allowed.
@@ -57,9 +58,6 @@ var nodePackages = []string{
 	"libpve-storage-perl", "libpve-access-control", "pve-firewall", "ceph-mon", "ceph-osd", "ceph-mgr", "ceph-mds",
 }
 
-// codenames are Debian's of each release of Proxmox VE.
-var codenames = map[int]string{8: "bookworm", 9: "trixie"}
-
 const simulate = "apt-get -s -o Debug::NoLocking=1 dist-upgrade"
 
 // Objections are all reasons against an upgrade with the present lists (reference §7.2, §7.3). None means that it may begin.
@@ -104,12 +102,8 @@ func (s State) debianJump() Objections {
 func (s State) sources(l Limits) Objections {
 	var out Objections
 	major := pve.Major(s.Installed["pve-manager"])
-	if want := codenames[major]; s.IsNode() && want != s.OS.Codename {
-		out = append(out, Objection{About: "sources", Diagnosis: checks.Diagnosis{
-			Saw:  fmt.Sprintf("Proxmox VE %s on Debian %q", s.Installed["pve-manager"], s.OS.Codename),
-			Want: "a supported Proxmox VE release (8, 9) on its matching Debian release",
-			Look: "cat /etc/os-release; pveversion", Fix: "install matching releases of Debian and Proxmox VE",
-		}})
+	if want := releases.PVE.Of(major).Name; s.IsNode() && want != s.OS.Codename {
+		out = append(out, Objection{About: "sources", Diagnosis: WrongRelease(s.Installed["pve-manager"], s.OS.Codename)})
 	}
 	ours := false
 	for _, e := range s.enabled() {
@@ -133,6 +127,20 @@ func (s State) sources(l Limits) Objections {
 		}})
 	}
 	return out
+}
+
+// WrongRelease explains why a version of Proxmox VE is not supported on a Debian release.
+func WrongRelease(version, codename string) checks.Diagnosis {
+	d := checks.Diagnosis{
+		Saw:  fmt.Sprintf("Proxmox VE %s on Debian %q", version, codename),
+		Want: "a supported Proxmox VE release on its matching Debian release",
+		Look: "cat /etc/os-release; pveversion", Fix: "install matching releases of Debian and Proxmox VE",
+	}
+	if pve.Major(version) > releases.PVE.Last() {
+		d.Saw += releases.Newer
+		d.Fix = "update pxrun"
+	}
+	return d
 }
 
 // majorPath says how the next release is reached.

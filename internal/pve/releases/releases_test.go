@@ -1,0 +1,67 @@
+package releases
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var update = flag.Bool("update", false, "rewrite the manual's list")
+
+func TestRowsAreConsistent(t *testing.T) {
+	for _, table := range []Table{PVE, Ceph} {
+		for i, r := range table {
+			require.Equal(t, table[0].Major+i, r.Major)
+			if r.End != "" {
+				_, err := time.Parse(time.DateOnly, r.End)
+				require.NoError(t, err)
+			}
+		}
+	}
+	require.IsIncreasing(t, Ceph.Names(), "releases are compared by name")
+	for _, r := range Ceph[1:] {
+		require.NotEmpty(t, r.Since)
+		require.Regexp(t, fmt.Sprintf(`^%d\.`, r.Major-1), r.From)
+	}
+}
+
+const page = `# Releases of Proxmox VE and Ceph
+
+<!-- Generated from internal/pve/releases by make generate. -->
+
+pxrun knows these releases. [Status](status.md) warns from 90 days before the support of an installed release ends. For a newer release, update pxrun.
+
+| Proxmox VE | Debian | end of support | Ceph | Ceph on arm64 |
+|---|---|---|---|---|
+%s
+| Ceph | name | end of support | minimum pve-manager | minimum version to upgrade from |
+|---|---|---|---|---|
+%s
+The dates come from [Proxmox's FAQ](https://pve.proxmox.com/wiki/FAQ), which names the month, and from [Ceph's estimates](https://docs.ceph.com/en/latest/releases/).
+Upgrade [Proxmox VE](../guides/major-upgrade.md) and [Ceph](../guides/ceph-upgrade.md) one release at a time.
+`
+
+func TestManualListsTheReleases(t *testing.T) {
+	const path, open = "../../../docs/reference/releases.md", "not announced"
+	var pve, ceph strings.Builder
+	for _, r := range PVE {
+		fmt.Fprintf(&pve, "| %d | %s | %s | %s | %s |\n", r.Major, r.Name, cmp.Or(r.End, open),
+			strings.Join(CephOn(r.Major, false), ", "), strings.Join(CephOn(r.Major, true), ", "))
+	}
+	for _, r := range Ceph {
+		fmt.Fprintf(&ceph, "| %d | `%s` | %s | %s | %s |\n", r.Major, r.Name, cmp.Or(r.End, open), r.Since, r.From)
+	}
+	want := fmt.Sprintf(page, &pve, &ceph)
+	if *update {
+		require.NoError(t, os.WriteFile(path, []byte(want), 0o600))
+	}
+	got, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, want, string(got), "run make generate")
+}
