@@ -40,7 +40,8 @@ func (s software) ChosenRepository() string { return s.Repository }
 
 func (s software) validate() error {
 	if known := releases.Ceph.Names(); s.Version != "" && !slices.Contains(known, s.Version) {
-		return schema.At("version", fmt.Errorf("%q is not a release of Ceph that pxrun knows: %s. For a newer one, update pxrun", s.Version, strings.Join(known, ", ")))
+		return schema.At("version", fmt.Errorf("%q is not a release of Ceph that pxrun knows: %s. For a newer one, update pxrun",
+			s.Version, strings.Join(known, ", ")))
 	}
 	return nil
 }

@@ -217,7 +217,8 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 	}
 	if offered := ceph.Offered(major, s.arch); a.Ceph != "" && !slices.Contains(offered, a.CephRelease) {
 		add(fmt.Sprintf("ceph_release is %q", a.CephRelease),
-			fmt.Sprintf("a Ceph release that Proxmox VE %d supports: %s", major, strings.Join(offered, ", ")), "", "correct ceph_release; for a newer release, update pxrun")
+			fmt.Sprintf("a Ceph release that Proxmox VE %d supports: %s", major, strings.Join(offered, ", ")), "",
+			"correct ceph_release; for a newer release, update pxrun")
 	}
 	for _, name := range cephDaemons {
 		if have := ceph.ReleaseOf(s.packages[name]); a.Ceph != "" && s.packages[name] != "" && have != a.CephRelease {

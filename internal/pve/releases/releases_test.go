@@ -43,7 +43,8 @@ pxrun knows these releases. [Status](status.md) warns from 90 days before the su
 | Ceph | name | end of support | minimum pve-manager | minimum version to upgrade from |
 |---|---|---|---|---|
 %s
-The dates come from [Proxmox's FAQ](https://pve.proxmox.com/wiki/FAQ), which names the month, and from [Ceph's estimates](https://docs.ceph.com/en/latest/releases/).
+The dates come from [Proxmox's FAQ](https://pve.proxmox.com/wiki/FAQ), which names the month,
+and from [Ceph's estimates](https://docs.ceph.com/en/latest/releases/).
 Upgrade [Proxmox VE](../guides/major-upgrade.md) and [Ceph](../guides/ceph-upgrade.md) one release at a time.
 `
 
