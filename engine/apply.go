@@ -207,7 +207,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	defer r.crew.stopWorkers()
 	r.steps(work, r.b.rb.Steps, nil)
 	if errors.Is(r.stopped(), ErrInterrupted) && r.interrupts() == 1 {
-		r.undos.revertSafeChanges(work)
+		r.undos.revertSafeChanges(work, r.undos.isSafeToRevert)
 	}
 	r.undos.resolveRunbookUndos(work)
 	r.reportEarlyEnd(work)

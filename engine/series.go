@@ -425,7 +425,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	r := s.e.newRun(b, s.stop, s.state)
 	r.dropped = s.dropped
 	if errors.Is(s.stop.stopped(), ErrInterrupted) && s.stop.interrupts() == 1 {
-		r.undos.revertSafeChanges(s.work)
+		r.undos.revertSafeChanges(s.work, r.undos.isSafeToRevert)
 	}
 	failed = s.resolveScriptUndos(r, failed)
 	s.giveBack()

@@ -53,6 +53,9 @@ func (u *undos) recordChange(n *node, c module.Change) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.changeCounter++
+	if !c.Prepares {
+		u.lastWork[c.Host] = u.changeCounter
+	}
 	if n.block != nil && !n.yields() && !c.Prepares {
 		u.lastBlockWork[c.Host] = u.changeCounter
 	}
@@ -190,11 +193,10 @@ func (e *Engine) undoneOf(site *inventory.Site, p event.Pending) event.UndoDone 
 	return told
 }
 
-// revertSafeChanges reverts temporary changes of this run after the first interrupt, newest first. That is safe if
-// nothing else has changed or failed on the host since. A half-changed host stays out of service.
-func (u *undos) revertSafeChanges(ctx context.Context) {
+// revertSafeChanges reverts temporary changes of this run, newest first.
+func (u *undos) revertSafeChanges(ctx context.Context, isSafe func(pendingUndo) bool) {
 	kept, failing, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	queue := u.newQueue(u.listPending(), u.isSafeToRevert)
+	queue := u.newQueue(u.listPending(), isSafe)
 	for _, p := range slices.Backward(u.listPending()) {
 		if p.Undo.Origin != nil { // see resolveUndos
 			continue
@@ -202,7 +204,7 @@ func (u *undos) revertSafeChanges(ctx context.Context) {
 		if kept[about(p.Pending)] || failing[about(p.Pending)] && !p.Undo.Apart {
 			continue
 		}
-		if !u.isSafeToRevert(p) || ctx.Err() != nil {
+		if !isSafe(p) || ctx.Err() != nil {
 			kept[about(p.Pending)] = p.changeNumber > 0
 			continue
 		}
@@ -224,6 +226,19 @@ func (u *undos) isSafeToRevert(p pendingUndo) bool {
 	_, out := u.r.droppedAt(p.Undo.Host)
 	_, alsoOut := u.r.droppedAt(p.changedHost)
 	return safe && !out && !alsoOut
+}
+
+// isUnusedInterim reports whether no work on any host has followed an interim change outside a rolling block.
+func (u *undos) isUnusedInterim(p pendingUndo) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, work := range u.lastWork {
+		if work > p.changeNumber {
+			return false
+		}
+	}
+	n := u.r.b.byPath(p.Step)
+	return p.endsWithFailure && n != nil && n.block == nil
 }
 
 // reportRevert reports once for each host that its changes are being reverted, since migrating guests back takes time.

@@ -24,6 +24,8 @@ type undoLog struct {
 	// lastBlockWork has, for each host, the number of the latest change in the main work of a rolling block. An installation is
 	// main work, but the drain that prepares it is not.
 	lastBlockWork map[string]int
+	// lastWork is the same for all tasks.
+	lastWork map[string]int
 	// lastIrreversible has, for each host, the number of the latest change that has no undo or has failed.
 	lastIrreversible map[string]int
 	// lastChangeOfTask has the number of the latest change of each task with a before hook. It shows whether the task has
@@ -55,6 +57,7 @@ func newUndoLog(inherited []pendingUndo) *undoLog {
 	return &undoLog{
 		pending:          inherited,
 		lastBlockWork:    map[string]int{},
+		lastWork:         map[string]int{},
 		lastIrreversible: map[string]int{},
 		lastChangeOfTask: map[taskOnHost]int{},
 		renewals:         map[string]func(){},
@@ -100,18 +103,19 @@ func (l *undoLog) recordFailure(host string) {
 
 // hostCounters is a copy of a host's numbers. A change gets its number before it is made, and may then turn out to change
 // nothing. The run therefore takes this copy first (countersOf), and restores it in that case (restoreCounters).
-type hostCounters struct{ lastIrreversible, lastBlockWork int }
+type hostCounters struct{ lastIrreversible, lastBlockWork, lastWork int }
 
 func (l *undoLog) countersOf(host string) hostCounters {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return hostCounters{l.lastIrreversible[host], l.lastBlockWork[host]}
+	return hostCounters{l.lastIrreversible[host], l.lastBlockWork[host], l.lastWork[host]}
 }
 
 func (l *undoLog) restoreCounters(host string, before hostCounters) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lastIrreversible[host], l.lastBlockWork[host] = before.lastIrreversible, before.lastBlockWork
+	l.lastWork[host] = before.lastWork
 }
 
 // endRenewal stops renewing a temporary change that expires by itself, and waits until the renewal has ended.

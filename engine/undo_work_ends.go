@@ -52,6 +52,9 @@ func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWa
 // resolveRunbookUndos resolves the remaining undos of the book's tasks.
 func (u *undos) resolveRunbookUndos(ctx context.Context) {
 	finished := u.r.failureOrStop() == nil && ctx.Err() == nil
+	if !finished && u.mayRevert() {
+		u.revertSafeChanges(ctx, u.isUnusedInterim)
+	}
 	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
 		if from == nil {
 			return notEnded

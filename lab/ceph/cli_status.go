@@ -101,7 +101,7 @@ func (k *call) statusObject() object {
 	t := c.tally()
 	release := releaseOf(c.monVersion)
 	modules := c.enabledModules()
-	if release.name != "tentacle" {
+	if release.name < "tentacle" {
 		modules = append(modules, "restful")
 	}
 	return object{

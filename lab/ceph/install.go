@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/lab/internal/tty"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 // release is a release of Ceph as Proxmox packs it.
@@ -24,29 +25,23 @@ type release struct {
 	hash        string
 }
 
-// releases are those on offer for a major version of Proxmox VE, the oldest first.
-func releases(major int) []release {
-	squid := release{"squid", "19.2", "19.2.3-pve2", "2f03f1cd83e5d40cdf1393cb64a662a8e8bb07c6"}
-	if major >= 9 {
-		return []release{squid, {"tentacle", "20.2", "20.2.0-pve1", "b5b5b2c1e1d6c5a4e9fd62ad5aa9e5d6f6ab4c11"}}
+// releasesFor are those on offer for a major version of Proxmox VE, the oldest first.
+func releasesFor(major int) (offered []release) {
+	for _, r := range releases.Ceph {
+		if version, ok := r.Versions[min(major, releases.PVE[len(releases.PVE)-1].Major)]; ok {
+			offered = append(offered, releaseOf(version))
+		}
 	}
-	squid.version = "19.2.1-pve3"
-	return []release{
-		{"quincy", "17.2", "17.2.8-pve2", "f1b8fa2b5c0f0f0a7c2d3ad32bf1f4b9d90dbf47"}, {"reef", "18.2", "18.2.4-pve3", "e7ad5345525c7aa95470c26863873b581076945d"}, squid,
-	}
+	return offered
 }
 
 func (r release) title() string { return r.short + " " + strings.ToUpper(r.name[:1]) + r.name[1:] }
 
 // releaseOf is the release of a package version.
 func releaseOf(version string) release {
-	for _, major := range []int{9, 8} {
-		for _, r := range releases(major) {
-			if strings.HasPrefix(version, r.short+".") {
-				r.version = version
-				return r
-			}
-		}
+	r := releases.CephOf(version)
+	if short := fmt.Sprintf("%d.2", r.Major); r.Name != "" && strings.HasPrefix(version, short+".") {
+		return release{r.Name, short, version, r.Hash}
 	}
 	return release{name: "unknown", short: version, version: version, hash: strings.Repeat("0", 40)}
 }
@@ -65,7 +60,7 @@ func upstream(version string) string {
 // offer installs what every node has, and puts Debian's own packages of Ceph on offer.
 func (n *Node) offer() error {
 	major := n.pve.Release().Major()
-	first := releases(major)[0].version
+	first := releasesFor(major)[0].version
 	if err := n.m.Install(context.Background(), n.common(first)); err != nil {
 		return err
 	}
@@ -148,8 +143,8 @@ const installUsage = "pveceph install  [OPTIONS]"
 
 // pvecephInstall is `pveceph install`.
 func (n *Node) pvecephInstall(ctx context.Context, p *machine.Proc, args []string) int {
-	since := func(version string) bool { return n.pve.Release().Has("pve-manager", version) }
-	offered := slices.DeleteFunc(releases(n.pve.Release().Major()), func(r release) bool { return r.name == "tentacle" && !since("9.1.5") })
+	since := func(version string) bool { return version == "" || n.pve.Release().Has("pve-manager", version) }
+	offered := slices.DeleteFunc(releasesFor(n.pve.Release().Major()), func(r release) bool { return !since(releases.CephOf(r.version).Since) })
 	sources := slices.DeleteFunc(slices.Clone(repositories), func(name string) bool { return name == "manual" && !since("9.0.11") })
 	names := lists.Map(offered, func(r release) string { return r.name })
 	o, perr := perl.Parse(args, map[string]pvetool.Option{
@@ -159,9 +154,11 @@ func (n *Node) pvecephInstall(ctx context.Context, p *machine.Proc, args []strin
 	if perr != nil {
 		return pvetool.Usage(p, perr, installUsage)
 	}
-	chosen, tentacleStable := offered[0], since("9.1.13")
-	if tentacleStable {
-		chosen = offered[len(offered)-1]
+	chosen := offered[0]
+	for _, r := range offered {
+		if from := releases.CephOf(r.version).Default; from != "" && since(from) {
+			chosen = r
+		}
 	}
 	if v := o.Values["version"]; v != "" {
 		chosen = offered[slices.Index(names, v)]
@@ -175,7 +172,7 @@ func (n *Node) pvecephInstall(ctx context.Context, p *machine.Proc, args []strin
 			return pvetool.Die(p, pvetool.ExitDie, "Aborting installation as requested")
 		}
 	}
-	if chosen.name == "tentacle" && !tentacleStable && repo != "manual" && o.Values["allow-experimental"] != "1" {
+	if !since(releases.CephOf(chosen.version).Default) && repo != "manual" && o.Values["allow-experimental"] != "1" {
 		return pvetool.Die(p, pvetool.ExitDie, "Refusing to install tech-preview Ceph release %s without 'allow-experimental' parameter!", chosen.title())
 	}
 	return n.install(ctx, p, chosen, repo)
@@ -260,7 +257,7 @@ func (n *Node) refresh() {
 	if f.Offline {
 		return
 	}
-	for _, r := range releases(n.pve.Release().Major()) {
+	for _, r := range releasesFor(n.pve.Release().Major()) {
 		for i, one := range slices.DeleteFunc(n.sources(), func(s string) bool { return !strings.Contains(s, "debian/ceph-"+r.name) }) {
 			if i == 0 {
 				n.m.Withdraw("ceph", "ceph-base", "ceph-common", "ceph-fuse", "ceph-mds", "ceph-volume", "ceph-mgr", "ceph-mgr-modules-core", "ceph-mon", "ceph-osd")

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 // bornWith sets what a cluster keeps from the version that created it.
@@ -133,11 +135,15 @@ func (m *Model) StockRepositories(node string) {
 		return
 	}
 	suite := n.pve.Release().Codename
-	for _, r := range releases(n.pve.Release().Major()) {
+	for _, r := range releasesFor(n.pve.Release().Major()) {
 		repo := "ceph-" + r.name
 		if r.name <= releaseOf(n.installed("ceph-common")).name || !slices.ContainsFunc(n.sources(), func(s string) bool { return strings.Contains(s, repo) }) ||
 			slices.ContainsFunc(n.m.Published(), func(p machine.Package) bool { return p.Repo == repo && (p.Suite == "" || p.Suite == suite) }) {
 			continue
+		}
+		// The new cipher reached all repositories at once, so a node that has it finds the updated packages.
+		if knowsAES256K(n.installed("ceph-common")) {
+			r.version = cmp.Or(releases.CephOf(r.version).Updates[n.pve.Release().Major()], r.version)
 		}
 		for _, p := range n.packages(r.version) {
 			p.Repo, p.Suite = repo, suite

@@ -1,13 +1,13 @@
 package checklist
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 func (r *run) ceph(ctx context.Context) {
@@ -54,7 +54,10 @@ func (r *run) askCeph(ctx context.Context, into any, words ...string) bool {
 func (r *run) cephRelease() {
 	p, _ := r.m.Installed("ceph-mon")
 	number, _, _ := strings.Cut(p.Version, ".")
-	name := cmp.Or(map[string]string{"17": "Quincy", "18": "Reef", "19": "Squid", "20": "Tentacle"}[number], "unknown")
+	name := "unknown"
+	if known := releases.CephOf(p.Version).Name; known != "" {
+		name = strings.ToUpper(known[:1]) + known[1:]
+	}
 	switch {
 	case r.hasVersion(p.Name, "20"):
 		r.log(warn, "found newer Ceph release %s %s", number, name)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 // Repositories are what a Proxmox node's apt reads, and the subscription that opens the enterprise ones.
@@ -28,11 +29,12 @@ const (
 // nodeSources are the files that the installer leaves: the enterprise repositories, which without a subscription answer
 // 401.
 func nodeSources(codename string) map[string]string {
+	ceph := "https://enterprise.proxmox.com/debian/ceph-" + releases.OnSuite(codename).InstallerCeph
 	if codename == "bookworm" {
 		return map[string]string{
 			"/etc/apt/sources.list":                       "deb http://ftp.debian.org/debian bookworm main contrib\n\ndeb http://ftp.debian.org/debian bookworm-updates main contrib\n\n# security updates\ndeb http://security.debian.org bookworm-security main contrib\n",
 			"/etc/apt/sources.list.d/pve-enterprise.list": "deb https://enterprise.proxmox.com/debian/pve bookworm pve-enterprise\n",
-			"/etc/apt/sources.list.d/ceph.list":           "deb https://enterprise.proxmox.com/debian/ceph-quincy bookworm enterprise\n",
+			"/etc/apt/sources.list.d/ceph.list":           "deb " + ceph + " bookworm enterprise\n",
 		}
 	}
 	stanza := func(uri, component string) string {
@@ -40,7 +42,7 @@ func nodeSources(codename string) map[string]string {
 	}
 	return map[string]string{
 		"/etc/apt/sources.list.d/pve-enterprise.sources": stanza("https://enterprise.proxmox.com/debian/pve", "pve-enterprise"),
-		"/etc/apt/sources.list.d/ceph.sources":           stanza("https://enterprise.proxmox.com/debian/ceph-squid", "enterprise"),
+		"/etc/apt/sources.list.d/ceph.sources":           stanza(ceph, "enterprise"),
 	}
 }
 

@@ -3,10 +3,9 @@ package machine
 import (
 	"errors"
 	"fmt"
-)
 
-// debianNumbers are the releases of Debian by codename.
-var debianNumbers = map[string]string{"bookworm": "12", "trixie": "13"}
+	"github.com/pxrun/pxrun/lab/releases"
+)
 
 // Debian is the codename of the installed release.
 func (m *Machine) Debian() string {
@@ -33,7 +32,7 @@ func (m *Machine) SetDebian(codename string) error {
 	m.mu.Unlock()
 	return errors.Join(
 		m.FS.WriteFile("/etc/os-release", []byte(osRelease(codename)), 0o644),
-		m.FS.WriteFile("/etc/debian_version", []byte(debianNumbers[codename]+".2\n"), 0o644))
+		m.FS.WriteFile("/etc/debian_version", []byte(releases.OnSuite(codename).Debian+".2\n"), 0o644))
 }
 
 func osRelease(codename string) string {
@@ -47,5 +46,5 @@ ID=debian
 HOME_URL="https://www.debian.org/"
 SUPPORT_URL="https://www.debian.org/support"
 BUG_REPORT_URL="https://bugs.debian.org/"
-`, debianNumbers[codename], codename)
+`, releases.OnSuite(codename).Debian, codename)
 }

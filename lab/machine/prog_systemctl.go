@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/internal/lists"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 // systemdPrograms control units and read the journal.
@@ -370,7 +371,8 @@ func runHostnamectl(ctx context.Context, p *Proc) int {
 	if len(p.Argv) > 2 {
 		return Omitted(ctx, p)
 	}
-	p.Printf(" Static hostname: %s\nOperating System: Debian GNU/Linux %s (%s)\n          Kernel: Linux %s\n    Architecture: x86-64\n", p.Machine.Name(), debianNumbers[p.Machine.Debian()], p.Machine.Debian(), p.Machine.Kernel())
+	p.Printf(" Static hostname: %s\nOperating System: Debian GNU/Linux %s (%s)\n          Kernel: Linux %s\n    Architecture: x86-64\n",
+		p.Machine.Name(), releases.OnSuite(p.Machine.Debian()).Debian, p.Machine.Debian(), p.Machine.Kernel())
 	return 0
 }
 

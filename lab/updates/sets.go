@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 type version struct{ name, version string }
@@ -41,10 +42,8 @@ func (n *Node) set(word string) []version {
 		}
 		return []version{{"intel-microcode", "3.20250812.1~deb13u1"}}
 	case "ceph":
-		if major == 8 {
-			return []version{{"ceph", "19.2.3-pve1"}}
-		}
-		return []version{{"ceph", "19.2.4-pve1"}}
+		pve := releases.OnSuite(n.Node.Release().Codename)
+		return []version{{"ceph", releases.CephOf(pve.UsualCeph).Updates[pve.Major]}}
 	}
 	return nil
 }

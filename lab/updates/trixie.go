@@ -7,12 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/machine"
-)
-
-// What the repositories of trixie offer a node of Proxmox VE 8.
-const (
-	nextRelease = "9.3"
-	nextCeph    = "19.2.6-pve1"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 // entry is a package with its versions in bookworm and trixie; "" where the suite does not have it.
@@ -76,7 +71,7 @@ var depends = map[string]map[string][]string{
 		"pve-cluster":    {"perl-base (>= 5.40)"},
 		"pve-container":  {"lxc-pve", "pve-cluster (>= 9)"},
 		"qemu-server":    {"pve-qemu-kvm (>= 10)", "pve-cluster (>= 9)"},
-		"pve-qemu-kvm":   {"ceph-common (>= " + nextCeph + ")", "libgnutls30t64"},
+		"pve-qemu-kvm":   {"ceph-common (>= " + releases.OnSuite("bookworm").UpgradeCeph + ")", "libgnutls30t64"},
 		"corosync":       {"libknet1t64"},
 		"libknet1t64":    {"libssl3t64"},
 		"lxc-pve":        {"lxcfs"},
@@ -124,13 +119,14 @@ func (n *Node) installBookworm(ctx context.Context) error {
 
 // publishTrixie fills the repositories of the next release.
 func (n *Node) publishTrixie() error {
-	next, err := cluster.ReleaseOf(nextRelease)
+	current := releases.OnSuite("bookworm")
+	next, err := cluster.ReleaseOf(current.UpgradePVE)
 	if err != nil {
 		return err
 	}
 	kernel := next.KernelPackage()
 	n.publish(kernel.Name, kernel.Version, "trixie")
-	n.publish("ceph", nextCeph, "trixie")
+	n.publish("ceph", current.UpgradeCeph, "trixie")
 	entries := slices.Clone(catalogue)
 	for _, p := range next.Packages {
 		entries = append(entries, entry{name: p.Name, trixie: p.Version})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/releases"
 )
 
 // Options are what Install is told of a node.
@@ -203,7 +204,8 @@ func (n *Node) publish(name, version, suite string) {
 	if strings.HasPrefix(name, "ceph") && n.Ceph != nil {
 		for _, p := range n.Ceph(version) {
 			if p.Name == name || name == "ceph" {
-				p.Repo, p.Suite, p.Origin = "ceph-"+cephRelease(version), suite, "Ceph:squid"
+				release := releases.CephOf(version).Name
+				p.Repo, p.Suite, p.Origin = "ceph-"+release, suite, "Ceph:"+release
 				m.Publish(p)
 			}
 		}
@@ -237,10 +239,6 @@ func (n *Node) keepInstalled(name string) {
 	if image, ok := imageOf(name, have.Version); ok {
 		n.keepInstalled(image)
 	}
-}
-
-func cephRelease(version string) string {
-	return map[string]string{"17": "quincy", "18": "reef", "19": "squid", "20": "tentacle"}[version[:min(2, len(version))]]
 }
 
 // imageOf is the package with the image that a version of a kernel's meta package asks for.

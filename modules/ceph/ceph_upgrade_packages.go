@@ -227,7 +227,7 @@ func (in installer) download(host string, sources []pve.Source) module.Change {
 	renames := repositoryRenames(sources, in.step.To)
 	c := module.Change{
 		ID: host + "/ceph-download", Host: host, Action: module.Update, Group: "download", Summary: fmt.Sprintf("download Ceph %s on %s", in.step.To, host),
-		Facts: []any{in.step.To},
+		Facts: []any{in.step.To}, Prepares: true, Interim: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			if _, err := members.Exec(ctx, t, host, switchRepositories(renames)); err != nil {
 				return fmt.Errorf("%s: cannot switch Ceph's repository: %s", host, said(err))

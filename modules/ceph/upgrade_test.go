@@ -150,6 +150,9 @@ func TestScenarioUpgradeStopsBeforeAnyInstallation(t *testing.T) {
 				version := cmp.Or(c.version, "18.2.4-pve3")
 				tgt := labRunning(t, cmp.Or(c.pve, "8.4.1"), version)
 				tgt.Must("pve3", cmp.Or(c.do, "true"))
+				if c.pve != "" { // an outdated mirror
+					require.NoError(t, tgt.Lab.AddUpdates(nil, "ceph=20.2.0-pve1"))
+				}
 				if c.fault.Kind != "" {
 					tgt.Fault(c.fault)
 				}

@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +44,57 @@ func TestScenarioCephUpgradeSurvivesKills(t *testing.T) {
 		require.Equal(t, done, code, out)
 		require.Contains(t, out, "No changes.")
 	})
+}
+
+func TestScenarioCephUpgradeKeepsTheRepositoryOnlyAfterAnInstallation(t *testing.T) {
+	inWorld(t, shape{nodes: 3, current: 3, pve: "9.3.1", ceph: true, out: 1}, func(t *testing.T, w *world) {
+		w.useCeph("19.2.6-pve1")
+		c := w.controller()
+		requireRepository := func(release, out string) {
+			t.Helper()
+			for _, node := range w.shape.names() {
+				require.Contains(t, w.must(node, "cat /etc/apt/sources.list.d/ceph.sources"), release, "%s\n%s", node, out)
+			}
+		}
+		resumeWith := func(f lab.Fault) func() (int, string) {
+			require.NoError(t, w.lab.ClearFault(0))
+			_, err := w.lab.AddFault(f)
+			require.NoError(t, err)
+			return c.start("resume", "--auto-approve")
+		}
+
+		w.must("pve2", "apt-mark hold ceph-mon")
+		_, out := c.run("apply", "--auto-approve", "ceph_upgrade", "-i", w.path("site.hcl"), "--arg", "to=tentacle", "--arg", "soak=0s")
+		requireRepository("squid", out)
+		require.Empty(t, c.pending())
+		w.must("pve2", "apt-mark unhold ceph-mon")
+
+		wait := resumeWith(lab.Fault{Kind: "slow", Target: "pve2", Match: "^apt-get .*update", Value: "30s"})
+		w.until(func() bool {
+			return strings.Contains(w.must("pve2", "cat /etc/apt/sources.list.d/ceph.sources"), "tentacle")
+		})
+		c.interrupt()
+		_, out = wait()
+		requireRepository("squid", out)
+
+		_, out = resumeWith(lab.Fault{Kind: "fail", Target: "pve3", Match: "^apt-get .*update", Every: true})()
+		requireRepository("squid", out)
+
+		code, out := resumeWith(lab.Fault{Kind: "fail", Target: "pve2", Match: "^apt-get .*force-confold"})()
+		require.NotEqual(t, done, code, out)
+		requireRepository("tentacle", out)
+		c.expect(done, "resume", "--auto-approve")
+	})
+}
+
+// useCeph installs a version of Ceph, and a storage library that suits later releases.
+func (w *world) useCeph(version string) {
+	_, err := w.lab.AddFault(lab.Fault{Kind: "ceph-version", Value: version})
+	require.NoError(w.t, err)
+	w.publishAll("libpve-storage-perl=9.1.9")
+	for _, node := range w.shape.names() {
+		w.must(node, "apt-get update && apt-get -y install libpve-storage-perl")
+	}
 }
 
 // runFor kills a command that outlasts a limit, and then returns the controller that takes over.

@@ -12,6 +12,7 @@ import (
 	labceph "github.com/pxrun/pxrun/lab/ceph"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/releases"
 	labstorage "github.com/pxrun/pxrun/lab/storage"
 )
 
@@ -175,10 +176,8 @@ func (g *grown) corosync(device string) string {
 // ceph is a healthy cluster with an OSD on each disk that the inventory names, or on one that is made up.
 func (g *grown) ceph() *labceph.Formed {
 	f := &labceph.Formed{Packages: map[string]string{}, ActiveManager: g.nodes[0].Name}
-	version := "19.2.3-pve2"
-	if strings.HasPrefix(g.release, "8") {
-		version = "19.2.1-pve3"
-	}
+	pve := releases.PVEOf(g.release)
+	version := releases.CephOf(pve.UsualCeph).Versions[pve.Major]
 	var addresses []string
 	sections := ""
 	for i, h := range g.nodes {

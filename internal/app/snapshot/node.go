@@ -90,6 +90,9 @@ func readNode(ctx context.Context, name, address string, conn transport.Conn, su
 func (n *Node) packages(p packages.State) {
 	n.Packages = map[string]string{}
 	maps.Copy(n.Packages, p.Installed)
+	if name := "libpve-storage-perl"; p.Versions[name] != "" { // it decides which Ceph clients work
+		n.Packages[name] = p.Versions[name]
+	}
 	for _, c := range slices.Concat(p.Upgrade.Installs, p.Upgrade.Removes) {
 		n.Updates = append(n.Updates, Update{Name: c.Name, From: c.From, To: c.To, Origin: c.Origin})
 		if c.From != "" {

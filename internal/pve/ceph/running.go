@@ -226,6 +226,7 @@ func (r *Running) Outdated(release string) []Process {
 
 // InOrder are all daemons in the order of a restart. The active manager and metadata servers are the last of their
 // kind, so that each fails over once, to a daemon that has restarted.
+// Ceph recommends this in doc/cephfs/upgrading.rst. Standbys need not stop: each has its own CompatSet (FSMap.cc).
 func (r *Running) InOrder() []Process {
 	place := func(p Process) int {
 		n := 2 * slices.Index(RestartOrder, p.Kind)
