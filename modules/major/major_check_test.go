@@ -77,7 +77,8 @@ func TestCheckFindsWhatBreaksOn9(t *testing.T) {
 		}
 		tgt.Must("pve1", `printf 'vzdump: a\n\tvmid 200\n\nvzdump: b\n\tall 1\n\tenabled 0\n' >/etc/pve/jobs.cfg`)
 		_, err := tgt.Plan(majorCheck(), answering())
-		require.Regexp(t, `^nvidia:vgpu patched:PVE/\S+ container:cgroup:200 container:cgroup:201 vm:passthrough:100$`, strings.Join(openDecisions(t, err), " "))
+		require.Regexp(t, `^nvidia:vgpu patched:PVE/\S+ container:cgroup:200 container:cgroup:201 vm:passthrough:100 `+
+			`the running container 200 .* the running container 201 .* VE 9$`, strings.Join(openDecisions(t, err), " "))
 		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "covers these guests: 100, 201")
 	})
 }

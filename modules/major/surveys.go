@@ -19,6 +19,7 @@ var surveys = []major.Survey{
 	major.Checklist,
 	major.Settings,
 	major.Guests,
+	major.Incompatible,
 	major.BackupJobs,
 	major.Packages,
 	boot.Survey,

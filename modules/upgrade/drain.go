@@ -169,6 +169,12 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 	if b == nil && followsRelease(t) {
 		return args.predictDrain(ctx, t)
 	}
+	// Once the drain has stopped or moved a container that needs cgroup v1, major_install cannot see it.
+	if h, _ := blockwatch.RollOf(t).Find(t.Host().Name); forecast.Work(h).Will(forecast.NextRelease) {
+		if err := refuseIncompatible(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 	changes, waited, err := d.decide(ctx, t, args)
 	if waited && err == nil && len(changes) > 0 {
 		// What the gates waited for may have brought guests, or taken them.

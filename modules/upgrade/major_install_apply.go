@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -27,6 +29,9 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 		return err
 	}
 	if nothingInstalledYet := s.Stage <= major.Switched; nothingInstalledYet {
+		if err := refuseIncompatible(ctx, t); err != nil {
+			return module.Untouched(err)
+		}
 		return a.checkAndInstall(ctx, t, s.Live, a.limits())
 	}
 	err = a.resume(ctx, t, s)
@@ -34,6 +39,23 @@ func (a majorInstallArgs) install(ctx context.Context, t module.Target) error {
 		return untouched.Cause // an earlier attempt has already changed the node
 	}
 	return err
+}
+
+// refuseIncompatible repeats a part of major_check on one node, because days may have passed since that task.
+func refuseIncompatible(ctx context.Context, t module.Target) error {
+	host := t.Host().Name
+	r, err := members.Try(ctx, t, host, major.Incompatible.Command)
+	if err != nil {
+		return err
+	}
+	findings, err := major.Incompatible.Judge(r.Stdout)
+	if err != nil {
+		return err
+	}
+	return asError(lists.Map(findings, func(f major.Finding) *module.Refusal {
+		problem := checks.Problem{Check: "major_upgrade", Node: host, Subject: f.Name}
+		return &module.Refusal{Host: host, Gate: majorGate, Saw: f.Text, Fix: f.Advice, Problem: problem.Name()}
+	}))
 }
 
 // checkAndInstall checks apt's simulation, downloads the missing packages, checks the cluster, and runs the

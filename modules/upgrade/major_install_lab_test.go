@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -54,6 +55,15 @@ func TestMajorInstallsWhatWasDownloaded(t *testing.T) {
 		require.NoError(t, tgt.Lab.ClearFault(away))
 		requireStage(t, tgt, major.Installed)
 		tgt.Must("pve1", "grep 'Enabled: false' /etc/apt/sources.list.d/pve-enterprise.sources && apt-get update && ! test -e "+major.StagingDir)
+
+		tgt.Must("pve1", "uname -r >/etc/kernel/proxmox-boot-pin")
+		requireStage(t, tgt, major.Installed) // a pin does not replace the reboot
+		tgt.Must("pve1", "rm /run/lxcfs.pid") // the only sign of the old boot
+		requireStage(t, tgt, major.New)
+		tgt.Must("pve1", "mkdir -p /var/lib/pxrun; echo kernels $(uname -r) >"+kernel.StayNote)
+		requireStage(t, tgt, major.Installed)
+		tgt.Must("pve1", "mv "+kernel.StayNote+" "+kernel.FallbackNote)
+		requireStage(t, tgt, major.Installed)
 	})
 }
 

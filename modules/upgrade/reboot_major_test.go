@@ -3,8 +3,10 @@ package upgrade
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,5 +34,17 @@ func TestUpgradedVerdictsNeedProof(t *testing.T) {
 		verdicts := upgradedVerdicts(frame.Of(map[string]frame.Answer{checkLXCFS: {Text: []byte(maps)}}))
 		require.False(t, verdicts[0].OK, "the release was not read")
 		require.Equal(t, ok, verdicts[1].OK, maps)
+	}
+}
+
+func TestAPinnedKernelReplacesTheExpectedOne(t *testing.T) {
+	sent := frame.Answer{Text: []byte("# " + sentFile + "\nrun r\nboot_id before\nkernel 6.8\nexpect 7.0\nat 1\n")}
+	for build, ok := range map[string]bool{"6.8\n": false, "6.8\npinned\n": true} {
+		var f gates.Facts
+		f.States = []pve.NodeState{{}}
+		f.Own = frame.Of(map[string]frame.Answer{"sent": sent, "kernel_build": {Text: []byte(build)}})
+		v, known := kernelOf(f, "r")
+		require.True(t, known)
+		require.Equal(t, ok, v.OK, build)
 	}
 }

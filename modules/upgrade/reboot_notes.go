@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/fallback"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -102,7 +103,7 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 	switch {
 	case s.BootID == sent.BootID:
 		v.OK, v.Saw = false, "this run requested a reboot, but the node has not rebooted"
-	case sent.Expect != "" && s.Kernel != sent.Expect:
+	case sent.Expect != "" && s.Kernel != sent.Expect && !major.RunsPinnedKernel(f.Own):
 		v.OK, v.Fix = false, bootLoaderHelp
 	}
 	return v, true

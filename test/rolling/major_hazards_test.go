@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/lab"
 )
 
@@ -83,6 +84,22 @@ var majorHazards = []majorCase{
 	{
 		name: "hazard container-systemd is refused", tier: scenarioTier, shape: eights(2),
 		what: strikes(lab.Fault{Kind: "container-systemd", Target: "pve1", Value: "201"}), code: refused, says: []string{"container:cgroup:201"}, early: true,
+	},
+	{
+		name: "hazard late old container is not drained", tier: scenarioTier, shape: eights(2, deciding("container:cgroup:201")),
+		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "container-systemd", Target: "pve2", Value: "201"}) }),
+		code: partly, says: []string{"running container 201"}, stopped: secondUntouched,
+	},
+	{
+		name: "hazard late SSH setting stops the installation", tier: scenarioTier, shape: eights(2),
+		what: when(isOut("pve1"), func(m *mix) {
+			m.holds("pve1", "echo 'Include ol*' >>/root/.ssh/config; echo HostKeyAlgorithms +ssh-dss >/root/.ssh/old")
+		}),
+		code: partly, says: []string{"/root/.ssh/old:1"},
+		stopped: func(m *mix) {
+			inStage(major.Old)(m)
+			m.holds("pve1", "rm /root/.ssh/old")
+		},
 	},
 
 	// What nobody can foresee costs no second node.

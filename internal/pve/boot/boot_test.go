@@ -143,3 +143,10 @@ func FuzzState(f *testing.F) {
 		}
 	})
 }
+
+func TestDriverWithoutDKMSIsNotedBeforeANewKernel(t *testing.T) {
+	s := State{system: parseFacts("unmanaged nvidia\n")}
+	require.Equal(t, "note drivers", brief(s.surveyDrivers()))
+	require.Equal(t, "note drivers", brief(s.foreseeDrivers(Ahead{Kernel: true})))
+	require.Empty(t, s.foreseeDrivers(Ahead{}))
+}

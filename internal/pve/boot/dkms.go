@@ -53,7 +53,17 @@ func parseDrivers(text string) []driver {
 	return all
 }
 
-func (s State) surveyDrivers() (f findings) {
+// unmanagedDrivers warns of loaded modules that come neither with the kernel nor from DKMS.
+func (s State) unmanagedDrivers() (f findings) {
+	if s.system.has("unmanaged") {
+		f.add(major.Note, "drivers", "the new kernel will lack these loaded drivers, which were built without DKMS: "+list(s.system["unmanaged"]),
+			"install the drivers with DKMS, or build them again for the new kernel")
+	}
+	return f
+}
+
+func (s State) surveyDrivers() findings {
+	f := s.unmanagedDrivers()
 	for _, d := range s.drivers {
 		f.add(major.Decision, "dkms:"+d.name, "the DKMS module "+d.name+" "+d.version+" must build for the new kernel, or the upgrade stops half way",
 			"check that this version supports the kernel of Proxmox VE 9, or remove the module")
@@ -125,6 +135,7 @@ func (s State) foreseeDrivers(ahead Ahead) (f findings) {
 	if !s.bootsNewKernel(ahead) {
 		return nil
 	}
+	f = s.unmanagedDrivers()
 	headers := s.missingHeaders(ahead)
 	for _, d := range lists.Filter(s.drivers, s.usesDriver) {
 		name := "dkms:" + d.name + ":missing"

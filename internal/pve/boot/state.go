@@ -60,6 +60,9 @@ func (f facts) last(key string) string {
 const systemScript = `for d in /lib/modules/*/build; do if [ -e "$d/Makefile" ]; then d=${d%/build}; echo "headers ${d##*/}"; fi; done
 for m in aacraid hpsa megaraid_sas smartpqi; do if [ -d /sys/module/$m ]; then echo "raid $m"; fi; done
 for f in /boot/initrd.img-*; do [ -s "$f" ] || echo "empty ${f#/boot/initrd.img-}"; done
+for m in $(awk '$NF ~ /^\(.*O/ && $1 !~ /^(zfs|spl)$/ { print $1 }' /proc/modules 2>/dev/null); do
+	case $(modinfo -n "$m" 2>/dev/null) in ''|*/dkms/*|*/zfs/*) ;; *) echo "unmanaged $m" ;; esac
+done
 if [ -f /etc/crypttab ]; then awk 'NF && $1 !~ /^#/ { print "encrypted", $1 }' /etc/crypttab; fi`
 
 func script(name, text string) frame.Read {

@@ -32,8 +32,10 @@ const initScript = `for f in /etc/pve/lxc/*.conf; do
 	esac
 done; true`
 
+var initsRead = scriptRead("inits", 120, only8+initScript)
+
 var guestReads = surveyReads{
-	scriptRead("inits", 120, only8+initScript),
+	initsRead,
 	grepRead("containers", "-H", `^(\[|(rootfs|features|unprivileged|template|lock):)`, "/etc/pve/lxc/*.conf"),
 	grepRead("machines", "-H", `^(\[|(hostpci[0-9]+|template):)`, "/etc/pve/qemu-server/*.conf"),
 }

@@ -152,6 +152,13 @@ func outranked(e pve.Source, all []pve.Source) bool {
 
 var cephOf8 = lazy.Compile(`(/ceph[-_])(` + strings.Join(releases.CephOn(8, false), "|") + `)`)
 
+// leaveArchives replaces the hosts that serve only releases whose support has ended.
+var leaveArchives = strings.NewReplacer(
+	"://archive.debian.org/", "://deb.debian.org/",
+	"http://archive.proxmox.com/", "http://download.proxmox.com/",
+	"https://archive.proxmox.com/", "http://download.proxmox.com/",
+)
+
 func (c SourceChoices) addressesOf9(e pve.Source) []string {
 	for _, from := range slices.Sorted(maps.Keys(c.Mirrors)) {
 		if e.At(from) {
@@ -163,7 +170,7 @@ func (c SourceChoices) addressesOf9(e pve.Source) []string {
 		if strings.HasSuffix(pve.CanonicalURI(uri), "://security.debian.org") {
 			uri = strings.TrimRight(uri, "/") + "/debian-security"
 		}
-		out = append(out, cephOf8.ReplaceAllString(uri, "${1}"+sharedCeph))
+		out = append(out, cephOf8.ReplaceAllString(leaveArchives.Replace(uri), "${1}"+sharedCeph))
 	}
 	return out
 }

@@ -40,6 +40,12 @@ func TestNewSources(t *testing.T) {
 		"a third party with Debian's layout": {
 			list: "deb http://raid.example/tools bookworm main contrib\n" + mirrorOf8 + freeOf8, want: mirrorOf9 + freeOf9, disabled: 1,
 		},
+		"archives": {
+			list: "deb http://archive.debian.org/debian bookworm main\ndeb http://archive.debian.org/debian-security bookworm-security main\n" +
+				"deb http://archive.proxmox.com/debian/pve bookworm pve-no-subscription\n",
+			want: freeOf9 + "http://deb.debian.org/debian trixie trixie-updates main contrib non-free-firmware\n" +
+				"http://deb.debian.org/debian-security trixie-security main contrib non-free-firmware\n",
+		},
 		"a mirror at any path": {
 			list: "deb http://m.example/os bookworm main contrib\n" + freeOf8, want: "http://m.example/os trixie main contrib\n" + freeOf9,
 		},

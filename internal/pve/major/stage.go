@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/releases"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -28,7 +29,7 @@ const (
 	Torn
 	// Installed has the packages of 9 and still runs a kernel of 8.
 	Installed
-	// New runs 9.
+	// New runs 9, with a kernel of 9 or one that the admin has pinned.
 	New
 )
 
@@ -42,7 +43,16 @@ const firstKernel = "6.14"
 // releasePackages carry the number of the release in their versions.
 var releasePackages = []string{"pve-manager", "proxmox-ve", "qemu-server"}
 
-var kernelBuildRead = frame.Read{Name: "kernel_build", Seconds: 5, Command: `sh -c 'uname -r && { cat /proc/version 2>/dev/null; true; }'`}
+// pinnedScript prints "pinned" if the node is meant to run its kernel, which then counts as one of 9. A pin does not replace
+// the reboot after the installation: until then, lxcfs has the FUSE library of bookworm.
+const pinnedScript = `if grep -qsxF "$(uname -r)" /etc/kernel/proxmox-boot-pin; then
+grep -qsF libfuse3.so.3.14. "/proc/$(cat /run/lxcfs.pid 2>/dev/null)/maps" || echo pinned
+fi`
+
+// kernelBuildRead leaves out pxrun's own pins: after a fallback, the upgrade must not continue to the next node.
+var kernelBuildRead = scriptRead("kernel_build", 5, `uname -r || exit
+cat /proc/version 2>/dev/null
+[ -e `+kernel.FallbackNote+` ] || grep -qs "^kernels.* $(uname -r)" `+kernel.StayNote+` || `+pinnedScript)
 
 var stageReads = append(packages.Select("os", "files", "installed", "interrupted", "jobs"), kernelBuildRead)
 
@@ -101,10 +111,15 @@ func stageOf(answers frame.Answers) (Stage, error) {
 		return Torn, nil
 	case !has9:
 		return Switched, nil
-	case kernelOf8(string(answers.Get(kernelBuildRead.Name).Text)):
+	case kernelOf8(string(answers.Get(kernelBuildRead.Name).Text)) && !RunsPinnedKernel(answers):
 		return Installed, nil
 	}
 	return New, nil
+}
+
+// RunsPinnedKernel reports whether the answers to StageReads show a node that has booted the kernel which its admin pinned.
+func RunsPinnedKernel(answers frame.Answers) bool {
+	return strings.Contains(string(answers.Get(kernelBuildRead.Name).Text), "\npinned")
 }
 
 // kernelOf8 reads the output of kernelBuildRead. Both releases have a 6.14: that of 8 is marked as a backport, or at least names

@@ -39,6 +39,7 @@ func TestStages(t *testing.T) {
 		"new libc, old sources":     {[]string{"installed", packagesOf8 + "libc6 2.41-12 installed\n"}, Torn},
 		"only Debian is new":        {nine("installed", packagesOf8), Torn},
 		"old kernel":                {nine(), Installed},
+		"pinned old kernel":         {nine("kernel_build", "6.8.12-15-pve\nLinux\npinned\n"), New},
 		"backported 6.14":           {nine("kernel_build", "6.14.8-2-bpo12-pve\n"), Installed},
 		"early 6.14 of 8":           {nine("kernel_build", "6.14.0-2-pve\nLinux version 6.14.0-2-pve (gcc (Debian 12.2.0-14) 12.2.0"), Installed},
 		"6.14 of 9":                 {nine("kernel_build", "6.14.8-2-pve\nLinux version 6.14.8-2-pve (gcc (Debian 14.2.0-19) 14.2.0"), New},

@@ -16,7 +16,7 @@ for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo interrupted;
 { dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n'; echo "exit $?"; } | grep -E '^(exit|half-|unpacked|triggers-|installed pve-manager )'
 [ -e `+SourcesBackup+` ] || exit 0
 echo "kernel $(uname -r) $(cat /proc/version)"
-if [ -s /etc/kernel/proxmox-boot-pin ]; then echo pinned; fi
+`+pinnedScript+`
 [ -e `+switchedFile+` ] || exit 0
 echo switched
 if `+listPackages+` | grep -qvxFf `+switchedFile+`; then echo begun; fi`)}
