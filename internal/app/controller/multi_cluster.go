@@ -1,18 +1,25 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/drift"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/changelog"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/sourcegraph/conc/pool"
 )
 
-// A command for several clusters is split into one Part per cluster. This file has what all such commands share: the
-// part, its exit code, and reading all clusters in parallel. PlanMany and ApplyMany build on it.
+// A command for several clusters has one Part per cluster, with that cluster's request, plan and result. The user sees all plans
+// together (PlanMany) and approves them with one answer (AskToApproveMany), before ApplyMany runs them.
 
 // Part holds the request, plan and result for one cluster of a command that works on several clusters.
 type Part struct {
@@ -166,4 +173,170 @@ func (c *Controller) DriftMany(ctx context.Context, parts []*Part, undeclared bo
 		p.Drift, err = one.DriftOfOne(ctx, p.Request, undeclared, NewInterrupts())
 		return err
 	})
+}
+
+// PlanMany plans the clusters in parallel and shows a combined plan. The problem of a single cluster is stored in its
+// part, not returned.
+func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
+	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
+	changelogs := changelog.NewReader(changelogTimeout)
+	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) error { return one.planPart(ctx, p, changelogs) })
+	if err != nil {
+		return err
+	}
+	holdLaterWaves(parts)
+	if v, ok := c.View.(ManyView); ok {
+		err = v.Plans(parts)
+	}
+	if err == nil && slices.ContainsFunc(parts, func(p *Part) bool { return p.Request.Changelogs }) {
+		return c.showChangelogs(changelogs)
+	}
+	return err
+}
+
+// planPart plans one cluster, and stores the plan in p.
+func (c *Controller) planPart(ctx context.Context, p *Part, changelogs *changelog.Reader) (err error) {
+	whileConnected := func(s *session, plan *engine.Plan) (err error) {
+		if s.book.Cluster != nil {
+			p.Nodes = s.book.Cluster.Nodes
+		}
+		if p.Request.Changelogs {
+			changelogs.Read(ctx, UpdatesOf(plan), s.net.Conn)
+		}
+		p.saved, err = s.saveInMemory(plan) // a saved plan without a file, which binds the cluster's run
+		return err
+	}
+	p.Request.inCombinedPlan = true
+	p.Plan, err = c.planAndSave(ctx, p.Request, NewInterrupts(), whileConnected)
+	return err
+}
+
+// holdLaterWaves holds back each cluster that follows a wave with a failed or refused plan.
+func holdLaterWaves(parts []*Part) {
+	for _, p := range parts {
+		if p.Plan != nil && p.Plan.Empty() { // nothing to hold
+			continue
+		}
+		failedEarlier := func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }
+		if i := slices.IndexFunc(parts, failedEarlier); i >= 0 {
+			p.WhyNotRun = cmp.Or(p.WhyNotRun, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
+		}
+	}
+}
+
+// AskToApproveMany asks for one approval of all plans from PlanMany, unless there is nothing to do. Apply then follows each
+// part's plan without asking again.
+func (c *Controller) AskToApproveMany(ctx context.Context, parts []*Part) error {
+	if slices.ContainsFunc(parts, (*Part).needsApproval) {
+		if c.Prompter == nil {
+			return errNoApproval
+		}
+		if err := c.View.Suspend(func() error { return c.Prompter.ApprovePlan(ctx) }); err != nil {
+			return err
+		}
+	}
+	for _, p := range parts {
+		if p.PlansAtStart || p.hasApplicablePlan() {
+			p.Request.combinedPlanApproved, p.Request.Saved = true, p.saved
+		}
+	}
+	return nil
+}
+
+// needsApproval reports whether a person must approve the part: it has changes now (Ready), or it will be planned and
+// run later by the same command (PlansAtStart).
+func (p *Part) needsApproval() bool { return (p.Ready() || p.PlansAtStart) && !p.Request.AutoApprove }
+
+var errNoApproval = Invalid("no terminal to ask for approval.\nUse --auto-approve")
+
+// ApplyMany plans the clusters, asks once, and applies each plan in an ordinary run, wave by wave. After a failure, an
+// incident or an interrupt no further cluster begins.
+func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
+	if !parts[0].Request.AutoApprove && c.Prompter == nil {
+		return errNoApproval
+	}
+	if err := c.PlanManyToApply(ctx, parts, signals); err != nil {
+		return err
+	}
+	if err := c.AskToApproveMany(ctx, parts); err != nil {
+		return err
+	}
+	incidents, err := c.newIncidentGate(ctx, parts)
+	if err != nil {
+		return err
+	}
+	defer incidents.close()
+	fan := signals.Fan()
+	defer fan.Close()
+	runner := &waveRunner{controller: c, incidents: incidents, fan: fan}
+	todo := lists.Filter(parts, (*Part).shouldRun)
+	for len(todo) > 0 {
+		wave := lists.Filter(todo, func(p *Part) bool { return p.Wave == todo[0].Wave })
+		todo = todo[len(wave):] // the parts are sorted by wave
+		runner.applyWave(ctx, wave)
+	}
+	return c.Outcome(parts)
+}
+
+// waveRunner has the state that the runs of one ApplyMany share.
+type waveRunner struct {
+	controller *Controller
+	incidents  *incidentGate // holds a cluster back if an updated cluster has an incident
+	fan        *Fan          // passes interrupts on to every run
+	failed     atomic.Bool   // a cluster has failed or was held, so no further cluster begins
+}
+
+// applyWave applies the clusters of one wave, up to AtOnce at a time, and waits for all of them.
+func (w *waveRunner) applyWave(ctx context.Context, wave []*Part) {
+	atOnce := min(max(wave[0].AtOnce, 1), len(wave))
+	controllerFor := w.controller.For // its output lines name the cluster
+	if atOnce == 1 {
+		controllerFor = w.controller.Alone // it has the terminal to itself
+	}
+	running := pool.New().WithMaxGoroutines(atOnce)
+	for _, p := range wave {
+		running.Go(func() { w.applyCluster(ctx, p, controllerFor) })
+	}
+	running.Wait()
+}
+
+// applyCluster applies the plan of one cluster if it may still begin, and stores the outcome in p.
+func (w *waveRunner) applyCluster(ctx context.Context, p *Part, controllerFor func(cluster string) *Controller) {
+	if w.failed.Load() || w.fan.Interrupted() || ctx.Err() != nil {
+		return
+	}
+	if reason := w.incidents.checkCanStart(ctx, p.Request.Cluster); reason != "" {
+		p.Err = Fail(engine.ExitRefused, errors.New("held: "+reason))
+		w.failed.Store(true)
+		return
+	}
+	p.Err = w.fan.Run(ctx, func(ctx context.Context, own *Interrupts) (err error) {
+		p.Run, err = controllerFor(p.Request.Cluster).Apply(ctx, p.Request, own)
+		return err
+	})
+	p.Began = true
+	if p.Err != nil {
+		w.failed.Store(true)
+		return
+	}
+	w.incidents.recordUpdated(ctx, p)
+}
+
+// Outcome shows the closing table, and returns the error that ends the command. It is not nil if a cluster is left to do.
+func (c *Controller) Outcome(parts []*Part) error {
+	if v, ok := c.View.(ManyView); ok {
+		if err := v.Outcome(parts); err != nil {
+			c.View.Warn(err.Error()) // the exit status describes the clusters
+		}
+	}
+	code := Worst(parts)
+	someChanged := slices.ContainsFunc(parts, func(p *Part) bool { return p.Began && p.Err == nil && p.Plan != nil && !p.Plan.Empty() })
+	meansNothingChanged := slices.Contains([]int{engine.ExitFailed, engine.ExitInvalid, engine.ExitRefused, engine.ExitUnreachable}, code)
+	switch {
+	case code == engine.ExitDone && slices.ContainsFunc(parts, (*Part).Ready):
+		code = engine.ExitInterrupted // nothing has failed, yet a plan was not applied: an interrupt came between two runs
+	case someChanged && meansNothingChanged:
+		code = engine.ExitPartly
+	}
+	return Exit(code)
 }

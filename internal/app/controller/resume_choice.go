@@ -3,16 +3,28 @@ package controller
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/offline"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // This file decides which run `pxrun resume` continues. A parameter named word is the command's argument: a run ID, a
 // part of one, "last", or "". Without an argument, the only unfinished run is chosen. Among several, the user chooses,
 // or --auto-approve takes the newest.
+//
+// Users often apply a runbook again instead of resuming. A later run that has succeeded with at least the same tasks and hosts
+// replaces the failed one, whose resume would only repeat old work. mayReplace checks the metadata, and only then are the
+// journals loaded for coversWork.
 
 // fetchAndChooseRun selects the run to resume. Unless word names a local run, it first fetches the records from the site's
 // nodes.
@@ -122,4 +134,301 @@ func (c *Controller) refuseBesideNewerRun(chosen journal.Info, runs []journal.In
 		}
 	}
 	return nil
+}
+
+// unfinishedRuns lists the runs that `pxrun resume` offers. Users often repeat a failed command, so it lists at most one
+// run for each command line:
+//
+//  1. A run that was followed by a successful one is not listed.
+//  2. Of the others, the newest is listed.
+//  3. But if that one failed before it changed anything, an older run that got further takes its place.
+func unfinishedRuns(newestFirst []journal.Info) []journal.Info {
+	var unfinished, succeeded []journal.Info
+	for _, r := range newestFirst {
+		if r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r) {
+			continue // it has nothing to resume
+		}
+		if hasSucceeded(r.Meta) {
+			succeeded = append(succeeded, r)
+			continue
+		}
+		sameCommand := func(other journal.Info) bool { return sameInvocation(r.Meta, other.Meta) }
+		if slices.ContainsFunc(succeeded, sameCommand) {
+			continue
+		}
+		newer := slices.IndexFunc(unfinished, sameCommand)
+		if newer < 0 {
+			unfinished = append(unfinished, r)
+		} else if failedWithoutChange(unfinished[newer]) && !failedWithoutChange(r) {
+			unfinished[newer] = r
+		}
+	}
+	return unfinished
+}
+
+// warnOfUnfinishedRun names the run that the user may want to resume instead. Unreadable records do not stop a new run.
+func (s *session) warnOfUnfinishedRun() {
+	if s.past != nil || s.urgent || s.req.Rehearsal || s.req.unattended() || s.req.combinedPlanApproved {
+		return
+	}
+	store, err := s.c.Store()
+	if err != nil {
+		return
+	}
+	this, _ := s.newRunMeta()
+	runs, _ := store.List()
+	for _, run := range unfinishedRuns(runs) {
+		if sameProgram(this, run.Meta) && ReplacedBy(store, run.Meta) == "" {
+			s.c.View.Warn(fmt.Sprintf("an earlier run of %s is unfinished, and a new run may repeat its commands.\n"+
+				"To continue it instead: pxrun resume %s%s", run.Runbook, run.ID, s.c.Flags))
+			return
+		}
+	}
+}
+
+// failedWithoutChange is for runs that have not succeeded. A cancellation or the end of a window (Deferred) is no failure.
+func failedWithoutChange(r journal.Info) bool {
+	return r.Ended != nil && r.Ended.Changes == 0 && r.Ended.Status != event.Cancelled && r.Ended.Status != event.Deferred
+}
+
+// endedBeforeFirstTask reports whether a run was refused, was not approved, or could not be planned.
+func endedBeforeFirstTask(r journal.Info) bool {
+	if r.State != journal.Over || r.Ended == nil {
+		return false
+	}
+	started := r.Ended.Began || r.Waited || r.Ended.Changes != 0 // Waited: it was approved, and waited for its window or the lease
+	return !started && !isSuccess(r.Ended.Status) && r.Ended.Status != event.Deferred
+}
+
+func sameInvocation(a, b journal.Meta) bool {
+	return sameSite(a, b) && a.Runbook == b.Runbook && a.Cluster == b.Cluster && slices.Equal(a.Arguments, b.Arguments) &&
+		slices.Equal(a.Limit, b.Limit) && slices.Equal(a.Tags, b.Tags) && slices.Equal(a.SkipTags, b.SkipTags) &&
+		slices.Equal(a.Only, b.Only)
+}
+
+// sameSite reports whether two runs connected to the same machines in the same way.
+func sameSite(a, b journal.Meta) bool {
+	return a.Lab == b.Lab && slices.Equal(a.Files, b.Files) && slices.Equal(a.VarFiles, b.VarFiles) && maps.Equal(a.Vars, b.Vars)
+}
+
+func isSuccess(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }
+
+// explainNoUnfinishedRun returns the error for a resume that has no run to choose from.
+func (c *Controller) explainNoUnfinishedRun(store *journal.Store, runs []journal.Info) error {
+	if running, found := lists.Find(runs, func(r journal.Info) bool { return r.State == journal.Running }); found {
+		return Invalid("there is no run to resume: run %s is still running.\nSee: pxrun runs follow %[1]s%s", running.ID, c.Flags)
+	}
+	if _, err := store.Find("last"); err != nil {
+		return Invalid("there is no run to resume: %w", err)
+	}
+	return nothingToResume(runs)
+}
+
+// nothingToResume returns the error for a resume without a candidate. It lists the newest runs that stopped before
+// their first task, which the user may have meant.
+func nothingToResume(runs []journal.Info) error {
+	unstarted := lists.Filter(runs, endedBeforeFirstTask)
+	switch {
+	case len(unstarted) > 0:
+		return Invalid("there is no run to resume: these runs stopped before their first task and changed nothing:%s\n"+
+			"Apply again, or specify a run: pxrun resume %s", listFirstRuns(unstarted), unstarted[0].ID)
+	case slices.ContainsFunc(runs, rolledBack):
+		return Invalid("there is no run to resume; every run has succeeded, or was rolled back.\nSee: pxrun runs")
+	case slices.ContainsFunc(runs, func(r journal.Info) bool { return !hasSucceeded(r.Meta) }):
+		return Invalid("there is no run to resume; every run has succeeded, or was replaced by a later run.\nSee: pxrun runs")
+	}
+	return Invalid("there is no run to resume; every run has succeeded.\nSee: pxrun runs")
+}
+
+func listFirstRuns(runs []journal.Info) string {
+	const most = 3
+	var text strings.Builder
+	for _, r := range runs[:min(len(runs), most)] {
+		fmt.Fprintf(&text, "\n  %s  %s  %s  %s", r.ID, r.Created.Local().Format(time.DateTime), r.Runbook, r.Status())
+	}
+	if len(runs) > most {
+		fmt.Fprintf(&text, "\n  and %d more", len(runs)-most)
+	}
+	return text.String()
+}
+
+func hasSucceeded(m journal.Meta) bool { return m.Ended != nil && isSuccess(m.Ended.Status) }
+
+// ReplacedBy returns the ID of a later, successful run that has done the work of an unfinished run; "" if there is none.
+func ReplacedBy(store *journal.Store, run journal.Meta) string {
+	ids, err := store.IDs()
+	if err != nil || hasSucceeded(run) {
+		return ""
+	}
+	var old *journal.Record
+	for _, id := range lists.Filter(ids, func(id string) bool { return id > run.ID }) {
+		info, err := store.Info(id)
+		if err != nil || !mayReplace(info.Meta, run) {
+			continue
+		}
+		if old == nil {
+			if old, err = store.Load(run.ID); err != nil {
+				return "" // a resume reports the unreadable journal
+			}
+		}
+		if later, err := store.Load(id); err == nil && coversWork(later, old) {
+			return id
+		}
+	}
+	return ""
+}
+
+func (c *Controller) refuseReplaced(store *journal.Store, run journal.Meta) error {
+	later := ReplacedBy(store, run)
+	if later == "" {
+		return nil
+	}
+	return Invalid("run %s cannot be resumed: the later run %s of %s has succeeded on the same hosts.\n"+
+		"To repeat the work, start a new run. To list the remaining temporary changes: pxrun release%s", run.ID, later, run.Runbook, c.Flags)
+}
+
+// mayReplace reports whether later is a successful run of the same runbook that selected at least the tasks of old.
+func mayReplace(later, old journal.Meta) bool {
+	if !hasSucceeded(later) || !later.Created.After(old.Created) || !sameProgram(later, old) {
+		return false
+	}
+	return selectsAll(later.Tags, old.Tags) && selectsAll(later.Only, old.Only) && containsAll(old.SkipTags, later.SkipTags)
+}
+
+// sameProgram reports whether the later run a used the same runbook or script of the same site as the old run b.
+func sameProgram(a, b journal.Meta) bool {
+	if a.Command != b.Command || a.Runbook != b.Runbook || !sameMachines(a, b) {
+		return false
+	}
+	scriptA, scriptB := a.Extra[extraScript], b.Extra[extraScript]
+	if scriptA != scriptB && scriptA != "" && scriptB != "" { // a record from the nodes may lack the path
+		return false
+	}
+	sameFiles := includesSiteFiles(a.Files, b.Files) || includesSiteFiles(b.Files, a.Files)
+	// a needs all variable files of b, because such a file may give the same host names other addresses.
+	return sameFiles && containsAll(a.VarFiles, b.VarFiles)
+}
+
+// includesSiteFiles reports whether each file of part is in all, by itself or through its folder.
+func includesSiteFiles(all, part []string) bool {
+	for _, file := range part {
+		if !shareFiles(all, []string{file}) {
+			return false
+		}
+	}
+	return true
+}
+
+// selectsAll reports whether a selection includes another one. An empty selection means everything.
+func selectsAll(later, old []string) bool {
+	return len(later) == 0 || (len(old) > 0 && containsAll(later, old))
+}
+
+func containsAll(all, part []string) bool { return len(except(part, all)) == 0 }
+
+func except(all, unwanted []string) []string {
+	sorted := slices.Sorted(slices.Values(unwanted))
+	return lists.Filter(all, func(item string) bool {
+		_, found := slices.BinarySearch(sorted, item)
+		return !found
+	})
+}
+
+// coversWork reports whether a later run of the same runbook did all the work of an old, unfinished run, so that the old
+// run need not be resumed. The later run must have ended after the old run's last event, and have covered its hosts.
+//
+// Their inputs (--var and --arg) may differ in how the work is done, such as a longer timeout, but not in which work is
+// done, such as another node. For a built-in runbook, pxrun knows which arguments select work. For the site's own
+// runbooks it must guess from the values, so it also compares the tasks.
+func coversWork(later, old *journal.Record) bool {
+	if later.Ended == nil || later.Ended.At.Before(old.History.Last) {
+		return false
+	}
+	hosts := hostsOfRun(later)
+	if !containsAll(hosts, hostsOfRun(old)) {
+		return false
+	}
+	before, after := inputsOfRun(old.Meta), inputsOfRun(later.Meta)
+	if maps.Equal(before, after) || old.Runbook == rollbacks.UpgradeRunbook { // the latest upgrade of a node counts
+		return true
+	}
+	if runbooks.IsBuiltIn(old.Runbook) {
+		return !selectsOtherBuiltInWork(old.Runbook, before, after)
+	}
+	return !changedInputNamesMachine(before, after, hosts) && containsAll(tasksOfRun(later), tasksOfRun(old))
+}
+
+// selectingArguments choose the work of a built-in runbook. Its other arguments only say how the work is done.
+var selectingArguments = []string{
+	"abandon", "again", "except", "forget", "from", "hold", "kernel_only", "node", "only", "packages", "pools",
+	"reboot", "run", "runbook", "skip", "start", "stop_after", "storage", "storages", "tags", "to",
+}
+
+func selectsOtherBuiltInWork(runbook string, before, after map[string]string) bool {
+	differs := func(name string) bool { return before[name] != after[name] }
+	// In a recovery, "guests" lists the guests to recover. Elsewhere it only says how a drain treats them.
+	if strings.HasPrefix(runbook, "recover") && differs("guests") {
+		return true
+	}
+	return slices.ContainsFunc(selectingArguments, differs)
+}
+
+// changedInputNamesMachine reports whether the old or the new value of a changed input names a host or a guest.
+func changedInputNamesMachine(before, after map[string]string, hosts []string) bool {
+	for _, inputs := range []map[string]string{before, after} {
+		for name, value := range inputs {
+			if before[name] != after[name] && namesMachine(value, hosts) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+const lowestGuestID = 100
+
+// namesMachine reports whether a value, or an item of it, is a host's name or could be a guest's ID.
+func namesMachine(value string, hosts []string) bool {
+	items := strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(`[]{}",:= `, r) })
+	return slices.ContainsFunc(items, func(item string) bool {
+		id, err := strconv.Atoi(item)
+		couldBeGuestID := err == nil && id >= lowestGuestID
+		return slices.Contains(hosts, item) || couldBeGuestID
+	})
+}
+
+// hostsOfRun lists the hosts that a run was started for or that its tasks have read (Looked). It omits those that were
+// skipped, because of --limit or because they were off.
+func hostsOfRun(run *journal.Record) []string {
+	hosts := slices.Concat(run.History.Hosts, run.History.Looked)
+	if len(run.Limit) > 0 {
+		hosts = lists.Filter(hosts, func(host string) bool { return slices.Contains(run.Limit, host) })
+	}
+	return except(hosts, lists.Map(run.History.Summary.Offline, func(n offline.Skipped) string { return n.Node }))
+}
+
+// tasksOfRun has an entry for each host of each task that was planned or started.
+func tasksOfRun(run *journal.Record) (tasks []string) {
+	for _, e := range run.Events {
+		if started, ok := e.Body.(event.StepStarted); ok {
+			tasks = append(tasks, lists.Map(started.Hosts, func(host string) string { return e.Step + " " + host })...)
+		}
+	}
+	return tasks
+}
+
+// inputsOfRun returns the variables and arguments of the command line, by name. An argument without "=" is both key and value.
+func inputsOfRun(m journal.Meta) map[string]string {
+	inputs := map[string]string{}
+	for name, value := range m.Vars {
+		inputs[flagVar+name] = value
+	}
+	for _, argument := range m.Arguments {
+		name, value, named := strings.Cut(argument, "=")
+		if !named {
+			value = argument
+		}
+		inputs[strings.TrimSpace(name)] = value
+	}
+	return inputs
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -12,6 +13,8 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
@@ -19,6 +22,8 @@ import (
 // A doubt is finished work of which a resume cannot tell whether it must run again, for example a command whose input
 // has changed since. Planning then fails with a *resume.DoubtError. The controller discards that attempt, asks the user
 // to continue or to start over, and tries again with the answer. Without a terminal, --on-doubt gives the answer.
+//
+// The old and the new value of a resume.Item come from hosts, and may contain secrets.
 
 // resumeOrAsk continues a run, with a copy of the session for each attempt. typed is the request as the user gave it, whereas
 // s.req also has the settings that the journal recorded for the run.
@@ -125,4 +130,144 @@ func (s *session) discardOnDoubt(err error) error {
 	}
 	s.run.DiscardAttempt()
 	return Fail(engine.ExitRefused, &resume.DoubtError{Doubts: s.maskItems(question.Doubts)})
+}
+
+// addAnswers plans the resume with each choice, in attempts that show nothing and are discarded.
+func (s *session) addAnswers(ctx context.Context, question *resume.DoubtError, store *journal.Store, run journal.Info, signals *Interrupts) error {
+	quiet := *s.c
+	quiet.View = SilentView()
+	question.Run = run.ID
+	for _, choice := range []resume.Choice{resume.ChoiceContinue, resume.ChoiceStartOver} {
+		trial := *s
+		trial.c = &quiet
+		trial.req.OnDoubt = choice
+		trial.req.AutoApprove = false // which would mark more of a script's plan as conditional
+		trial.answer = &resume.Answer{Choice: choice, Runs: map[string][]string{}, Repeats: map[string][]string{}}
+		err := closeSession(&trial, trial.attemptResume(ctx, store, run, signals))
+		if ExitCode(err) == engine.ExitInterrupted || errors.Is(err, errOutdated) {
+			return err
+		}
+		if err != nil {
+			trial.answer.Refusal = s.c.Secrets.Redact(err.Error())
+		}
+		question.Answers = append(question.Answers, *trial.answer)
+	}
+	return nil
+}
+
+// planAnswer fills in s.answer. It fails if the resume would be refused.
+func (s *session) planAnswer(ctx context.Context) error {
+	stepwise := s.req.Script.Stepwise // such a script starts even if its plan is blocked
+	s.req.Script.Stepwise = false     // or the preview would really sleep
+	plan, err := s.planWithObligations(ctx)
+	if err != nil {
+		return err
+	}
+	blocked := plan.Blocked()
+	if blocked != nil && !stepwise {
+		return blocked
+	}
+	s.answer.Incomplete = blocked != nil || len(plan.Incomplete) > 0
+	s.listWork(plan)
+	return nil
+}
+
+// listWork adds the plan's tasks to s.answer, and the commands or other changes of those that run again.
+func (s *session) listWork(plan *engine.Plan) {
+	type call struct{ name, host string }
+	changeOf := map[call]string{}
+	for _, task := range plan.Tasks {
+		if task.Deferred != "" {
+			task.Hosts = lists.Map(task.On, func(host string) engine.HostPlan { return engine.HostPlan{Host: host, Deferred: task.Deferred} })
+		}
+		for _, h := range task.Hosts {
+			name := strings.TrimPrefix(task.Step, plan.Runbook+"/")
+			if h.Item != "" {
+				name += "[" + h.Item + "]"
+			}
+			if len(h.Changes) == 1 {
+				change := cmp.Or(h.Changes[0].Shown, h.Changes[0].Summary)
+				changeOf[call{name, h.Host}] = " (" + change + ")"
+				if plan.Script { // its tasks are only numbered
+					name = change
+				}
+			}
+			if h.Deferred != "" || h.Condition != "" {
+				s.addWork(s.answer.Runs, h.Host, name+" (if needed)")
+			} else if len(h.Changes) > 0 {
+				s.addWork(s.answer.Runs, h.Host, name)
+			}
+		}
+	}
+	for _, item := range plan.Resume {
+		if item.Action == resume.StartOver {
+			s.addWork(s.answer.Repeats, item.Host, item.Work+changeOf[call{item.Work, item.Host}])
+		}
+	}
+}
+
+func (s *session) addWork(byHost map[string][]string, host, work string) {
+	byHost[host] = append(byHost[host], s.shortenItem(resume.Item{Work: work}).Work)
+}
+
+// refuseDoubts returns the error for doubts about which nobody could be asked. It gives a command for each choice. These
+// repeat the flags that the user has typed, since the refused attempt has recorded none.
+func (s *session) refuseDoubts(id string, typed Request, cause error) error {
+	site := Request{Files: s.req.Files, Lab: s.req.Lab, VarFiles: typed.VarFiles, Vars: typed.Vars}
+	arguments := lists.Map(typed.Arguments, func(argument string) string {
+		if s.req.Script.File != "" || s.sensitiveArgument(argument) {
+			return assignedName(argument) + "=..."
+		}
+		return argument
+	})
+	flags := s.c.CommandFlags(site) + remedy.Flags("--arg", arguments) + remedy.Flags("--accept", typed.Accept) + typed.Place.Flags(false)
+	if typed.Script.File != "" {
+		flags += remedy.Flags("--script", []string{typed.Script.File})
+	}
+	if typed.AutoApprove && !typed.unattended() {
+		flags += " --auto-approve"
+	}
+	if typed.AcceptChanges {
+		flags += " --accept-changes"
+	}
+	commands := lists.Map(QuestionOf(cause).Choices(), func(choice resume.Choice) string {
+		return fmt.Sprintf("\npxrun resume %s --on-doubt=%s%s", id, choice, flags)
+	})
+	return Fail(engine.ExitRefused, fmt.Errorf("%w. Nothing was changed.%s", cause, strings.Join(commands, "")))
+}
+
+// showResume reports the decisions of a resume where no plan shows them.
+func (s *session) showResume(items []resume.Item) error {
+	if len(items) == 0 || s.c.ShowResume == nil {
+		return nil
+	}
+	return s.c.ShowResume(s.maskItems(items))
+}
+
+// maskItems returns the items without secrets.
+func (s *session) maskItems(items []resume.Item) []resume.Item {
+	return lists.Map(items, func(item resume.Item) resume.Item {
+		item.Work = s.c.Secrets.Redact(item.Work)
+		item.Retried = s.c.Secrets.Redact(item.Retried)
+		item.Old = s.maskAnswer(item.Old)
+		item.New = s.maskAnswer(item.New)
+		return item
+	})
+}
+
+// maskAnswer hides the known secrets in a host's output, and the lines that look like secrets. It borrows the masking of
+// the old side of a diff, and adapts the placeholder's wording.
+func (s *session) maskAnswer(text string) string {
+	shown, _ := secret.Shown(s.c.Secrets.WithholdOld(text, "")).(string)
+	return s.c.Secrets.Redact(strings.ReplaceAll(shown, " old text withheld:", " withheld:"))
+}
+
+// shortenItem masks a decision of a resume, and then cuts its values, which can be whole files.
+func (s *session) shortenItem(item resume.Item) resume.Item {
+	mask := func(text string) string { return s.c.Secrets.RedactCommand(s.c.Secrets.Redact(text)) }
+	before, now := mask(s.maskAnswer(item.Old)), mask(s.maskAnswer(item.New))
+	item.Work = strings.ReplaceAll(resume.Excerpt(mask(item.Work), ""), "\n", " ")
+	item.Old = resume.Excerpt(before, now)
+	item.New = resume.Excerpt(now, before)
+	return item
 }

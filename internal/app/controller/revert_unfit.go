@@ -2,23 +2,37 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
-
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/internal/pve/function"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/modules/upgrade"
 )
 
-// `pxrun release` runs pending undos, which move guests back to drained nodes. It first checks each node. A node is
-// unfit if its package installation is unfinished, or if its API or tools are broken. The undos of an unfit node stay
-// pending, except for those that the failed check permits, such as starting the guests that were stopped on the node.
+// `pxrun release` checks each drained node before guests return to it. A node is unfit if its package installation is unfinished,
+// if its functions (its API and tools such as qm) are broken, or if it has a hazard: a new fault that endangers guests. Its undos
+// stay pending, except for those that the failed check permits, such as starting the guests that were stopped on it. A check that
+// passes returns an empty unfitNode.
+//
+// If a node does not answer, only the journals' events, in the order of time, can tell how far its upgrade has come. An
+// installation is unfinished until apt succeeds (a major upgrade: until the reboot), and untested until the node returns to
+// service.
 
 // unfitNode is a node to which no guest may return. The checks return one without refusals for a fit node.
 type unfitNode struct {
@@ -134,4 +148,214 @@ func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n un
 		command += " --cluster " + host.Cluster
 	}
 	n.refusals[0].Fix = "roll the update back: " + command + s.c.Hint(s.req) + "\nor " + n.refusals[0].Fix
+}
+
+// checkInstallation refuses a half upgraded node. events are those of the runs being reverted, and allowed are the nodes
+// that --allow-unfinished already names.
+func (s *session) checkInstallation(ctx context.Context, node string, events []event.Event, allowed []string) unfitNode {
+	refusal := &module.Refusal{
+		Host: node, Gate: "return " + node + " to service", Want: "no unfinished installation", Look: major.UnfinishedLook,
+		Override: "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), node), ","),
+	}
+	conn, err := s.net.Conn(ctx, node)
+	if err != nil {
+		return checkInstallationInJournals(node, events, refusal)
+	}
+	n := unfitNode{refusals: module.Refusals{refusal}}
+	installation, err := upgrade.Unfinished(ctx, conn)
+	refusal.Saw, refusal.Fix = installation.String(), installation.Remedy()
+	finished := refusal.Saw == ""
+	switch {
+	case err != nil:
+		refusal.Saw = "cannot read the node's packages: " + err.Error()
+	case finished:
+		return unfitNode{}
+	case installation.Stage == major.Old: // guests may start, since the node does not yet mix two major versions
+		n.permits = startsGuest
+	}
+	return n
+}
+
+// checkInstallationInJournals judges a node that does not respond, and completes refusal if the node is unfit. Such a
+// node cannot be skipped, because guests would return to it as soon as it is back.
+func checkInstallationInJournals(node string, events []event.Event, refusal *module.Refusal) unfitNode {
+	if run := findUnfinishedInstall(events, node); run != "" {
+		refusal.Saw = "the node is not responding, and its package installation in run " + run + " may not have finished"
+		adviseResumeWhenOnline(refusal, run)
+		return unfitNode{refusals: module.Refusals{refusal}}
+	}
+	if run := findUntestedInstall(events, node); run != "" {
+		refusal.Saw = "the node is not responding, so its functions cannot be tested after the update of run " + run
+		refusal.Want = "a node that works with the update"
+		adviseResumeWhenOnline(refusal, run)
+		return unfitNode{refusals: module.Refusals{refusal}, permits: enablesRecovery}
+	}
+	return unfitNode{}
+}
+
+func adviseResumeWhenOnline(refusal *module.Refusal, run string) {
+	refusal.Look = "pxrun runs show " + run
+	refusal.Fix = "bring the node back online, then: pxrun resume " + run
+}
+
+// enablesRecovery selects the undos after which Ceph and HA recover from the loss of a node.
+func enablesRecovery(p event.Pending) bool {
+	return p.ID == p.Subject()+"/noout" || strings.HasPrefix(p.ID, p.Subject()+"/ha/")
+}
+
+// findUntestedInstall returns the last run that has installed packages on a node, or "" if the node has passed its checks
+// and returned to service since.
+func findUntestedInstall(events []event.Event, node string) (run string) {
+	for _, e := range events {
+		switch b := e.Body.(type) {
+		case event.ChangeDone:
+			if b.ID == node+"/"+upgrade.Job && !b.Untouched {
+				run = e.Run
+			}
+		case event.UndoDone:
+			if drainReverted := b.ID == nodestate.DrainID(node) && b.Error == ""; drainReverted {
+				run = ""
+			}
+		}
+	}
+	return run
+}
+
+// findUnfinishedInstall returns the ID of the run whose package installation on node has begun, if none has succeeded
+// since; otherwise "". A reboot also counts as a success, because pxrun checks the node before it reboots it.
+func findUnfinishedInstall(events []event.Event, node string) (run string) {
+	var latest module.Change // the node's latest installation or reboot
+	var runBeforeLatest string
+	for _, e := range events {
+		switch b := e.Body.(type) {
+		case event.ChangeStarted:
+			c := b.Change
+			installs := c.ID == node+"/"+upgrade.Job || c.ID == node+"/configure" // apt, or dpkg --configure after an interruption
+			reboots := c.Host == node && c.Action == module.Reboot
+			if !installs && !reboots {
+				continue
+			}
+			latest = c
+			runBeforeLatest = run
+			if installs {
+				run = e.Run
+			} else {
+				run = ""
+			}
+		case event.ChangeDone:
+			if b.ID != latest.ID {
+				continue
+			}
+			isMajorUpgrade := latest.Final != "" // marked as irreversible; it is finished only at the reboot
+			switch {
+			case b.Untouched: // the change failed without any effect
+				run = runBeforeLatest
+			case b.Error == "" && !isMajorUpgrade:
+				run = ""
+			}
+		}
+	}
+	return run
+}
+
+// functionRetryTimeout is how long a failed test of a node's API or tools is retried, because the node may be booting.
+const functionRetryTimeout = time.Minute
+
+// checkFunctions refuses a node whose API or tools have stopped working during its drain, or that endangers its guests.
+func (s *session) checkFunctions(ctx context.Context, node string) unfitNode {
+	facts := drainrecord.ReadFacts(ctx, node, s.net.Conn)
+	if !facts.ChangedSinceDrain() {
+		return unfitNode{}
+	}
+	var refusals module.Refusals
+	// An interrupted wait leaves the refusals of the last test.
+	_ = incident.Retest(ctx, engine.SystemClock().Sleep, functionRetryTimeout, func(waited time.Duration) (final bool, _ error) {
+		refusals, final = s.testNode(ctx, facts)
+		if firstTest := waited == 0; firstTest && !final {
+			s.c.View.Info(node + ": waiting for this fault to pass: " + refusals[0].Saw)
+		}
+		return final, nil
+	})
+	return unfitNode{refusals: refusals, permits: startsGuest}
+}
+
+// requiredFunctions lists the tools that must work even if their failure is old or accepted. Without pct, a returning
+// container stays down.
+func requiredFunctions(r *drainrecord.Record) []string {
+	for _, g := range r.Guests {
+		if strings.HasPrefix(g.SID, "ct:") && !g.DownWithNode() {
+			return []string{"pct"}
+		}
+	}
+	return nil
+}
+
+// testNode tests a node once. final says that waiting would not change the verdict.
+func (s *session) testNode(ctx context.Context, facts drainrecord.Facts) (refusals module.Refusals, final bool) {
+	refusal := func(saw, look string) *module.Refusal {
+		return &module.Refusal{
+			Host: facts.Node, Gate: "return " + facts.Node + " to service", Saw: saw, Want: "a node whose API and tools work", Look: look,
+			Fix: "repair the node, then repeat this command",
+		}
+	}
+	names := function.All()
+	if len(facts.Record.Servers()) > 0 { // Skip the tests of pvestatd's reports: it may be waiting for a stopped storage server.
+		names = lists.Filter(names, func(name string) bool { return !function.ComesFromReports(name) })
+	}
+	required := requiredFunctions(facts.Record)
+	var broken, hazards []incident.Incident
+	conn, err := s.net.Conn(ctx, facts.Node)
+	if err == nil {
+		progress := incident.ReadProgress(ctx, conn)
+		if broken, err = progress.FindBrokenFunctions(ctx, conn, facts.Node, names, required); err == nil {
+			hazards, err = progress.FindHazards(ctx, conn, facts.Node, facts.Record.GuestsAwaySince())
+		}
+	}
+	if err != nil {
+		return module.Refusals{refusal("cannot test the node's API and tools: "+err.Error(), "systemctl status pveproxy pvedaemon")}, false
+	}
+	host, _ := s.doc.Site.Host(facts.Node)
+	policy := s.c.AcceptedProblems(s.doc, Request{Cluster: host.Cluster, Accept: s.req.Accept})
+	for _, i := range broken {
+		if slices.Contains(required, i.Function) || !policy.Allows(i.Problem()) {
+			refusals = append(refusals, accept.Named(refusal(i.What, i.Look), i.Problem()))
+		}
+	}
+	hazards = slices.DeleteFunc(hazards, func(i incident.Incident) bool { return policy.Allows(i.Problem()) })
+	for _, i := range hazards {
+		r := refusal(i.What, i.Look)
+		r.Want = "no new incident that endangers guests"
+		r.Fix = "repair the node, then repeat this command and accept the incident"
+		refusals = append(refusals, accept.Named(r, i.Problem()))
+	}
+	mayRecover := len(refusals) > 0 && len(hazards) == 0 // a tool may work after the boot, but a hazard stays
+	return refusals, !mayRecover
+}
+
+// secureNextBoots is a step of `pxrun release`, before the chosen undos return drained nodes to service. If a node's next
+// boot would use a kernel that is known to be bad, it tries to correct the boot loader's default. It refuses a node that stays at
+// risk, unless the user accepts that problem. A node that does not answer keeps its drain record, so the next release checks it.
+func (s *session) secureNextBoots(ctx context.Context, chosen []event.Pending) error {
+	var refusals module.Refusals
+	for _, h := range s.doc.Site.Hosts {
+		if h.Node == nil || !slices.Contains(subjectsOf(chosen), h.Name) {
+			continue
+		}
+		conn, err := s.net.Conn(ctx, h.Name)
+		if err != nil {
+			continue
+		}
+		policy := s.c.AcceptedProblems(s.doc, Request{Cluster: h.Cluster, Accept: s.req.Accept})
+		accepted := func(problem string) bool { return policy.Allows(checks.Parse(problem, h.Name)) }
+		err = upgrade.SecureNextBoot(ctx, conn, h.Name, accepted, func(text string) { s.c.View.Info(h.Name + ": " + text) })
+		own, refused := errors.AsType[module.Refusals](err)
+		if err != nil && !refused {
+			return err
+		}
+		refusals = append(refusals, own...)
+	}
+	if len(refusals) > 0 {
+		return Fail(engine.ExitRefused, refusals)
+	}
+	return nil
 }

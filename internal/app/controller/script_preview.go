@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/preview"
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/lua"
 )
 
@@ -16,6 +19,10 @@ import (
 // these places as gaps, which make the plan incomplete.
 //
 // A Stepwise script asks for approval before each change. Its preview is only shown, and never applied.
+//
+// An error does not block the plan if the script has caught it, if a placeholder may have caused it, or if the script calls
+// fail() on purpose after printing or changing something. A parameter named failure is the error that has ended the script, or
+// nil.
 
 // previewScript runs the script with all changes only planned, and returns the plan. It also stores the plan in
 // s.approvedPlan, with which a following run compares its tasks.
@@ -119,4 +126,55 @@ func noteChecking(tracker *preview.Tracker, script *lua.Script) {
 			_ = tracker.Note(gap, "") // an error would only report an endless loop
 		}
 	}
+}
+
+// addPreviewErrors adds the script's failure to the plan, and marks the errors that must not block the plan.
+func (s *scriptRun) addPreviewErrors(ctx context.Context, plan *engine.Plan, failure error) {
+	// Judge the plan before addFailure adds a task to it.
+	plan.ErrorsCaught = failure == nil && plan.Blocked() != nil
+	onlyShown := s.req.Script.Stepwise // such a script is approved change by change, not through this plan
+	applicable := !onlyShown && runsDespite(failure, plan, s.printed.Load())
+	if interrupted := s.series.Context().Err() != nil; !interrupted {
+		s.addFailure(ctx, plan, failure)
+	}
+	for i, task := range plan.Tasks {
+		if applicable && hasError(task) {
+			plan.Tasks[i].Continue = true // the error is shown, but does not block the plan
+		}
+	}
+}
+
+// runsDespite reports whether one of the three cases applies. printed says whether the script has printed anything.
+func runsDespite(failure error, plan *engine.Plan, printed bool) bool {
+	if errors.Is(failure, replay.ErrLost) { // a resume cannot replay an earlier call, so the run would fail in the same way
+		return false
+	}
+	_, onPurpose := errors.AsType[*verdictError](failure)
+	return failure == nil || len(plan.Incomplete) > 0 || (onPurpose && (printed || !plan.Empty()))
+}
+
+// addFailure shows the error that has ended the script. Unless it is the error of a task, it becomes a task of its own.
+func (s *scriptRun) addFailure(ctx context.Context, plan *engine.Plan, failure error) {
+	if failure == nil {
+		return
+	}
+	for _, text := range s.notes.warnings(failure) {
+		s.warn(text)
+	}
+	if _, ofTask := errors.AsType[*engine.BlockedError](failure); ofTask {
+		s.warn(failure.Error()) // the plan has the problem, but not its line
+		return
+	}
+	step := s.book.Name + "/script"
+	failed := engine.HostPlan{Host: "controller", Error: failure.Error(), Unreachable: ExitCode(failure) == engine.ExitUnreachable}
+	plan.Tasks = append(plan.Tasks, engine.TaskPlan{Step: step, Module: "lua", Hosts: []engine.HostPlan{failed}})
+	if s.req.Script.Stepwise {
+		s.warn(failed.Error)
+	} else if !s.hasJournal { // a mere plan: its JSON output consists of events, so the failure needs one
+		_ = s.bus.Emit(ctx, step, failed.Host, event.HostDone{Status: event.Failed, Error: failed.Error})
+	}
+}
+
+func hasError(t engine.TaskPlan) bool {
+	return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return h.Error != "" })
 }

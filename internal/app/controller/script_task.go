@@ -12,10 +12,13 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
@@ -23,6 +26,12 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/zclconf/go-cty/cty"
 )
+
+// A Lua script's call of task("file", …) becomes steps for the engine. A script chooses its hosts while it runs, so the loader
+// cannot check its tasks: the site's gates are added here, and so is the warning about a node of another cluster.
+//
+// A replay.Call is the call's entry in the log from which a resume replays the script. It must be told when a change begins, and
+// when the call fails.
 
 var _ scripts.Hands = (*scriptRun)(nil)
 
@@ -286,4 +295,127 @@ func (s *scriptPass) stemOf(path string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return cmp.Or(s.stems[path], path)
+}
+
+// targetsHost reports whether the runbook lists a host. Without a list, all hosts count except nodes of other
+// clusters.
+func (s *scriptRun) targetsHost(host string) bool {
+	if s.current.Hosts != nil {
+		return slices.Contains(s.current.Hosts, host)
+	}
+	return s.otherClusterOf(host) == ""
+}
+
+// otherClusterOf is the cluster of a host, unless that is the run's or the run has none.
+func (s *session) otherClusterOf(host string) string {
+	h, _ := s.doc.Site.Host(host)
+	if s.book.Cluster == nil || h.Cluster == s.book.Cluster.Name {
+		return ""
+	}
+	return h.Cluster
+}
+
+// addSafeguards gives a script's task the safeguards that the same task would have in HCL.
+func (s *scriptRun) addSafeguards(t *engine.Task) error {
+	if s.book.Cluster == nil {
+		return nil
+	}
+	if problems := s.doc.Guard(t, s.book.Cluster.Name); problems.HasErrors() {
+		return detailsOf(problems)
+	}
+	hosts, _, _ := t.Hosts(engine.Scope{}) // a script gives them as values
+	for _, host := range hosts {
+		if other := s.otherClusterOf(host); other != "" && !s.dryRun {
+			text := fmt.Sprintf("the script uses this node of the cluster %q, but the run is for the cluster %q", other, s.book.Cluster.Name)
+			s.warnOncePerHost(host, text)
+		}
+	}
+	return nil
+}
+
+// warnOncePerHost emits a warning, unless the host has had one in this pass.
+func (s *scriptRun) warnOncePerHost(host, text string) {
+	var warned bool
+	s.updateNotes(func(n *scriptNotes) {
+		warned = slices.Contains(n.warnedHosts, host)
+		n.warnedHosts = lists.AppendNew(n.warnedHosts, host)
+	})
+	if !warned {
+		_ = s.bus.Emit(context.Background(), "", host, event.Warning{Text: text})
+	}
+}
+
+// runSteps executes the steps of one call. path names the call in the report.
+func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.Step) (engine.TaskResult, error) {
+	if s.dryRun {
+		return s.dryRunSteps(ctx, steps)
+	}
+	call := replay.CallOf(ctx)
+	tasks := (&engine.Runbook{Steps: steps}).Tasks()
+	if wholly, err := s.postponeCall(call, tasks); wholly || err != nil {
+		return engine.TaskResult{}, err
+	}
+	s.noteCall(ctx, call, lists.Map(tasks, func(t *engine.Task) string { return t.Path })...)
+
+	approved := false
+	beforeChanges := func(ctx context.Context, p *engine.Plan) error {
+		if err := s.approveChanges(ctx, p, call); err != nil {
+			return err
+		}
+		approved = true
+		return call.BeginChange(ctx, runsCommands(p.Tasks))
+	}
+	result, err := s.series.Do(ctx, steps, beforeChanges)
+	if s.previews && result.Changed {
+		// A preview does not call beforeChanges, so mark the change here. That cannot fail, since no journal is written.
+		const isCommand = false
+		_ = call.BeginChange(ctx, isCommand)
+	}
+	if err != nil {
+		call.Fail()
+		if started := approved && result.Status != ""; !started {
+			s.noteUnstartedTask(path, err)
+		}
+	}
+	if result.Changed {
+		s.changed.Add(1)
+	}
+	return result, err
+}
+
+// noteUnstartedTask keeps the error of a task that failed before it started. Otherwise the user might never see the error:
+// the report has no result for the task, and the script may catch the error.
+func (s *scriptRun) noteUnstartedTask(path string, err error) {
+	if s.previews || errors.Is(err, engine.ErrInterrupted) {
+		return
+	}
+	s.updateNotes(func(n *scriptNotes) {
+		n.unstarted = append(n.unstarted, unstartedTask{strings.TrimPrefix(path, s.book.Name+"/"), err})
+	})
+}
+
+// noteCall remembers, in a preview, which call has created the tasks with these paths.
+func (s *scriptRun) noteCall(ctx context.Context, call *replay.Call, paths ...string) {
+	if call == nil || !s.previews {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, path := range paths {
+		s.calls[path] = plannedCall{call.Digest, preview.CertaintyOf(ctx)}
+	}
+}
+
+// plannedCall describes the call that has created a task in a preview.
+type plannedCall struct {
+	digest            string // of the call's arguments
+	preview.Certainty        // whether the run is sure to make the same call
+}
+
+// runsCommands reports whether a task has a bare command. A resume cannot see on the host whether such a change was made.
+func runsCommands(tasks []engine.TaskPlan) bool {
+	isCommand := func(c module.Change) bool { return c.Impact.Opaque }
+	return slices.ContainsFunc(tasks, func(t engine.TaskPlan) bool {
+		return slices.ContainsFunc(t.Hosts, func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, isCommand) })
+	})
 }

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,14 +14,23 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/pxrun/pxrun/modules/upgrade"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // `pxrun status` combines two sources for each cluster. The nodes show its health: for example, pve2 does not answer. pxrun's own
 // records show unfinished work: for example, a run has reserved pve2 for manual work, which explains why it is off.
 // This file reads both sources, merges them into one report, and derives the exit code.
+//
+// An accept block of the site lets runs continue despite a known problem. `pxrun status` applies these acceptances too,
+// and points out the stale ones: those that have expired, or whose problem is gone.
 
 // ClusterStatus is the state of one cluster, or the error of a site. Its texts are not redacted.
 type ClusterStatus struct {
@@ -203,4 +213,115 @@ func StatusCode(all []ClusterStatus) int {
 		}
 	}
 	return worst
+}
+
+// ReadStatusVia reads a cluster's status over existing connections, for the periodic review and the health check between
+// waves. `pxrun status` merges related findings for display. Here they stay separate, so that the caller can decide for
+// each one whether its problem is accepted.
+func (c *Controller) ReadStatusVia(ctx context.Context, net Network, doc *runbooks.Document, r Request) ClusterStatus {
+	cluster, err := ChooseCluster(doc, r.Cluster)
+	if err != nil {
+		return ClusterStatus{Err: err}
+	}
+	site := &monitoredSite{Site: Site{Request: r}, doc: doc, net: net}
+	m := c.Monitor()
+	status := m.readCluster(ctx, site, cluster, net.Conn)
+	// readCluster returns the merged report, and stores the original in site.rawReports.
+	stored, _ := site.rawReports.Load(cluster.Name)
+	unmerged, _ := stored.(health.Report)
+	status.Report = unmerged.WithPolicy(m.acceptedProblems(site, cluster.Name)) // marks the problems that the site accepts
+	return status
+}
+
+// acceptedProblems returns the problems of a cluster that the site's accept blocks and the flag --accept currently excuse.
+func (m *Monitor) acceptedProblems(s *monitoredSite, cluster string) checks.Policy {
+	return m.c.AcceptedProblems(s.doc, Request{Cluster: cluster, Accept: s.Request.Accept})
+}
+
+// staleAcceptances returns the stale acceptances that apply to a cluster. An acceptance that names no cluster applies to
+// all, so the reports of all clusters are needed to tell that its problem is gone.
+func (m *Monitor) staleAcceptances(s *monitoredSite, cluster string) []health.StaleAcceptance {
+	applicable := lists.Filter(s.doc.Acceptances, func(a checks.Acceptance) bool { return a.Cluster == "" || a.Cluster == cluster })
+	return health.StaleAcceptances(applicable, clusterNames(s.doc.Site), s.latestHealthReports(), m.c.Now())
+}
+
+// latestHealthReports returns one report for each cluster that has been read so far.
+func (s *monitoredSite) latestHealthReports() (reports []health.Report) {
+	for _, value := range s.rawReports.Range {
+		report, _ := value.(health.Report)
+		reports = append(reports, report)
+	}
+	return reports
+}
+
+// findResolvedIncidents names the incidents (failures after an upgrade) that are still recorded as open, but have
+// passed since. The next upgrade will close them, so status need not report them as obstacles. record is the JSON in
+// which the cluster stores its last update. Nodes are contacted only for incidents that a later success can close.
+func (m *Monitor) findResolvedIncidents(ctx context.Context, site *inventory.Site, record []byte, connect engine.Connect) (names []string) {
+	var update struct {
+		Open []incident.Incident `json:"open"`
+	}
+	if json.Unmarshal(record, &update) != nil || len(update.Open) == 0 { // the upgrade reports a damaged record
+		return nil
+	}
+	ctx, cancel := m.withTimeout(ctx)
+	defer cancel()
+	open := update.Open
+	for _, cluster := range site.Clusters { // the record may have copies of other clusters' incidents
+		resolved := incident.Resolved(ctx, cluster.Nodes, connect, pve.WantedCluster(cluster, site), open)
+		open = incident.Without(open, resolved)
+	}
+	for _, i := range update.Open {
+		if !slices.ContainsFunc(open, func(o incident.Incident) bool { return o.Name == i.Name }) {
+			names = append(names, i.Name)
+		}
+	}
+	return names
+}
+
+// dropEndedLocks removes outdated guest locks from a status report. A task such as a backup locks its guest, and may
+// have ended during the slow readiness check that follows the report. The first node with quorum is asked again.
+func (r *sharedReads) dropEndedLocks(ctx context.Context, report *health.Report, nodes []string) {
+	for _, node := range nodes {
+		if report.Guests.Locked == 0 {
+			return
+		}
+		conn, err := r.dial(ctx, node)
+		if err != nil {
+			continue
+		}
+		site, err := guest.Read(transport.Afresh(ctx), node, conn)
+		if err == nil && site.Quorate && site.Missing("configs") == "" {
+			*report = withoutEndedLocks(*report, site.Guest)
+			return
+		}
+	}
+}
+
+func withoutEndedLocks(r health.Report, current func(id int) (guest.Guest, bool)) health.Report {
+	r.GuestList = slices.Clone(r.GuestList)
+	for i, g := range r.GuestList {
+		now, found := current(g.ID)
+		lockEnded := g.Lock != "" && found && now.Lock == ""
+		if !lockEnded {
+			continue
+		}
+		r.GuestList[i].Lock = ""
+		r.Guests.Locked--
+		r.Findings = lists.Filter(r.Findings, func(f pve.Finding) bool {
+			return f.Fault.Check != "locked" || f.Fault.Subject != fmt.Sprint(g.Type, g.ID)
+		})
+	}
+	return r
+}
+
+// reservations names, by host, the run that has reserved it for manual work.
+func reservations(left []event.Pending) map[string]string {
+	runs := map[string]string{}
+	for _, p := range left {
+		if p.ID == upgrade.HoldID(p.Undo.Host) {
+			runs[p.Undo.Host] = p.Run
+		}
+	}
+	return runs
 }

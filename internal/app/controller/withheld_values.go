@@ -7,8 +7,10 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
-
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // A resume repeats the recorded command line of its run, but the user must supply two kinds of options again.
@@ -18,6 +20,8 @@ import (
 //   - Unconfirmed has the options in a record fetched from a node that could read files or run programs on this machine.
 //
 // An entry is a flag, a space and the flag's operand. The constants such as flagVar end with that space.
+//
+// A script's words are withheld too: `pxrun run setup.lua pve1 password=x` records "pve1", and the entry "--arg password".
 
 // askForWithheldValues completes r with the options that the record of a run cannot supply, or fails if one stays missing.
 func (c *Controller) askForWithheldValues(ctx context.Context, r Request, m journal.Meta) (_ Request, err error) {
@@ -120,4 +124,70 @@ func (s *session) withheld() []string {
 		}
 	}
 	return entries
+}
+
+// recordedWords returns the words that the journal may store, and a note for each word that is withheld.
+func recordedWords(words []string, redact func(string) string) (public, withheld []string) {
+	for _, word := range words {
+		isPublic := secretOfWord(word).Empty() && redact(word) == word
+		switch {
+		case isPublic:
+			public = append(public, word)
+		case namedWord.MatchString(word): // The word has the form NAME=VALUE.
+			withheld = append(withheld, withheldEntry(word))
+		default: // A secret without a name cannot be supplied again.
+			withheld = append(withheld, secretScriptArgsEntry)
+		}
+	}
+	return public, withheld
+}
+
+// withheldEntry turns "password=x" into "--arg password".
+func withheldEntry(assignment string) string { return flagArg + assignedName(assignment) }
+
+// secretOfWord returns the value in NAME=VALUE if the name suggests a secret, and an empty secret otherwise. It has to guess,
+// because scripts do not declare their arguments.
+func secretOfWord(word string) secret.String {
+	name, value, _ := strings.Cut(word, "=")
+	if namedWord.MatchString(word) && secret.ByName(name, value) && !switchValue.MatchString(value) {
+		return secret.New(value)
+	}
+	return secret.String{}
+}
+
+// switchValue matches values that are not secret despite their name, as in rotate_password=yes.
+var switchValue = lazy.Compile(`^(?i:true|false|yes|no|on|off|0|1)$`)
+
+// onlyWithheld reports whether each NAME=VALUE argument of a resume supplies a value that was withheld.
+func onlyWithheld(arguments, withheld []string) bool {
+	for _, argument := range arguments {
+		if !slices.Contains(withheld, withheldEntry(argument)) {
+			return false
+		}
+	}
+	return true
+}
+
+// environmentArguments returns NAME=VALUE for each argument that is given as the environment variable PXRUN_ARG_NAME.
+func (c *Controller) environmentArguments() []string {
+	var all []string
+	for _, v := range c.Environ {
+		if arg, ok := strings.CutPrefix(v, runbooks.ArgumentPrefix); ok {
+			all = append(all, arg)
+		}
+	}
+	return all
+}
+
+// publicNames lists the names and addresses that are never masked, even if a secret contains them. Output would be
+// useless without them.
+func publicNames(doc *runbooks.Document) []string {
+	if doc == nil || doc.Site == nil {
+		return nil
+	}
+	names := doc.RunbookNames()
+	for _, h := range doc.Site.Hosts {
+		names = append(names, h.Name, h.Address, h.Cluster)
+	}
+	return names
 }
