@@ -191,7 +191,7 @@ func obligationsOfPredecessor(
 	return event.Inherited{}, nil
 }
 
-// fulfillsNoObligation reports whether a run fails condition 3. Either it ended before its first task, or it was restricted
+// fulfillsNoObligation reports whether a run cannot be a predecessor. Either it ended before its first task, or it was restricted
 // to some hosts or tasks and succeeded without a change.
 func fulfillsNoObligation(m journal.Meta) bool {
 	if m.Ended == nil { // only its journal can tell

@@ -205,7 +205,8 @@ func expiryNotice(a checks.Acceptance) schedule.Condition {
 	}
 }
 
-// judgeAcceptance returns the condition for case 2, 3 or 4. known is false if the status of the clusters proves none of them.
+// judgeAcceptance returns the condition that the acceptance has expired, or that its problem is gone or back.
+// known is false if the status of the clusters proves none of them.
 func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c schedule.Condition, known bool) {
 	if a.Expired(v.c.Now()) {
 		news := staleAcceptanceNews(health.StaleAcceptance{Acceptance: a, Expired: true})
@@ -218,7 +219,7 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 	if !mayExist {
 		return problemGoneCondition(a, true, staleAcceptanceNews(health.StaleAcceptance{Acceptance: a})), true
 	}
-	// Not being provably gone is not enough for case 4: the cluster's status must show the problem.
+	// Not being provably gone does not mean that it is back: the cluster's status must show the problem.
 	report := v.cachedHealth(ctx, cluster)
 	f, present := lists.Find(report.Problems(checks.Policy{}), func(f pve.Finding) bool { return a.Covers(f.Problem()) })
 	if !present || len(report.OutOfService) > 0 { // a run causes problems while it restarts a node
@@ -230,7 +231,7 @@ func (v review) judgeAcceptance(ctx context.Context, a checks.Acceptance) (c sch
 	return problemGoneCondition(a, false, news), true
 }
 
-// problemGoneCondition is the statement of cases 3 and 4. An acceptance with an edited reason counts as a new one.
+// problemGoneCondition holds when the problem is gone, and not when it is back. An acceptance with an edited reason counts as a new one.
 func problemGoneCondition(a checks.Acceptance, isGone bool, news string) schedule.Condition {
 	name := fmt.Sprintf("gone %s %.4x", a.Name, sha256.Sum256([]byte(a.Reason)))
 	return schedule.Condition{Name: name, Holds: isGone, News: news, Calm: acceptanceQuietPeriod}

@@ -129,7 +129,7 @@ func (s *checklist) consumeApproved(task []checklistEntry) (unshown []string) {
 	return unshown
 }
 
-// covers reports whether the approved entry h meets all three conditions for now.
+// covers reports whether the approved entry h is the same task as now, covers its changes, and has the same commands and new values.
 func (h checklistEntry) covers(now checklistEntry) bool {
 	if !h.sameTask(now) || !h.Covers(now.Changes) {
 		return false

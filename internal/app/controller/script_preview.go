@@ -144,7 +144,7 @@ func (s *scriptRun) addPreviewErrors(ctx context.Context, plan *engine.Plan, fai
 	}
 }
 
-// runsDespite reports whether one of the three cases applies. printed says whether the script has printed anything.
+// runsDespite reports whether the plan can be applied despite the error. printed says whether the script has printed anything.
 func runsDespite(failure error, plan *engine.Plan, printed bool) bool {
 	if errors.Is(failure, replay.ErrLost) { // a resume cannot replay an earlier call, so the run would fail in the same way
 		return false
