@@ -8,17 +8,28 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
-// When a script is resumed, calls such as cluster():guests() are replayed: they return the result that the journal has
-// recorded. This file keeps the script from acting on guests that somebody has replaced or changed since then:
+// When a script is resumed, calls such as cluster():guests() are replayed: they return the result that the journal has recorded.
+// This file keeps the script from acting on guests that somebody has replaced or changed since then:
 //  1. When the script fails, recordGuestsAtFailure saves the state of its guests.
 //  2. In the resume, checkReplayedCall collects the guests in each replayed result.
 //  3. verifyGuests compares them with the saved state and the cluster, and ends the script if they differ.
 //
-// session.root is the record of the script's calls. Results are stored as JSON, in which a Lua table is an object with
-// "items" (its list), "pairs" (its other keys and values) and, if it is a guest, "guest" (the guest's fields).
+// A difference is expected if the run caused it: a script that selects running guests and shuts them down must still be resumable.
+//
+// Package replay also asks what each recorded read would return now. A list of guests cannot simply be read again, because the
+// resume must work on the same guests. This file instead updates the recorded list with what other people have changed, such as a
+// new tag, so that replay can see whether the script would react.
+//
+// In the recorded JSON, a list is {"items": [...]}, and a guest has its fields twice:
+//
+//	{"pairs": ["id", 100, "name", "web"], "guest": {"id": 100, "name": "web"}}
+//
+// "pairs" has the keys and values of the Lua table that the script sees, and is updated. "guest" keeps the fields from the
+// original read, because verifyGuests compares them with the cluster.
 
 // guestReadTimeout bounds each read of the cluster's guests.
 const guestReadTimeout = time.Minute
@@ -175,4 +186,144 @@ func (s *session) readGuests() (guestsByID, error) {
 		byID[id] = fields
 	}
 	return byID, nil
+}
+
+// guestHistory has the fields of a guest (id, kind, name, status and so on) at three times.
+type guestHistory struct {
+	selected  map[string]Value // when the script selected the guest
+	atFailure map[string]Value // when the run failed; nil if that was not recorded, as after a kill
+	now       map[string]Value
+	// unchangedSinceFailure means that the run has made no change since atFailure was recorded.
+	unchangedSinceFailure bool
+	// runChanges says what the run may have done to the guest. Direct: it ran a task or a method of the guest.
+	// Possible: it did that, or ran a command on a host. Unfinished: a method failed or was interrupted.
+	runChanges replay.GuestChanges
+}
+
+// difference describes why a resume must not use the guest, or returns "". filter has the conditions by which the
+// script selected the guest.
+func (h guestHistory) difference(filter map[string]Value) string {
+	if !isSameGuest(h.selected, h.now) && !h.runReplacedGuest() {
+		return fmt.Sprintf("the ID %d belonged to %s %q, and now belongs to a different guest, %s %q",
+			h.now["id"], h.selected["kind"], h.selected["name"], h.now["kind"], h.now["name"])
+	}
+	for _, key := range keysOf(filter) {
+		if key == "status" && (h.now[key] == "" || h.now[key] == "unknown") {
+			continue // the status cannot be read now
+		}
+		if !guestMatches(h.now, map[string]Value{key: filter[key]}) && !h.runChangedField(key, filter[key]) {
+			return fmt.Sprintf("guest %d no longer matches %s = %s", h.now["id"], key, Show(filter[key]))
+		}
+	}
+	return ""
+}
+
+// runReplacedGuest reports whether the run itself accounts for the guest's new identity.
+func (h guestHistory) runReplacedGuest() bool {
+	if h.atFailure != nil {
+		return h.runChanges.Possible && isSameGuest(h.atFailure, h.now)
+	}
+	// Without a record of the failure, accept only a new name that a completed change of the run can explain.
+	onlyRenamed := len(identifiersOf(h.selected)) == 0 && h.selected["kind"] == h.now["kind"]
+	return onlyRenamed && h.runChanges.Direct && !h.runChanges.Unfinished
+}
+
+// runChangedField reports whether the run itself accounts for a condition that the guest no longer meets.
+func (h guestHistory) runChangedField(key string, want Value) bool {
+	isRuntimeState := key == "status" || key == "node"
+	switch {
+	case h.atFailure != nil && !guestMatches(h.atFailure, map[string]Value{key: want}):
+		// The field changed while the run was active.
+		return h.runChanges.Possible
+	case h.atFailure != nil && h.unchangedSinceFailure:
+		// The field changed after the run had ended. Only a start, stop or migration can finish that late.
+		return isRuntimeState && h.runChanges.Unfinished
+	}
+	// The time of the change is unknown. A command on a host is accepted as the cause of a new status or node only.
+	if isRuntimeState {
+		return h.runChanges.Possible
+	}
+	return h.runChanges.Direct
+}
+
+// isSameGuest compares the identifiers of two guests, or their names if one guest has no identifier.
+func isSameGuest(a, b map[string]Value) bool {
+	ofA, ofB := identifiersOf(a), identifiersOf(b)
+	switch {
+	case a["kind"] != b["kind"]:
+		return false
+	case len(ofA) == 0 || len(ofB) == 0:
+		return a["name"] == b["name"]
+	}
+	return slices.ContainsFunc(ofA, func(id string) bool { return slices.Contains(ofB, id) })
+}
+
+// identifiersOf returns the UUID of a VM or the MAC addresses of a container, if they were recorded.
+func identifiersOf(fields map[string]Value) []string {
+	text, _ := fields[replay.GuestIdentity].(string)
+	return strings.Fields(text)
+}
+
+// selectingFields are the fields by which scripts typically filter guests. The status is omitted, because a guest's
+// methods check it themselves.
+var selectingFields = []string{"name", "tags", "pool", "template"}
+
+// currentGuestsAnswer returns the recorded result of cluster:guests or cluster:guest, updated with the fields that
+// somebody has changed since the run failed. The answer is empty if the record or the cluster cannot be read.
+func (s *session) currentGuestsAnswer(l *lua.LState, text string) replay.Answer {
+	var stored storedResults
+	if json.Unmarshal([]byte(text), &stored) != nil || s.environment().Cluster == nil || s.loadGuestStates() != nil {
+		return replay.Answer{}
+	}
+	for _, item := range unwrapStoredList(stored.Values) {
+		table, _ := item.(map[string]any)
+		if fields, isGuest := table["guest"].(map[string]any); isGuest {
+			s.guestChecks.updateFields(table, decodeGuestFields(fields), s.root) // edits stored in place
+		}
+	}
+	var noArguments []Value
+	answer := s.answerFromStored(l, noArguments, stored.text())
+	// Package replay also asks for answers when a run stops, to store them in the journal. That is not needed for guests,
+	// because recordGuestsAtFailure saves their state.
+	answer.DoNotRecord = true
+	return answer
+}
+
+// unwrapStoredList returns the items if the stored results are a single list, as those of cluster:guests are.
+// Otherwise it returns the results themselves.
+func unwrapStoredList(results []any) []any {
+	if len(results) != 1 {
+		return results
+	}
+	list, _ := results[0].(map[string]any)
+	if list["items"] == nil {
+		return results
+	}
+	items, _ := list["items"].([]any)
+	return items
+}
+
+// updateFields writes the selectingFields that have changed since the failure into table, a guest in the recorded JSON.
+// selected has the guest's fields from the original read, and root has the record of the run's changes.
+func (c *guestChecks) updateFields(table map[string]any, selected map[string]Value, root *replay.Scope) {
+	id := selected["id"].(int)
+	before, now := c.atFailure[id], c.now[id]
+	if before == nil && !root.ChangesOfGuest(id).Direct {
+		before = selected // nothing was saved at the failure, but no task or method of the run has changed the guest
+	}
+	if before == nil || now == nil {
+		return // the difference may be the work of the run, or the guest was deleted
+	}
+	pairs, _ := table["pairs"].([]any)
+	for i := 1; i < len(pairs); i += 2 {
+		key := fmt.Sprint(pairs[i-1])
+		if !slices.Contains(selectingFields, key) || now[key] == nil || fmt.Sprint(before[key]) == fmt.Sprint(now[key]) {
+			continue
+		}
+		if list, isList := pairs[i].(map[string]any); isList { // such as the tags: {"items": [...]}
+			list["items"] = now[key]
+		} else {
+			pairs[i] = now[key]
+		}
+	}
 }

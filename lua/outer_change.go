@@ -3,23 +3,33 @@ package lua
 import (
 	"cmp"
 	"maps"
+	"strings"
 
+	"github.com/pxrun/pxrun/internal/plan/replay"
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// A script can group work with step(name, fn), and a resume does not repeat the work of a completed step. But fn may
-// also have set a variable that later code needs, as in step("count", function() total = 3 end). If fn cannot be
-// replayed from the journal, repeatStep uses this file to search its source for such modifications. There are two kinds:
+// A script can group work with step(name, fn), and a resume does not repeat the work of a completed step. But fn may also have set
+// a variable that later code needs, as in step("count", function() total = 3 end). If fn cannot be replayed from the journal,
+// repeatStep uses this file to search its source for such modifications. There are two kinds:
 //  1. an assignment to a variable that is not a local of the step;
 //  2. an assignment to a field of a table from outside, even through an alias: local t = totals; t.n = 3.
 //
-// To see through aliases, the search tracks "referents": the set of tables and functions that an expression may refer to.
-// Each local variable and field has a "slot" with such a set. The search takes every branch, and an assignment only adds
-// to a slot, so it may report a modification that never happens. Code that the search cannot follow, such as a
-// metamethod of the script, counts as a modification.
+// To see through aliases, the search tracks "referents": the set of tables and functions that an expression may refer to. Each
+// local variable and field has a "slot" with such a set. The search takes every branch, and an assignment only adds to a slot, so
+// it may report a modification that never happens. Code that the search cannot follow, such as a metamethod of the script, counts
+// as a modification.
 //
-// This file walks the statements. c.evaluate searches the calls in an expression, and returns its referents.
+// The search starts from the present values of the variables, which a replay that fails halfway may already have altered:
+//
+//	function setup()
+//	  setup = function() end             -- From here on, a search finds only this empty function.
+//	  version = node:query("pveversion") -- The replay fails here.
+//	end
+//
+// So a step is searched before its replay, after each file that the replay loads, and after the failure. Inside parallel(), other
+// items may alter the variables too, so the step is also searched when the items take turns.
 
 // outerChange is what a step may do to the values from outside it.
 type outerChange struct {
@@ -118,7 +128,7 @@ func (c *changeSearch) searchLocal(in visibleNames, local *ast.LocalAssignStmt) 
 	if !declaresOneFunction {
 		return c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
 	}
-	// The function can call itself. In the form `local f = function`, it does so by a hidden name: see rewrite_scope.go.
+	// The function can call itself. In the form `local f = function`, it does so by a hidden name: see rewrite_assign.go.
 	ownName := local.Names[0]
 	if !isLocalFunction(local) {
 		ownName = selfName(ownName)
@@ -188,4 +198,138 @@ func (c *changeSearch) assign(in visibleNames, target ast.Expr, value referents)
 		c.reportChange()
 		c.addToSlot(c.outerSlot(in, lastName(target)), c.markIfInWait(value))
 	}
+}
+
+// referents is the set of tables and functions that a slot or an expression may refer to. Numbers and strings are left out,
+// because they cannot be modified. Each key has one of these types:
+//
+//	lua.LValue       a value that existed before the step, such as hosts
+//	unknownOuter     a value from outside the step that cannot be inspected, such as a field that a metamethod computes
+//	*ast.TableExpr   the table that this constructor in the step creates, such as {list = hosts}
+//	sourceFunction   a function whose source is known
+//	goResult         the result of a call of one of pxrun's functions, including the tables nested in it
+//	pairsIterator    the function that pairs or ipairs returns
+//	setByWait        a value that the function passed to wait() has assigned to shared state (see parallel_alias.go)
+type referents map[any]bool
+
+type (
+	unknownOuter  struct{}
+	goResult      struct{ call ast.Expr }
+	pairsIterator struct{}
+)
+
+type sourceFunction struct {
+	definition *ast.FunctionExpr
+	// closure is the existing closure in which the function's outer variables are looked up. It is the function itself, or, if
+	// the step has yet to create the function, the closure whose code contains the definition.
+	closure *lua.LFunction
+}
+
+func unionOf(sets ...referents) referents {
+	all := referents{}
+	for _, set := range sets {
+		maps.Copy(all, set)
+	}
+	return all
+}
+
+// referentList is a list of arguments or assigned values. For `a, b, f()`, first has one set for each of the three. The number
+// of f's results is not known, so the one set rest stands for every later position.
+type referentList struct {
+	first []referents
+	rest  referents
+	// written has the source of the values. It is nil if they are passed indirectly, as by pcall or in a method call.
+	written []ast.Expr
+}
+
+func listOf(values ...referents) referentList { return referentList{first: values} }
+
+func (l referentList) at(i int) referents {
+	if i < len(l.first) {
+		return l.first[i]
+	}
+	return l.rest
+}
+
+func (l referentList) from(i int) referentList {
+	return referentList{first: l.first[min(i, len(l.first)):], rest: l.rest}
+}
+
+func (l referentList) all() referents { return unionOf(unionOf(l.first...), l.rest) }
+
+// valueSlot is a variable or a table field. owner is the variable's declaration in the source, or the table.
+type valueSlot struct {
+	owner any
+	name  string
+}
+
+// Values also pass through places that have no name in Lua. These are the names of their slots.
+const (
+	unknownKeySlot = "(computed)"  // t[k], where k is not a literal string
+	allFieldsSlot  = "(fields)"    // everything that is assigned to any field of a table
+	keysSlot       = "(keys)"      // the keys of a table, which can be tables too
+	metatableSlot  = "(metatable)" // the metatable of a table
+	returnedSlot   = "(returned)"  // the results of a function
+	varargsSlot    = "(varargs)"   // the "..." of a function
+	raisedSlot     = "(raised)"    // the arguments of error()
+)
+
+// fieldSlot returns the name of the slot for t[key]. A key that resembles the names above counts as unknown.
+func fieldSlot(key ast.Expr) string {
+	if text, ok := key.(*ast.StringExpr); ok && !strings.HasPrefix(text.Value, "(") {
+		return text.Value
+	}
+	return unknownKeySlot
+}
+
+// addToSlot adds to the values that a slot may hold.
+func (c *changeSearch) addToSlot(slot valueSlot, values referents) {
+	if all := unionOf(c.slots[slot], values); len(all) > len(c.slots[slot]) {
+		c.slots[slot] = all
+		c.grown = true // the search is repeated until no slot grows
+	}
+}
+
+// replayedStep collects the results of these searches.
+type replayedStep struct {
+	*changeSearch
+	thread *lua.LState
+	scope  *replay.Scope
+}
+
+// watchReplay makes the first search. The caller must defer stop.
+func (s *session) watchReplay(l *lua.LState, scope *replay.Scope, f *lua.LFunction) (step *replayedStep, stop func()) {
+	step = &replayedStep{changeSearch: s.newChangeSearch(f), thread: l, scope: scope}
+	// A resume makes many dry runs. They change nothing, so they save time by making only the last search.
+	if !s.root.IsDryRun() {
+		step.findOuterChange()
+		s.replayedSteps[step] = true
+	}
+	return step, func() { delete(s.replayedSteps, step) }
+}
+
+// searchReplayedSteps searches all steps that are being replayed again. Call it when require has loaded a file.
+func (s *session) searchReplayedSteps() {
+	for step := range s.replayedSteps {
+		step.findOuterChange()
+	}
+}
+
+// searchStepsAtTurn must be called when the thread l of parallel() continues. It searches that thread's steps again, because
+// other threads may have altered their variables. A step whose replay has failed is searched when any thread continues,
+// because it is not known when the rest of that step would have run.
+func (s *session) searchStepsAtTurn(l *lua.LState) {
+	for step := range s.replayedSteps {
+		if step.thread == l || step.scope.HasDiverged() {
+			step.findOuterChange()
+		}
+	}
+}
+
+// changeAfterFailedReplay makes the last search, and returns what all searches have found.
+func (step *replayedStep) changeAfterFailedReplay() outerChange {
+	step.findOuterChange()
+	change := step.found
+	change.line = cmp.Or(change.line, change.unloadedLine) // A file that is still not loaded may set globals.
+	return change
 }

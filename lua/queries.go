@@ -2,6 +2,7 @@ package lua
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// This file declares three read-only parts of the script API: host(name), the method query of hosts and guests, and
+// This file declares read-only parts of the script API: var(name), host(name), the method query of hosts and guests, and
 // cluster:api. The arguments of each Call have been checked against Params. A method gets its receiver as args[0].
 
 func hostByName(env Environment) Func {
@@ -77,6 +78,24 @@ func clusterAPI() Func {
 				return nil, err
 			}
 			return oneResult(args[0].(clusterObject).API(ctx, path, given))
+		},
+	}
+}
+
+func siteVariable(env Environment) Func {
+	return Func{
+		Name: "var",
+		Doc: "Returns a variable of the site, like `var.NAME` in HCL. The strings in a sensitive variable are secrets. " +
+			"To read a cluster's `vars`, use the `vars` of any node in that cluster.",
+		Params:  []Param{{Name: "name", Type: typeText, Doc: "the name of the `variable` block"}},
+		Returns: []Param{{Name: "value", Type: typeAny, Doc: "the variable's value; lists, sets, maps and objects are tables"}},
+		Errors:  "there is no such variable",
+		Example: `local domain = var("domain")`,
+		Call: func(_ context.Context, args []Value) ([]Value, error) {
+			if env.Variable == nil {
+				return nil, errors.New("site variables are not available here")
+			}
+			return oneResult(env.Variable(args[0].(string)))
 		},
 	}
 }

@@ -1,13 +1,23 @@
 package lua
 
-import "github.com/yuin/gopher-lua/ast"
+import (
+	"cmp"
 
-// The rewriter (rewrite.go) edits a script's syntax tree before gopher-lua compiles it, to count the memory that the script
-// allocates and to avoid bugs of that compiler. This file rewrites loops.
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// This file rewrites control flow (see rewrite.go): loops and conditions in the syntax tree, and jumps and tail calls in the
+// compiled bytecode. r.expr adds the bytes that an expression allocates to the cost of a frame, which stands for the enclosing
+// block. The script is charged that cost each time it enters the block. Functions that build a node, such as declaration and
+// doBlock, take an existing node for its line number.
 //
-// r.expr and r.block rewrite a loop's expressions and body. r.expr adds the bytes that an expression allocates to the cost
-// of a frame, which stands for the enclosing block. The script is charged that cost each time it enters the block.
-// Functions that build a node, such as declaration and doBlock, take an existing node for its line number.
+// gopher-lua miscompiles a backward jump whose target is another jump, so no statement may begin with a jump. A statement with a
+// constant condition, such as `if false then`, would do so. Constants are therefore removed from conditions:
+//
+//	if false then      becomes  if 1 ~= 1 then
+//	if nil or x then   becomes  if x then
+//	if not true then   becomes  if false then, and so if 1 ~= 1 then
 
 // loop rewrites a loop of any kind.
 func (r *rewriter) loop(s ast.Stmt, enclosing *frame) ast.Stmt {
@@ -88,4 +98,103 @@ func endScopeBeforeLabels(stmts []ast.Stmt) []ast.Stmt {
 		return stmts
 	}
 	return append([]ast.Stmt{doBlock(body[0], body...)}, labels...)
+}
+
+// nonConstantCondition replaces a constant condition with 1 == 1 or 1 ~= 1.
+func nonConstantCondition(e ast.Expr) ast.Expr {
+	truth, constant := constantTruth(e)
+	if !constant {
+		return e
+	}
+	comparison := &ast.RelationalOpExpr{Operator: "~=", Lhs: numeral(1, e), Rhs: numeral(1, e)}
+	if truth {
+		comparison.Operator = "=="
+	}
+	return at(comparison, e)
+}
+
+// foldLogical replaces an `and` or `or` that begins with a constant by the side that gives its result.
+func foldLogical(e *ast.LogicalOpExpr) ast.Expr {
+	truth, constant := constantTruth(e.Lhs)
+	switch {
+	case !constant:
+		return e
+	case truth && e.Operator == "or", !truth && e.Operator == "and": // Lua skips the right side
+		return e.Lhs
+	}
+	return single(e.Rhs)
+}
+
+// foldNot replaces the `not` of a constant by true or false.
+func foldNot(e *ast.UnaryNotOpExpr) ast.Expr {
+	truth, constant := constantTruth(e.Expr)
+	switch {
+	case !constant:
+		return e
+	case truth:
+		return at(&ast.FalseExpr{}, e)
+	}
+	return at(&ast.TrueExpr{}, e)
+}
+
+// constantTruth reports whether e is a constant, and if so, whether Lua treats it as true.
+func constantTruth(e ast.Expr) (truth, constant bool) {
+	switch e.(type) {
+	case *ast.TrueExpr, *ast.NumberExpr, *ast.StringExpr:
+		return true, true
+	case *ast.FalseExpr, *ast.NilExpr:
+		return false, true
+	}
+	return false, false
+}
+
+// The rewriter needs two VM instructions that Lua syntax cannot express. It inserts reads of these globals as markers,
+// and patchBytecode replaces them after compilation.
+const (
+	closeMark = "(close)" // closes the upvalues of all locals that are out of scope
+	skipMark  = "(skip)"  // skips the next instruction
+)
+
+// markerStatement returns a statement that compiles to one instruction, which reads the named global into the first
+// free register.
+func markerStatement(name string, like ast.PositionHolder) ast.Stmt {
+	return doBlock(like, declaration(like, []string{name}, variable(name, like)))
+}
+
+// An instruction has its opcode in the top 6 bits. The low 18 bits are the index of a constant, or the distance of a
+// jump plus jumpBias.
+const (
+	opcodeShift = 26
+	wideOperand = 1<<18 - 1
+	jumpBias    = wideOperand >> 1
+)
+
+func withOpcode(instruction uint32, opcode int) uint32 {
+	return instruction&(1<<opcodeShift-1) | uint32(opcode)<<opcodeShift
+}
+
+// patchBytecode replaces the markers in a compiled function and its nested functions. It also turns tail calls into
+// ordinary calls, which count against the depth limit: gopher-lua allows unlimited tail calls and lists each in an
+// error's trace. Finally, it disables the table `arg` of variadic functions, which would be allocated at each call.
+func patchBytecode(proto *lua.FunctionProto) {
+	proto.IsVarArg &^= lua.VarArgNeedsArg
+	for i, instruction := range proto.Code {
+		switch int(instruction >> opcodeShift) {
+		case lua.OP_TAILCALL:
+			proto.Code[i] = withOpcode(instruction, lua.OP_CALL)
+		case lua.OP_GETGLOBAL:
+			switch proto.Constants[instruction&wideOperand].String() {
+			case closeMark:
+				proto.Code[i] = withOpcode(instruction, lua.OP_CLOSE)
+			case skipMark:
+				proto.Code[i] = withOpcode(jumpBias+1, lua.OP_JMP)
+			}
+		}
+	}
+	for i, called := range proto.DbgCalls {
+		proto.DbgCalls[i].Name = cmp.Or(called.Name, "?") // a trace through t[""]() would panic
+	}
+	for _, inner := range proto.FunctionPrototypes {
+		patchBytecode(inner)
+	}
 }

@@ -2,7 +2,10 @@ package lua
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -14,12 +17,25 @@ import (
 //
 //	local id = step("create", function() ... return 101 end)
 //
-// The journal records the step's beginning, and its end with the results. If the run fails later, a resume does not repeat
-// the step's work, and id is 101 again. In a runbook, a step also has a replay.Scope, which records the calls inside it.
-// s.root is the scope of the whole script.
+// The journal records the step's beginning, and its end with the results. If the run fails later, a resume does not repeat the
+// step's work, and id is 101 again. In a runbook, a step also has a replay.Scope, which records the calls inside it. s.root is the
+// scope of the whole script.
 //
-// Steps may run in the threads of parallel(), each of which has its own lua.LState. s.outside lets the other threads run
-// while this one waits for the journal, and s.keepOrder makes them continue in the same order in a resume.
+// In a resume, a completed step is replayed: fn runs with its calls answered from the record (a replay.Scope). That changes no
+// host, but restores what fn assigns to outer variables. The replay fails ("diverges") if fn now makes other calls, or needs a
+// call's result that is lost: it contained a secret, or is stored on another machine. The step's own results, the return values of
+// fn, are recorded separately. The first matching rule applies:
+//
+//  1. The replay succeeds. The step returns its recorded results, or its new ones if it follows a retry.
+//  2. fn assigns an outer variable. The resume fails, because the rest of the script would see a wrong value.
+//  3. A call's result is lost. The step is skipped: it only returns its own recorded results.
+//  4. The step follows no retry. It is skipped with a warning.
+//  5. The step runs anew, with real calls. If that would do any of its work twice, the resume fails instead.
+//
+// A step "follows a retry" if the resume has tried a failed operation again, which may have given the step new inputs.
+//
+// Steps may run in the threads of parallel(), each of which has its own lua.LState. s.outside lets the other threads run while
+// this one waits for the journal, and s.keepOrder makes them continue in the same order in a resume.
 
 // maxStepName bounds the names of steps, in bytes.
 const maxStepName = 100
@@ -173,4 +189,145 @@ func (s *session) recordStepEnd(ctx context.Context, name string, scope *replay.
 		}
 	}
 	return s.environment().Steps.End(ctx, name, results.plain)
+}
+
+// repeatStep returns the results of a completed step. The journal has them in two forms. The caller passes plain, which is
+// ordinary JSON. The step's record may also have a lossless encoding, which is called exact.
+func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain Value) []lua.LValue {
+	if recordsCalls := s.root != nil; !recordsCalls {
+		return s.restoreResults(l, name, stepResults{plain: plain})
+	}
+	scope := s.scopeOf(l).ReplayStep(s.scopeName(name)) // only opens the step's record
+	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
+	step, stopWatching := s.watchReplay(l, scope, f) // prepares rule 2
+	defer stopWatching()
+	results, replayed := s.replayFunction(l, name, scope, f)
+	if !replayed {
+		return s.handleFailedReplay(l, name, step, scope, recorded)
+	}
+	// Rule 1. Results that differ from the record are accepted only after a retry.
+	newResults, err := s.encodeStepResults(l, scope, results)
+	equalsRecord := newResults.exact != "" && newResults.exact == recorded.exact
+	if err == nil && (equalsRecord || scope.FollowsRetry()) {
+		return s.restoreResults(l, name, newResults)
+	}
+	return s.useRecordedStepResults(l, name, recorded)
+}
+
+// handleFailedReplay applies rules 2 to 5.
+func (s *session) handleFailedReplay(
+	l *lua.LState, name string, step *replayedStep, scope *replay.Scope, recorded stepResults,
+) []lua.LValue {
+	// Rule 2. change.line is the line in which the step may assign an outer variable, or 0 if there is none.
+	// change.guests holds the outer guest objects that the step may update through their methods, each with a line number.
+	change := step.changeAfterFailedReplay()
+	if change.line > 0 {
+		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
+	}
+	// Rule 3. No warning is needed, because nothing suggests that the step has changed.
+	if scope.Divergence() == replay.Lost {
+		s.restoreGuestFields(l, scope, change.guests)
+		for guest, line := range change.guests {
+			if s.hasEditedField(l, guest) { // It is unknown whether the lost call overwrote the script's edit.
+				s.endScript(l, fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope)))
+			}
+		}
+		return s.useRecordedStepResults(l, name, recorded)
+	}
+	// Rule 4.
+	file, line := s.currentLine(l)
+	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
+	if !scope.FollowsRetry() {
+		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
+		s.restoreGuestFields(l, scope, change.guests)
+		return s.useRecordedStepResults(l, name, recorded)
+	}
+	// Rule 5. TryRestartStep refuses if some work would be done twice.
+	if !scope.TryRestartStep() {
+		s.endScript(l, fmt.Errorf("the run cannot be resumed: the completed step %q cannot be replayed, because %s", name, otherValues))
+	}
+	scope.Warn(differs + ", so it runs again")
+	delete(s.random, scope.Name()) // the step draws its random numbers from the start again
+	return s.runStep(l, name, step.function)
+}
+
+// restoreGuestFields updates guests as the method calls of a skipped step did. Otherwise g.node and g.host would still be
+// the node from before a g:migrate in that step.
+func (s *session) restoreGuestFields(l *lua.LState, step *replay.Scope, guests map[*lua.LTable]int) {
+	if len(guests) == 0 {
+		return
+	}
+	for _, result := range step.RecordedResults() {
+		var stored storedResults
+		if json.Unmarshal([]byte(result), &stored) != nil || stored.Guest == nil {
+			continue // The result is lost, or does not come from a guest's method.
+		}
+		id := decodeGuestFields(stored.Guest)["id"]
+		for guest := range guests {
+			if s.guests[guest].Fields()["id"] == id {
+				s.must(l, s.attachGuest(guest, stored.Guest))
+				s.refreshGuestFields(l, guest)
+			}
+		}
+	}
+}
+
+// hasEditedField reports whether the script has altered a field that the guest's methods overwrite, as in g.status = "todo".
+func (s *session) hasEditedField(l *lua.LState, guest *lua.LTable) bool {
+	for name, field := range s.guests[guest].visibleFields() {
+		inScript, err := s.lua(l, field) // Converting both ways gives the field the same Go types as the script's value.
+		s.must(l, err)
+		original, err := s.value(inScript)
+		s.must(l, err)
+		present, err := s.value(guest.RawGetString(name))
+		if err != nil || !reflect.DeepEqual(present, original) {
+			return true
+		}
+	}
+	return false
+}
+
+// useRecordedStepResults converts the results to Lua values, after checking that nobody has replaced a guest in them.
+func (s *session) useRecordedStepResults(l *lua.LState, name string, recorded stepResults) []lua.LValue {
+	s.checkStoredGuests(l, recorded.exact, nil)
+	return s.restoreResults(l, name, recorded)
+}
+
+// replayFunction calls the function of a completed step, and reports whether it came to its end.
+func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope, f *lua.LFunction) (results []lua.LValue, ok bool) {
+	leaveStep := s.enterStep(l, name, scope)
+	defer leaveStep()
+	// Call f as Lua's pcall would, so that its error does not end the script.
+	l.Push(l.NewFunction(func(l *lua.LState) int {
+		results = callForResults(l, f)
+		return 0
+	}))
+	err := catch(l, 0, 0)
+	s.explained = false                // reset the session's error state, because the error has been caught
+	s.must(l, s.meter.over)            // an exceeded limit still ends the script
+	awaitTurn := s.keepOrder(l, "end") // inside parallel(), steps must end in their recorded order
+	awaitTurn()
+	if raised, ok := errors.AsType[*lua.ApiError](err); ok && scope.HasNewAnswer() && !scope.HasDiverged() {
+		// The step made the same calls, but a read returned a new value, and a check such as assert rejected it.
+		l.Error(raised.Object, 0)
+	}
+	return results, err == nil && !scope.HasDiverged()
+}
+
+const (
+	cannotReplay = "the run cannot be resumed: the completed step %q may change a variable outside itself in line %d, " +
+		"and cannot be replayed, because %s"
+	otherValues = "a retried operation returned different values, so the step now makes different calls. Start a new run"
+)
+
+func whyNotReplayed(scope *replay.Scope) string {
+	switch {
+	case scope.Divergence() == replay.Lost:
+		return "the step received a response that contained a secret, or that is not stored on this machine. " +
+			"Resume on the machine that started the run, or start a new run"
+	case scope.FollowsRetry():
+		return otherValues
+	}
+	return "the step makes different calls with the current arguments, variables and files. " +
+		"Resume with the original arguments, variables and files, or start a new run"
 }
