@@ -1,11 +1,29 @@
 package replay
 
-// A Lua runbook writes /etc/app.conf and fails later. Somebody repairs that file by hand, and chooses to keep it when
-// resuming. This resume and all later ones must then skip the write, until the user edits the write in the script.
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
+
+// A Lua runbook writes /etc/app.conf and fails later. Somebody repairs that file by hand, and chooses to keep it when resuming.
+// This resume and all later ones must then skip the write, until the user edits the write in the script.
 //
 // The journal normally finds a call by a key that depends on all its arguments. But a resume may compute other content for the
 // file, and so another key. A write therefore also has a name without the content, Call.fileWrite, which stands for something like
 // "the second write of /etc/app.conf on web1 in this step".
+//
+// In a later resume, the first rule that applies decides:
+//  1. A source of the write, such as a template, was edited. The file is overwritten.
+//  2. The script is unedited, or the write has the arguments that it had originally or in the last resume. The file stays kept.
+//  3. An earlier call has a new result, which may explain the new arguments. The user is asked again.
+//  4. Only the edit explains the new arguments. The file is overwritten.
+//
+// The recorded write c has two keys: the original one in c.address(), and c.skippedKey from the last resume that skipped the
+// write.
+//
+// r.descriptions has an entry for each address that the present script calls. A recorded call without an entry counts as removed
+// from the script. To prevent that, this file copies the entry of the write's present address to its original address.
 
 // SetFile computes that name. The interpreter calls it for each write.
 func (c *Call) SetFile(hostsAndPath []string) {
@@ -42,4 +60,70 @@ func (c *Call) replayKeptFile(original *pastCall) (string, error) {
 	entry.SkippedKey = c.key // The next resume can then tell whether the write's arguments have changed since.
 	c.scope.addPending(pendingEntry{Entry: entry})
 	return result, nil
+}
+
+// stopKeepingEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
+func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
+	for _, c := range r.recordedCalls {
+		addressInLastResume := address{c.Scope, c.skippedKey}
+		description, isAsInLastResume := r.descriptions[addressInLastResume]
+		switch {
+		case !c.keepsFile: // The call is not the write of a kept file.
+		case r.hasEditedSources(c): // Rule 1.
+			r.stopKeepingFile(c)
+		case !r.cfg.Edited || r.isStillMade(c): // Rule 2, with the original arguments.
+		case isAsInLastResume: // Rule 2, with the arguments of the last resume.
+			r.descriptions[c.address()] = description
+		default:
+			r.reviewKeptWrite(c, dry)
+		}
+	}
+}
+
+// reviewKeptWrite applies rule 3 or 4 to a write with new arguments. dry.calls lists the calls of the present script in order,
+// each with the recorded call that has supplied its result.
+func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
+	i := slices.IndexFunc(dry.calls, func(v *dryRunCall) bool { return v.record != nil && v.record.address() == c.address() })
+	if i < 0 {
+		return // the dry run has not reached the write, but the real run may, so the file stays kept
+	}
+	earlierCalls, write := dry.calls[:i], dry.calls[i]
+	if dry.hasNewInputFor(c, earlierCalls) {
+		r.askAgainAboutFile(c, write.address)
+	} else {
+		r.stopKeepingFile(c)
+	}
+}
+
+// hasNewInputFor reports whether the write's new content may come from a new result of an earlier call, such as a version
+// that was read again.
+func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*dryRunCall) bool {
+	lastMadeOrSkipped := max(write.position, write.skippedPosition) // positions are indexes into the journal
+	for _, call := range earlierCalls {
+		if call.record == nil {
+			return true // the result is not from the journal: the dry run has guessed it, or has read it anew
+		}
+		isInput := call.record.onlyReads() || dry.outputUsed[call.address]
+		if isInput && call.record.position > lastMadeOrSkipped {
+			return true
+		}
+	}
+	return false
+}
+
+// askAgainAboutFile lets the user choose between the kept file and the new write, which is shown as not in effect on the host.
+func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
+	r.descriptions[c.address()] = r.descriptions[newWrite]
+	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
+	c.putFileInDoubt()
+	if r.choice == resume.ChoiceStartOver {
+		r.stopKeepingFile(c)
+	}
+}
+
+// stopKeepingFile lets the resume overwrite a file that was kept.
+func (r *reviewer) stopKeepingFile(c *pastCall) {
+	c.keepsFile = false
+	r.decideRetry(c)
+	r.updatePrediction()
 }

@@ -4,16 +4,20 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A Lua script has written a file, restarted a service, and failed in a third call. Its resume executes the script again from
-// the first line. Before that, a review decides about each recorded call. Normally it skips the first two calls and retries the
-// third. If the user has edited the write, the write and the restart start over. If somebody has changed the file, the user is asked.
+// A Lua script has written a file, restarted a service, and failed in a third call. Its resume executes the script again from the
+// first line. Before that, a review decides about each recorded call. Normally it skips the first two calls and retries the third.
+// If the user has edited the write, the write and the restart start over. If somebody has changed the file, the user is asked.
 //
-// The review learns how the script behaves from dry runs, which execute it on recorded results and change nothing. It notes
-// facts about each call, such as "edited", and resume.Decide turns them into an action. Each decision becomes a journal entry,
-// such as Retry, which the resumed script and all later dry runs follow.
+// The review learns how the script behaves from dry runs, which execute it on recorded results and change nothing. It notes facts
+// about each call, such as "edited", and resume.Decide turns them into an action. Each decision becomes a journal entry, such as
+// Retry, which the resumed script and all later dry runs follow.
+//
+// To try out another result, the review appends trial entries to a copy of the journal, and makes a dry run on that copy. It
+// compares the outcome with r.predictedResume, the dry run that has only the reviewer's real decisions.
 
 // Review is what a resume has decided before its first change.
 type Review struct {
@@ -146,4 +150,126 @@ func (l *Log) RecordReview(ctx context.Context) error {
 	defer func() { l.privateFile = scriptFile }()
 	l.privateFile += "-review"
 	return l.write(ctx, l.cfg.Review.entries)
+}
+
+// describe returns the call's function, arguments and machine, or the zero value if the script no longer makes the call.
+func (r *reviewer) describe(c *pastCall) Description { return r.descriptions[c.address()] }
+
+// isStillMade reports whether the present script makes the call with the recorded arguments.
+func (r *reviewer) isStillMade(c *pastCall) bool {
+	_, described := r.descriptions[c.address()]
+	return described
+}
+
+// callsAfter lists the calls that followed c. If c is in an item of parallel(), it omits the calls of other items, which do
+// not depend on c.
+func (r *reviewer) callsAfter(c *pastCall) []*pastCall {
+	const outsideParallel = ""
+	ownItem := r.past.itemAround(c.Scope)
+	return lists.Filter(r.recordedCalls, func(other *pastCall) bool {
+		if other.position <= c.position {
+			return false
+		}
+		if ownItem == outsideParallel {
+			return true
+		}
+		otherItem := r.past.itemAround(other.Scope)
+		return otherItem == outsideParallel || otherItem == ownItem
+	})
+}
+
+// isFinishedChange reports whether a call has changed a machine or a server, and still counts as done. A call that the
+// journal has invalidated must run again, unless its step is completed.
+func (r *reviewer) isFinishedChange(c *pastCall) bool {
+	countsAsDone := !c.invalidated || r.isInCompletedStep(c)
+	return c.Kind == ChangeDone && !c.isNotification() && countsAsDone
+}
+
+// isInCompletedStep reports whether the resume is predicted to reach the call inside a step that stays completed.
+func (r *reviewer) isInCompletedStep(c *pastCall) bool {
+	v := r.predictedResume.reached[c.address()]
+	return v != nil && v.inCompletedStep
+}
+
+// sharesMachineWithAny reports whether c may work on the same machine as one of the others.
+func (r *reviewer) sharesMachineWithAny(c *pastCall, others []*pastCall) bool {
+	return slices.ContainsFunc(others, func(other *pastCall) bool { return r.shareMachine(c, other) })
+}
+
+// shareMachine tests both directions, because a change of a host may alter a guest, but not the reverse.
+func (r *reviewer) shareMachine(a, b *pastCall) bool {
+	return r.machineOf(a).mayAlter(r.machineOf(b)) || r.machineOf(b).mayAlter(r.machineOf(a))
+}
+
+// machineOf returns the host or guest that a call works on. If the script no longer makes the call, it has no
+// description, and the subject in its journal entry is used.
+func (r *reviewer) machineOf(c *pastCall) Subject {
+	if d, known := r.descriptions[c.address()]; known {
+		return d.Machine
+	}
+	if c.On == "" && c.Kind != Read { // older records have no subjects
+		return Anything
+	}
+	return c.On.machine()
+}
+
+// updatePrediction makes r.predictedResume include the decisions so far.
+func (r *reviewer) updatePrediction() { r.predictedResume = r.dryRunWith() }
+
+// dryRunWith performs a dry run with the decisions so far and the additional entries.
+func (r *reviewer) dryRunWith(more ...Entry) *dryRun { return r.executeDryRun(&dryRun{}, more) }
+
+func (r *reviewer) dryRunWithAnswer(c *pastCall, answer string) *dryRun {
+	return r.dryRunWith(c.withAnswer(answer))
+}
+
+// dryRunWithPresentAnswers performs a dry run in which the calls return what the hosts answer now.
+func (r *reviewer) dryRunWithPresentAnswers(calls ...*pastCall) *dryRun {
+	return r.dryRunWith(lists.Map(calls, func(c *pastCall) Entry { return c.withAnswer(r.presentAnswer(c).Value) })...)
+}
+
+// dryRunWithSubstitutes performs a dry run in which some calls return made-up results, such as the exit status 0 for a failed
+// command. A completed Lua step normally makes no new calls. The step around each of these calls (Entry.Scope) is therefore
+// reopened, so that it can react to the made-up result.
+func (r *reviewer) dryRunWithSubstitutes(results []Entry) *dryRun {
+	if len(results) == 0 {
+		return r.predictedResume
+	}
+	steps := lists.Map(results, func(e Entry) Entry { return Entry{Kind: StepReopened, Scope: e.Scope} })
+	return r.dryRunWith(append(steps, results...)...)
+}
+
+// executeDryRun runs the script on a copy of the journal that ends with r.decisions and more. dry has the settings, and gets the outcome.
+func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
+	dry.findings = r.findings
+	dry.reached = map[address]*dryRunCall{}
+	dry.unreplayedCalls = map[string]int{}
+	cfg := r.cfg
+	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
+	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decisions), more)
+	root := New(cfg)
+	root.dryRun = dry
+	root.loadedFiles = r.log.loadedFiles
+	dry.err = r.runScript(root)
+	return dry
+}
+
+func entriesIn(all []pendingEntry) []Entry {
+	return lists.Map(all, func(e pendingEntry) Entry { return e.Entry })
+}
+
+// plansIdenticalChanges reports whether a dry run would make the same changes as r.predictedResume.
+func (r *reviewer) plansIdenticalChanges(dry *dryRun) bool {
+	return slices.Equal(r.predictedResume.plannedChanges(), dry.plannedChanges())
+}
+
+// callsMissedBy lists the recorded calls that the script makes in r.predictedResume, but not in dry.
+func (r *reviewer) callsMissedBy(dry *dryRun) []*pastCall {
+	return lists.Filter(r.recordedCalls, func(c *pastCall) bool {
+		return r.predictedResume.reaches(c) && !dry.reaches(c)
+	})
+}
+
+func (r *reviewer) introducesError(dry *dryRun) bool {
+	return dry.failed() && !r.predictedResume.failed()
 }

@@ -1,18 +1,31 @@
 package replay
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 )
 
-// A Lua runbook has failed, and before resuming it, the user edits a call that has already run. This file decides whether
-// that call runs again:
+// A Lua runbook has failed, and before resuming it, the user edits a call that has already run. This file decides whether that
+// call runs again:
 //  1. A call that declares a state, such as a file's content, runs again.
 //  2. A command has done its work already, so the user is asked.
 //
-// The journal finds a call by an address that depends on its arguments. If run("cp a b") becomes run("cp a c"), the call
-// gets a new address. If only a source file was edited, such as a template, the address stays the same.
+// The journal finds a call by an address that depends on its arguments. If run("cp a b") becomes run("cp a c"), the call gets a
+// new address. If only a source file was edited, such as a template, the address stays the same. An edited call is paired with its
+// record as in a diff: by walking through the recorded and the present changes of each scope.
+//
+// A completed step may only replay its recorded calls, so it diverges at an added call. Such a step is reopened: it may then make
+// new calls, and still replays its finished ones.
+//
+// The user may also insert a change among those that are already finished. The finished work on the same machine is then in doubt,
+// and the user is asked about it:
+//  1. Later changes may have to follow the new one, as a restart follows a new configuration file.
+//  2. If there are such changes, a new command may also need earlier commands again. A copy that is inserted into
+//     "mount, unmount" needs the mount.
 
 // reviewEdits applies the rules to all edited calls. dry is an execution of the edited script that has changed nothing.
 func (r *reviewer) reviewEdits(dry *dryRun) {
@@ -69,4 +82,127 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 			c.facts.MayHavePrepared = true
 		}
 	}
+}
+
+// findEdits maps each edited change (B) to the address of its replacement (X).
+func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
+	edits := map[*pastCall]address{}
+	matchedUpTo := map[string]int{} // for each scope, the position in the journal that the walk has reached
+	for _, call := range dry.calls {
+		if unedited := r.past.calls[call.address]; unedited != nil {
+			if unedited.Kind != Read { // A read may enter the journal late, so its position does not show the order.
+				matchedUpTo[call.scope] = unedited.position
+			}
+		} else if old := r.changeBeforeEdit(call, matchedUpTo[call.scope]); old != nil {
+			matchedUpTo[call.scope] = old.position
+			edits[old] = call.address
+		}
+	}
+	return edits
+}
+
+// changeBeforeEdit returns the recorded change that a new call replaces, or nil if the call was merely inserted. The only
+// candidate is the next change in the journal. It must be gone from the script, and be on a machine that the new call may change.
+func (r *reviewer) changeBeforeEdit(newCall *dryRunCall, matchedUpTo int) *pastCall {
+	if !newCall.wouldChange {
+		return nil
+	}
+	old := r.nextRecordedChange(newCall.scope, matchedUpTo)
+	if old == nil || !r.wasEditedOrRemoved(old) {
+		return nil
+	}
+	newMachine, oldMachine := r.descriptions[newCall.address].Machine, old.On.machine()
+	if !newMachine.mayAlter(oldMachine) {
+		return nil
+	}
+	return old
+}
+
+// nextRecordedChange returns a scope's first finished or removed change after a position, or nil.
+func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
+	return lists.First(r.recordedCalls, func(c *pastCall) bool {
+		return c.Scope == scope && c.position > after && (r.isFinishedChange(c) || r.wasEditedOrRemoved(c))
+	})
+}
+
+// wasEditedOrRemoved reports whether the edited script no longer makes a change that the run has begun.
+func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
+	if c.keepsFile {
+		// The user chose not to overwrite the file that c wrote. stopKeepingEditedFiles handles edits of such writes.
+		return false
+	}
+	failed := !c.isFinished() && r.past.isSinceLastReview(c) // an earlier resume has dealt with older failures
+	return r.cfg.Edited && !r.isStillMade(c) && (failed || r.isFinishedChange(c))
+}
+
+// reopenEditedSteps reopens the diverged steps of an edited script, until the prediction finds no more of them.
+func (r *reviewer) reopenEditedSteps() {
+	if !r.cfg.Edited {
+		return
+	}
+	reopened := map[string]bool{}
+	for { // a reopened step lets the next dry run go further, where more steps may differ
+		before := len(reopened)
+		for _, step := range r.predictedResume.divergedSteps {
+			// An old release recorded no calls, so reopening one of its steps would repeat all the step's work.
+			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
+				reopened[step] = true
+				r.addDecisions(Entry{Kind: StepReopened, Scope: step})
+			}
+		}
+		if len(reopened) == before {
+			return
+		}
+		r.updatePrediction()
+	}
+}
+
+// reviewAdditions finds the inserted changes, and puts the work around them in doubt.
+func (r *reviewer) reviewAdditions(dry *dryRun) {
+	if !r.cfg.Edited {
+		return
+	}
+	editedCalls := slices.Collect(maps.Values(r.findEdits(dry)))
+	// After a call that runs again, a new call may be due to the new result instead of the edit, so it does not count as inserted.
+	// hasNewResults tracks this separately for each item of parallel(). The code outside parallel() has the key "".
+	hasNewResults := map[string]bool{}
+	for i, v := range dry.calls {
+		item := r.past.itemAround(v.scope)
+		switch {
+		case r.wasMadeBefore(v.address):
+			hasNewResults[item] = hasNewResults[item] || !v.replayed
+		case slices.Contains(editedCalls, v.address):
+			hasNewResults[item] = true
+		case v.wouldChange && !hasNewResults[item]:
+			r.markWorkAround(v, dry.calls[:i], dry.calls[i+1:])
+		}
+	}
+}
+
+// markWorkAround applies the two rules to one inserted change.
+func (r *reviewer) markWorkAround(added *dryRunCall, earlier, later []*dryRunCall) {
+	description := r.descriptions[added.address]
+	followers := r.replayedChangesOn(description.Machine, later)
+	for _, c := range followers {
+		c.facts.MayFollow = true
+	}
+	if len(followers) == 0 || !description.IsCommand {
+		return
+	}
+	for _, c := range r.replayedChangesOn(description.Machine, earlier) {
+		if r.describe(c).IsCommand && r.past.isInStepOf(added.scope, c.Scope) {
+			c.facts.MayHavePrepared = true
+		}
+	}
+}
+
+// replayedChangesOn returns the finished changes of a machine among calls, if the resume would not make them again.
+func (r *reviewer) replayedChangesOn(machine Subject, calls []*dryRunCall) (changes []*pastCall) {
+	for _, v := range calls {
+		c := r.past.calls[v.address] // nil for a new call, or new content for a file that the user chose to keep
+		if c != nil && v.replayed && r.isFinishedChange(c) && machine.mayAlter(r.machineOf(c)) {
+			changes = append(changes, c)
+		}
+	}
+	return changes
 }

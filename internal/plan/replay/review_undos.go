@@ -1,6 +1,8 @@
 package replay
 
-import "github.com/pxrun/pxrun/internal/plan/resume"
+import (
+	"github.com/pxrun/pxrun/internal/plan/resume"
+)
 
 // A Lua script can register an `always` undo, which runs after a success as well as after a failure. Suppose that a script
 // registers an undo that unmounts a disk, mounts the disk, runs one more command, and then fails.
@@ -8,8 +10,11 @@ import "github.com/pxrun/pxrun/internal/plan/resume"
 // The undo has surely reverted the mount, so a resume repeats the mount. The other command is in doubt. It may be a further
 // preparation, which the resume must repeat, or a backup, which it must not repeat. Only the user can tell.
 //
-// When the journal was read, all these calls were marked as invalidated, which makes them run again. This file removes that
-// mark from the commands in doubt, unless the user chooses to start over.
+// When the journal was read, all these calls were marked as invalidated, which makes them run again. This file removes that mark
+// from the commands in doubt, unless the user chooses to start over.
+//
+// The user is also asked if an undo has failed or was interrupted, because the journal cannot show whether the disk is still
+// mounted.
 
 // reviewAlwaysUndos applies the user's choice to each command in doubt.
 func (r *reviewer) reviewAlwaysUndos() {
@@ -50,4 +55,20 @@ func (r *reviewer) restoreResult(c *pastCall) {
 	copied.Value, copied.File = r.log.valueOf(c.Entry), ""
 	r.decisions = append(r.decisions, pendingEntry{Entry: copied, private: wasInPrivateFile})
 	c.invalidated = false
+}
+
+// reviewUnfinishedUndos raises a doubt about each change that the script has finished since it registered such an undo.
+func (r *reviewer) reviewUnfinishedUndos() {
+	if noWorkRemains := len(r.predictedResume.plannedChanges()) == 0; noWorkRemains {
+		return
+	}
+	for _, registeredAt := range r.past.unfinishedUndos {
+		r.past.markCommandsUndone(registeredAt, false) // for commands within a failed task() call; false means "perhaps undone"
+		for _, c := range r.recordedCalls {
+			wouldBeSkipped := r.isFinishedChange(c) && !c.invalidated
+			if wouldBeSkipped && c.position > registeredAt {
+				c.facts.MayHavePrepared = true // This fact leads to the question.
+			}
+		}
+	}
 }
