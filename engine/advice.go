@@ -3,25 +3,31 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
 // A module's errors carry advice: a refusal has a fix and an override, and other errors may have a "next:" line. The module
 // words that advice for a user who writes the task. The user of a built-in runbook cannot edit the task, and needs advice
 // about the runbook's own settings: "set this attribute of the task" becomes "pass this --arg to the runbook".
 //
-// A fix removes a problem, and an override continues despite it. A task (node) can translate them in two ways:
+// A fix removes a problem, and an override continues despite it. A task can translate them in two ways:
 //
 //   - AdviseFix and AdviseOverride get a whole refusal, with its advice in structured form (permit.Permission). The tasks of
 //     built-in runbooks have these.
 //   - Advise gets plain text. Only a Go program that builds its own tasks sets it.
 //
 // If a task has both, the first way is used for refusals, and the second for all other advice.
+//
+// A blocked plan or a failed run ends with a remedy: the ways to continue, which remedy.Merge builds from all refusals and
+// errors.
 
 // advisedError is an error whose advice was rewritten by Task.Advise. It stores the new message, because the messages
 // of wrapped errors are already formatted and still contain the old advice.
@@ -141,4 +147,74 @@ func (n *node) rewriteTableAdvice(s *module.Showing) {
 			}
 		}
 	}
+}
+
+// addRemedy adds the accepted problems to a plan, and the remedy: the ways to continue if the plan is blocked.
+func (e *Engine) addRemedy(p *Plan) {
+	refused, failures := p.obstacles()
+	p.Accepted = e.accepted.list()
+	in := e.invocation()
+	in.Resume += e.cfg.Place.Flags(false)
+	p.Remedy = remedy.Merge(refused, failures, in)
+}
+
+// obstacles are the refusals and errors that block a plan, without those that follow from another.
+func (p *Plan) obstacles() (refused module.Refusals, failures []remedy.Obstacle) {
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			switch {
+			case !h.hasError(), t.Continue, h.Follows != "": // There is no error, the run continues past it, or an earlier task has caused it.
+			case len(h.Refused) > 0:
+				refused = append(refused, h.Refused...)
+			case len(h.Away) > 0: // The task could not reach these other hosts.
+				for _, away := range h.Away {
+					failures = append(failures, failureOn(away.Host, away.Error))
+				}
+			default:
+				failures = append(failures, failureOn(h.Host, h.Error))
+			}
+		}
+	}
+	for _, b := range p.Blocks {
+		switch {
+		case b.Error == "", b.leftOut: // There is no error, or the run continues without the block.
+		case len(b.Refused) > 0:
+			refused = append(refused, b.Refused...)
+		default:
+			failures = append(failures, failureOn("", b.Error))
+		}
+	}
+	return refused, failures
+}
+
+// remedyOfRun returns the advice on how to continue after a failure: the remedy of the blocked plan, or else how to
+// resume. It returns nil for a rollback, a recovery and an urgent shutdown, which give their own advice.
+func (e *Engine) remedyOfRun(s event.Summary, status event.Status, err error) *remedy.Remedy {
+	if !isFailure(status) || s.Rollback.Outcome() != "" || s.Recovery != nil {
+		return nil
+	}
+	if blocked, ok := errors.AsType[*BlockedError](err); ok && blocked.remedy != nil {
+		return blocked.remedy
+	}
+	if e.cfg.Urgent {
+		return nil
+	}
+	var failures []remedy.Obstacle
+	for _, step := range s.Steps {
+		for _, h := range step.Hosts {
+			if h.Error != "" && (h.Status == event.Failed || h.Status == event.Unreachable) {
+				failures = append(failures, failureOn(h.Host, h.Error))
+			}
+		}
+	}
+	in := e.invocation()
+	in.Resume += e.cfg.Place.Flags(true)
+	in.Again = "" // Advise a resume, not a repetition of the command.
+	return remedy.Merge(slices.Concat(s.Refused, refusals(err)), failures, in)
+}
+
+// failureOn keeps the first line of an error. The report has shown all of it.
+func failureOn(host, text string) remedy.Obstacle {
+	first, _, _ := strings.Cut(strings.TrimPrefix(text, host+": "), "\n")
+	return remedy.Obstacle{Host: host, Saw: first}
 }

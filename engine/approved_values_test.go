@@ -1,6 +1,8 @@
 package engine_test
 
 import (
+	"bytes"
+	"os"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
@@ -27,4 +29,60 @@ task "`+c.module+`" "use" {{ key = "out"; value = task.derived.value }}`, "abc "
 		require.Equal(t, c.want == "", p.run() != nil, c)
 		require.Equal(t, c.want, s.machines["b"].get("out"), c)
 	}
+}
+
+func TestOnlyAVolatileReadMayDifferFromASavedPlan(t *testing.T) {
+	const conf = `task "put" "conf" {{ key = "conf"; value = "new" }}` + "\n"
+	for _, key := range []string{"clock", "input"} {
+		for _, use := range []string{
+			`task "exec" "use" {{ key = "out"; value = task.read.value }}`,
+			`task "put" "use" {{ key = "out"; value = task.read.value }}`,
+			conf + `task "get" "late" { key = "` + key + "\" }\n" + `task "exec" "use" {{ key = "out"; value = task.late.value }}`,
+			conf + `task "exec" "use" {{ key = "out"; value = task.read.value; unless = "out" }}`,
+			conf + `task "exec" "use" {{ key = "out"; value = task.read.value; when = task.conf.changed }}`,
+		} {
+			s := siteOf(t, `task "get" "read" { key = "`+key+"\" }\n"+use, "abc "+key+"=1")
+			var file bytes.Buffer
+			require.NoError(t, s.start().plan.Save(&file, nil))
+			saved, err := engine.LoadPlan(&file)
+			require.NoError(t, err)
+			s.machines["b"].put(key, "2")
+			p := s.start(func(cfg *engine.Config) { cfg.Saved = saved })
+			if key == "input" {
+				require.ErrorContains(t, saved.Same(p.plan), "volatile = true", use)
+				continue
+			}
+			require.NoError(t, saved.Same(p.plan), use)
+			require.NoError(t, p.run())
+			require.Equal(t, "1,2,1", s.values("out"))
+		}
+	}
+}
+
+func TestAVolatileReadCannotRedirectADeletion(t *testing.T) {
+	s := siteOf(t, `task "get" "read" { key = "clock" }
+task "put" "prune" {{ key = task.read.value; value = "" }}`, "abc clock=one", "abc one=1", "abc two=2")
+	p := s.start(func(cfg *engine.Config) { cfg.Unreviewed = true })
+	s.machines["b"].put("clock", "two")
+	require.Error(t, p.plan.Same(s.start().plan))
+	require.Error(t, p.run())
+	require.Equal(t, "2,2,2", s.values("two"))
+}
+
+// The stored plan digests the value of the clock, and assumes that a read does not see the change of another file.
+func TestStoredPlanWithGuessedReads(t *testing.T) {
+	s := siteOf(t, `task "get" "now" { key = "clock" }
+task "put" "stamp" {{ key = "stamp"; value = task.now.value }}
+task "get" "read" { key = "input" }
+task "put" "copy" {{ key = "copy"; value = task.read.value }}
+task "exec" "rare" {{ key = "rare"; when = task.read.value == "9" }}`, "abc clock=1", "abc input=2")
+	file, err := os.ReadFile("testdata/plan-guessed-reads.json")
+	require.NoError(t, err)
+	saved, err := engine.LoadPlan(bytes.NewReader(file))
+	require.NoError(t, err)
+	require.Contains(t, s.start().lines(), "copy abc: deferred")
+	p := s.start(func(cfg *engine.Config) { cfg.Saved = saved })
+	require.NoError(t, saved.Same(p.plan))
+	require.NoError(t, p.run())
+	require.Equal(t, "2,2,2", s.values("copy"))
 }

@@ -1,21 +1,28 @@
 package engine
 
 import (
+	"errors"
 	"slices"
+	"sync"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/flow"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // A block groups tasks like try, catch and finally: its rescue section runs if its body fails, and its always section runs in
 // either case (ADR 130). A rolling block is something else: it takes the hosts through its tasks one after the other.
 //
-// The engine flattens the tree of a runbook's steps into a list (book) of tasks (nodes). This file records where each task
+// The engine flattens the tree of a runbook's steps into a list (book) of tasks. This file records where each task
 // stood in the tree, and answers questions about that position. In the tree, one type serves three purposes:
 //
 //   - A Parallel without a Block has branches that run at the same time.
 //   - A Parallel whose Block has only a body is a plain sequence, and leaves no trace in the position.
 //   - A Parallel whose Block has a rescue or always section "has sections". Below, "block" means this kind.
+//
+// Each host takes its own path through the sections. Package flow has those rules, which apply to real failures in a run and to
+// predicted ones in a plan.
 
 // Block turns the steps of a Parallel into a sequence: the body, then the rescue section, then the always section.
 type Block struct {
@@ -168,4 +175,112 @@ func (rb *Runbook) Tasks() []*Task {
 		tasks[i] = n.task
 	}
 	return tasks
+}
+
+// blockFailures holds the failures so far, by the outermost block around the failed task.
+type blockFailures struct {
+	mu  sync.Mutex
+	all map[*flow.Block][]blockFailure
+}
+
+// blockFailure is the failure of one task on one host.
+type blockFailure struct {
+	node    *node
+	host    string
+	status  event.Status
+	rescued bool // a rescue section handles the failure
+}
+
+// add records a failure, unless its task is outside all blocks.
+func (l *blockFailures) add(f blockFailure) {
+	block := f.node.handlingBlocks.Outermost()
+	if block == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.all == nil {
+		l.all = map[*flow.Block][]blockFailure{}
+	}
+	l.all[block] = append(l.all[block], f)
+}
+
+// decide says whether a task runs on a host, is bypassed after a failure, or is a rescue task with nothing to rescue.
+func (l *blockFailures) decide(n *node, host string) flow.Verdict {
+	return flow.Decide(n.handlingBlocks, l.failuresBefore(n, host))
+}
+
+// failuresBefore lists the earlier failures that determine whether task n runs on a host. For a cluster-wide task, a
+// failure on any of its hosts counts.
+func (l *blockFailures) failuresBefore(n *node, host string) (found []flow.Failure) {
+	if !n.isInBlock() {
+		return nil
+	}
+	for _, f := range l.failuresIn(n.handlingBlocks.Outermost()) {
+		concernsHost := f.host == host || (n.isClusterWide() && n.includes(f.host))
+		if concernsHost && n.comesAfter(f.node) {
+			found = append(found, f.asFlowFailure())
+		}
+	}
+	return found
+}
+
+func (l *blockFailures) failuresIn(block *flow.Block) []blockFailure {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clip(l.all[block])
+}
+
+// asFlowFailure says in which blocks the failure has happened, and which of them, if any, rescues it.
+func (f blockFailure) asFlowFailure() flow.Failure {
+	blocks := f.node.handlingBlocks
+	if f.rescued {
+		return flow.Failure{Place: blocks, Rescuer: blocks.Rescuer()}
+	}
+	return flow.Failure{Place: blocks}
+}
+
+// handledStatus returns event.Ignored or event.Rescued if the runbook handles failures of the task, and otherwise "".
+func (n *node) handledStatus() event.Status {
+	switch {
+	case n.task.OnFailure == Ignore:
+		return event.Ignored
+	case n.handlingBlocks.Rescuer() != nil:
+		return event.Rescued
+	}
+	return ""
+}
+
+// isInBlockOrIgnored reports whether the task is in a block or ignores failures. A resume may replay the failure of
+// such a task: see blocks_resume.go.
+func (n *node) isInBlockOrIgnored() bool { return n.isInBlock() || n.task.OnFailure == Ignore }
+
+// safeguardError wraps an error from a safety check outside the task, such as the watch for incidents. A runbook
+// cannot ignore or rescue it.
+type safeguardError struct{ error }
+
+func (e safeguardError) Unwrap() error { return e.error }
+
+// handlesError reports whether the runbook ignores or rescues this error of the task.
+func (n *node) handlesError(err error) bool {
+	// A resume restores recorded failures. One that was not handled when it happened is not handled now.
+	if replayed, ok := errors.AsType[*replayedError](err); ok && replayed.unhandled {
+		return false
+	}
+	handlesFailures := n.handledStatus() != ""
+	if !handlesFailures || !isFailure(statusOf(err)) {
+		return false
+	}
+	refusedBySafetyCheck := len(n.task.Gates) > 0 && isRefusal(err)
+	return !concernsConnectionOrSafety(err) && !refusedBySafetyCheck
+}
+
+// concernsConnectionOrSafety reports whether an error is of a kind that no runbook may ignore or rescue.
+func concernsConnectionOrSafety(err error) bool {
+	return errors.As(err, new(*transport.UnreachableError)) ||
+		errors.As(err, new(*transport.LostError)) ||
+		errors.As(err, new(*StaleError)) ||
+		errors.As(err, new(*LockedError)) ||
+		errors.As(err, new(*PanicError)) ||
+		errors.As(err, new(safeguardError))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/followup"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -19,11 +20,11 @@ import (
 // A finding is a problem that a module reports without stopping the run, such as a declared object that is not in effect.
 // Each finding is emitted once as a warning. The plan and the run's summary also list those that still hold:
 //
-//  1. The engine wraps each plan of a task (node) in collectFindings, and the module calls Found while it plans.
+//  1. The engine wraps each plan of a task in collectFindings, and the module calls Found while it plans.
 //  2. A task is planned several times, and only its latest findings are kept.
 //  3. At the end of the run, recheckFindings plans a task once more if a later change may have fixed its findings.
 //  4. listFindings returns what is left, except for the objects that a module has marked as Intended. It adds the follow-up
-//     tasks that an earlier run has left pending (findings_followups.go).
+//     tasks that an earlier run has left pending.
 
 // findings collects the problems that tasks report without stopping the run. It keeps those from the latest plan of
 // each task, host and item. A script (Series) shows no list of findings, so it has no collector and emits warnings.
@@ -164,4 +165,51 @@ func (b *book) listFindings() []finding.Finding {
 	}
 	intended := func(f finding.Finding) bool { return all.intended[findingObject{f.Subject, f.Host}] }
 	return finding.List(slices.DeleteFunc(found, intended), b.pendingFollowUpFindings())
+}
+
+// followUpFinding is a finding with the key under which the run records the completion of its follow-up.
+type followUpFinding struct {
+	finding.Finding
+	completion completionKey
+}
+
+// reportPendingFollowUps reports each change of an earlier run that the target's task has yet to follow up. hasChanges says
+// whether the task has anything to do. If it has not, only its pending "after" hook is reported.
+func (t *target) reportPendingFollowUps(hasChanges bool) {
+	for _, change := range t.b.pendingChanges(t.n, t.key.host, t.key.item) {
+		isAfterHook := change.Step == t.n.task.Path // Such a hook follows up a change of its own task.
+		if hasChanges || isAfterHook {
+			t.reportFollowUpOf(change)
+		}
+	}
+}
+
+// reportFollowUpOf emits the finding as a warning, and adds it to the runbook's list of findings. A script has no such list.
+func (t *target) reportFollowUpOf(change followup.Note) {
+	path, host := t.n.task.Path, t.n.hostKey(t.key.host)
+	list := t.b.findings
+	hasList := list != nil
+	emitted := t.emitFinding(finding.Finding{
+		Subject: "the follow-up in " + path, Host: host, State: finding.Pending, Severity: finding.Warning,
+		Text: fmt.Sprintf("still pending: %s made a change in run %s, and its follow-up task %s has not succeeded since then",
+			change.Step, change.Run, path),
+	}, hasList)
+	if !hasList {
+		return
+	}
+	key := completionKey{token: change.Token, followUp: path, host: host, item: t.key.item}
+	list.mu.Lock()
+	list.pendingFollowUps = append(list.pendingFollowUps, followUpFinding{Finding: emitted, completion: key})
+	list.mu.Unlock()
+}
+
+// pendingFollowUpFindings returns the findings of the follow-ups that have not completed since they were reported.
+func (b *book) pendingFollowUpFindings() (pending []finding.Finding) {
+	for _, reported := range b.findings.pendingFollowUps {
+		if !b.followUps.completed[reported.completion] {
+			pending = append(pending, reported.Finding)
+		}
+	}
+	slices.SortFunc(pending, func(a, b finding.Finding) int { return cmp.Compare(a.Line(), b.Line()) })
+	return pending
 }

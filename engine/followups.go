@@ -2,9 +2,12 @@ package engine
 
 import (
 	"cmp"
+	"path"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/followup"
 )
 
@@ -14,11 +17,13 @@ import (
 //
 //  1. A run writes a note on the host before such a change, and another note, a completion, after the follow-up. A random
 //     token links the notes of one source and process (followups_notes.go).
-//  2. The next run reads the notes (followups_read.go), and works out which follow-ups are due (followups_due.go).
+//  2. The next run reads the notes (followups_notes.go), and works out which follow-ups are due (followups_due.go).
 //  3. Their expressions see the noted change as if this run had made it (followups_expressions.go).
 //  4. When all follow-ups of a change have succeeded, its notes are removed (followups_cleanup.go).
 //
-// This file has the state that those steps share. Task.Follows lists the paths of a task's sources.
+// This file has the state that those steps share, and says which follow-ups need each other. Task.Follows lists the paths of a
+// task's sources. Follow-ups are tracked for each host. A task that runs once for all hosts is tracked under onAllHosts, because
+// it may run on a different host next time.
 
 // followUpState holds the follow-up tasks of a runbook, and the notes that this process has read or written.
 type followUpState struct {
@@ -125,4 +130,128 @@ func (n *node) isTriggeredBy(source *node, change followup.Note, host, item stri
 		return onThisHost
 	}
 	return true // An expression can test the result of any host.
+}
+
+// followUpHost returns the name under which a follow-up is tracked for a host.
+func (n *node) followUpHost(host string) string {
+	if n.runsForAllHosts() {
+		return onAllHosts
+	}
+	return host
+}
+
+// runsForAllHosts reports whether a task is cluster-wide or has run_once. It is false in a rolling block, where such a
+// task is part of the work on one host.
+func (n *node) runsForAllHosts() bool { return !n.isInRollingBlock() && n.hasOneResultForAllHosts() }
+
+func hostsOverlap(a, b string) bool { return a == onAllHosts || b == onAllHosts || a == b }
+
+// isConcernedByChange reports whether a change of the task source triggers follow-up n on a host. If both tasks are in the same
+// rolling block, only a change on that host counts.
+func (n *node) isConcernedByChange(source *node, change followup.Note, host string) bool {
+	return !n.sharesRollingBlockWith(source) || hostsOverlap(change.Host, host)
+}
+
+// needsFollowUp reports whether the follow-up n must not run without another.
+// A follow-up needs another one if:
+//
+//  1. both belong to one group, such as a block of "stop, convert, start", or
+//  2. it uses the other's output, or
+//  3. the other is an earlier read after the same change, such as the config test before a restart.
+func (b *book) needsFollowUp(n, other *node) bool {
+	if !n.hasFollowUpSources() || !other.hasFollowUpSources() {
+		return false
+	}
+	return n.sharesGroupWith(other) || b.usesOutputOf(n, other) || b.needsEarlierRead(n, other)
+}
+
+// sharesGroupWith is rule 1. A group is a block, a rolling block, or a runbook that is called as a follow-up. Within a
+// built-in runbook, which runs as a whole anyway, only blocks count.
+func (n *node) sharesGroupWith(other *node) bool {
+	if n == other || !n.hasFollowUpSources() || !other.hasFollowUpSources() {
+		return false
+	}
+	sameBlock := len(n.task.Blocks) > 0 && slices.Contains(other.task.Blocks, n.task.Blocks[0])
+	if sameBuiltIn := n.task.Procedure != "" && n.task.Procedure == other.task.Procedure; sameBuiltIn {
+		return sameBlock
+	}
+	return sameBlock || n.sharesRollingBlockWith(other) || n.sharesFollowUpRunbook(other)
+}
+
+// sharesFollowUpRunbook reports whether both tasks are in a runbook that is called as a follow-up. It looks only at the innermost
+// runbook with both, such as site/reload for site/reload/test and site/reload/restart. That runbook is a follow-up if both
+// tasks have the same source outside it, such as site/config.
+func (n *node) sharesFollowUpRunbook(other *node) bool {
+	for runbook := path.Dir(n.task.Path); len(runbook) > 1; runbook = path.Dir(runbook) {
+		if strings.HasPrefix(other.task.Path, runbook+"/") {
+			return slices.ContainsFunc(n.task.Follows, func(source string) bool {
+				return !strings.HasPrefix(source, runbook+"/") && slices.Contains(other.task.Follows, source)
+			})
+		}
+	}
+	return false
+}
+
+// usesOutputOf is rule 2.
+func (b *book) usesOutputOf(n, earlier *node) bool {
+	return earlier.outputsUsed() && b.refersToResult(n, earlier)
+}
+
+// needsEarlierRead is rule 3.
+func (b *book) needsEarlierRead(n, other *node) bool {
+	if !n.comesAfter(other) {
+		return false
+	}
+	sources := b.followedTasks(n)
+	sameChange := slices.ContainsFunc(b.followedTasks(other), func(source string) bool { return slices.Contains(sources, source) })
+	if !sameChange || !b.onlyReads(other) {
+		return false
+	}
+	// A read in the middle of another group may be valid only there, for example while a service is stopped.
+	for _, later := range b.nodes[other.index:] {
+		if other.sharesGroupWith(later) && !b.onlyReads(later) {
+			return false
+		}
+	}
+	return true
+}
+
+// onlyReads reports whether a follow-up is a check, a read, or a command that never counts as a change.
+func (b *book) onlyReads(n *node) bool {
+	var args any
+	if known := b.followUps.declared[n].KnownArgs; known != nil && n.usesGeneralModule() {
+		args = known(Scope{})
+	}
+	footprint := footprintOf(args)
+	return n.spec.Purpose == module.Check || isRead(footprint) || footprint.ChangedWhen.IsFalse()
+}
+
+// followedTasks lists the sources of a task, their sources, and so on.
+func (b *book) followedTasks(n *node) []string {
+	paths := slices.Clone(n.task.Follows)
+	for _, earlier := range slices.Backward(b.nodes[:n.index]) {
+		if slices.Contains(paths, earlier.task.Path) {
+			paths = append(paths, earlier.task.Follows...)
+		}
+	}
+	return paths
+}
+
+// withDependents adds the follow-ups that need one of the given tasks, also indirectly.
+func (b *book) withDependents(tasks []*node) []*node {
+	all := slices.Clone(tasks)
+	for i := 0; i < len(all); i++ {
+		for _, n := range b.nodes {
+			if !slices.Contains(all, n) && b.needsFollowUp(n, all[i]) {
+				all = append(all, n)
+			}
+		}
+	}
+	return all
+}
+
+// isInBuiltInFollowUpOf reports whether the follow-up n is in a built-in runbook, while its source is outside that runbook. The
+// whole runbook is then the follow-up, and all its tasks are due until all have succeeded.
+func (n *node) isInBuiltInFollowUpOf(source *node) bool {
+	return n.task.Procedure != "" && n.task.Procedure != source.task.Procedure
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -15,14 +16,15 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// A follow-up task, such as a restart after a new config file, must run even if the run that made the change was
-// interrupted. A run therefore writes three kinds of note to files on the hosts, and keeps a copy in book.followUps:
+// This file writes and reads the notes that keep follow-ups pending (see followups.go). book.followUps has a copy of them.
 //
-//  1. recordChanges notes a change before it is made.
-//  2. withdrawChanges cancels that note if nothing was changed after all.
-//  3. recordCompletion notes that a follow-up has succeeded.
+//   - A change note says that a task has made a change. Note.Step is the path of that task.
+//   - A completion says that one follow-up of that change has run. Note.FollowUp is the path of the follow-up.
+//   - A withdrawal cancels a change note.
 //
-// A random token links the notes about one task's changes in one process.
+// The notes of one task and process share a random token, which also names their files. A run reads the notes of all its hosts,
+// so any connected host can take a note. An HCL runbook that a Lua script calls keeps its notes in the script's log instead,
+// where only the retry of that call finds them.
 
 // recordChanges writes one note for each host that the call will change. After an error, the changes must not be made.
 func (r *run) recordChanges(ctx context.Context, n *node, c *call, changes []module.Change) error {
@@ -143,4 +145,168 @@ func (r *run) addCompletionNotes(n *node, c *call) (completions []followup.Note)
 		completions = append(completions, note)
 	}
 	return completions
+}
+
+// errNoHostConnected says that there is no place for notes, as before machines are switched on.
+var errNoHostConnected = errors.New("no host is connected")
+
+// writeNotes writes notes of one task on a host, or else on the first other host that takes them.
+func (r *run) writeNotes(ctx context.Context, host string, notes ...followup.Note) (err error) {
+	if r.b.scripted { // The notes go into the script's log.
+		return r.b.scriptCall.RecordFollowUpNotes(ctx, notes)
+	}
+	for _, name := range slices.Compact(append([]string{host}, r.b.hosts...)) {
+		connected, failure := r.runIfConnected(ctx, name, followup.Write(notes...))
+		if !connected {
+			continue
+		}
+		// Even a failed write may leave a file, which the cleanup at the end of the run has to find.
+		r.b.followUps.mu.Lock()
+		for _, note := range notes {
+			r.b.followUps.tokensByHost[name] = append(r.b.followUps.tokensByHost[name], note.Token)
+		}
+		r.b.followUps.mu.Unlock()
+		if failure == nil {
+			return nil
+		}
+		err = cmp.Or(err, failure)
+	}
+	return cmp.Or(err, errNoHostConnected)
+}
+
+// runIfConnected runs a command on a host without invalidating the prefetched reads. connected is false if the host is not
+// connected.
+func (r *run) runIfConnected(ctx context.Context, host string, c command) (connected bool, err error) {
+	k, err := r.e.links.of(r.b.rb.Site, host)
+	if err != nil {
+		return false, err
+	}
+	raw, _ := k.conns()
+	if raw == nil {
+		return false, nil
+	}
+	result, err := raw.Run(ctx, c)
+	if err = cmp.Or(err, result.Err(c)); err != nil {
+		return true, fmt.Errorf("%s: %w", host, err)
+	}
+	return true, nil
+}
+
+// readFollowUpNotes loads the notes of the host behind a link into b.followUps.
+func (e *Engine) readFollowUpNotes(ctx context.Context, b *book, k *link) {
+	_, reads := k.conns() // nil if the host was not reached
+	if len(b.followUpProbes()) == 0 || reads == nil {
+		return
+	}
+	result, err := reads.Run(ctx, followup.Read)
+	if err = cmp.Or(err, result.Err(followup.Read)); err != nil {
+		e.tell(ctx, "", k.host.Name, event.Warning{Text: "cannot read the list of pending follow-up tasks: " + err.Error()})
+	}
+
+	// The user may have reordered a for_each list since, so the indexes in the notes must be updated. If the loop is around a
+	// call of another runbook, the index is part of the task's path.
+	notes := b.renumberRunbookCalls(followup.Parse(result.Out()))
+	e.warnOfRenamedSources(ctx, b, k, notes)
+
+	// If the loop is the task's own, the index is the note's item.
+	current, removed := b.renumberItems(followup.WithoutWithdrawn(notes))
+	e.warnOfRemovedNoteItems(ctx, k, removed)
+
+	e.storeLoadedNotes(b.followUps, k.host.Name, notes, current)
+}
+
+// followUpProbes returns the commands to prefetch for readFollowUpNotes. A runbook without follow-up tasks needs none.
+func (b *book) followUpProbes() []command {
+	if len(b.followUps.followers) == 0 || b.scripted { // A Lua script keeps its notes in its own log.
+		return nil
+	}
+	return []command{followup.Read}
+}
+
+func isChangeNote(note followup.Note) bool { return note.FollowUp == "" }
+
+// warnOfRenamedSources warns once of each noted change whose task is no longer in the runbook.
+func (e *Engine) warnOfRenamedSources(ctx context.Context, b *book, k *link, notes []followup.Note) {
+	for i, note := range notes {
+		firstOfToken := i == 0 || notes[i-1].Token != note.Token
+		isChangeOfRunbook := isChangeNote(note) && strings.HasPrefix(note.Step, b.rb.Name+"/")
+		if firstOfToken && isChangeOfRunbook && b.byPath(note.Step) == nil {
+			e.tell(ctx, "", k.host.Name, event.Warning{Text: fmt.Sprintf("%s made a change in run %s, and no task has that name "+
+				"now, so its follow-up tasks will not run. To run them, restore the task's old name and apply once. Alternatively, do their work "+
+				"manually, then remove %s.* from /var/lib/pxrun/owed or ~/.local/state/pxrun/owed", note.Step, note.Run, note.Token)})
+		}
+	}
+}
+
+func (e *Engine) warnOfRemovedNoteItems(ctx context.Context, k *link, removed []followup.Note) {
+	for _, note := range removed {
+		e.tell(ctx, note.Step, k.host.Name, event.Warning{Text: fmt.Sprintf("item %q of %s made a change in run %s, and for_each no longer "+
+			"has that item. If a follow-up task is still pending for that item, do its work manually", note.Item, note.Step, note.Run)})
+	}
+}
+
+// storeLoadedNotes adds a host's current notes to followUps. It keeps the tokens of all notes, even of withdrawn ones,
+// because the cleanup must find all their files.
+func (e *Engine) storeLoadedNotes(followUps *followUpState, host string, all, current []followup.Note) {
+	followUps.mu.Lock()
+	defer followUps.mu.Unlock()
+	for _, note := range all {
+		followUps.tokensByHost[host] = append(followUps.tokensByHost[host], note.Token)
+	}
+	// followUps has no access to the engine, and needs these two functions to interpret the notes.
+	followUps.limitAllows = e.limitAllows
+	followUps.outputsOfRun = e.cfg.OutputsOfRun
+	for _, note := range current {
+		followUps.addNote(note)
+	}
+}
+
+// addNote stores a note that was read from a host. The caller holds f.mu.
+func (f *followUpState) addNote(note followup.Note) {
+	isOfThisProcess := note.Token == f.ownTokens[note.Step] || f.completedByThisProcess[completionKeyOf(note)]
+	if isOfThisProcess { // a host is read again after a checkpoint
+		return
+	}
+	if isChangeNote(note) {
+		f.earlierChanges = append(f.earlierChanges, note)
+	} else {
+		f.completed[completionKeyOf(note)] = true
+		f.completions = append(f.completions, note)
+		f.lastSequence = max(f.lastSequence, note.Sequence)
+	}
+	f.due = nil // The due follow-ups must be computed again.
+}
+
+// isAfterHookPending reports whether the loaded notes say that another process has changed a host, and has not run the
+// task's after hook there. The notes keep such a hook pending as if it were a follow-up of its own task.
+func (t *target) isAfterHookPending(c *call, host string) bool {
+	return slices.ContainsFunc(t.b.pendingChanges(t.n, c.host, c.item), func(change followup.Note) bool {
+		return change.Step == t.n.task.Path && change.Machine == host
+	})
+}
+
+// loadFollowUpsOfCall prepares the follow-ups of the runbook b, which a script has called.
+//
+// b.followUps lists the follow-ups of each source task: for example, the restart for a task that writes a config file. A source
+// with an after hook also appears in its own list. This function removes those entries, and the sources in built-in runbooks
+// and hooks.
+//
+// It then loads the notes of the call's earlier attempts, with their for_each keys updated to the present items. These notes
+// have no files on a host to clean up, so storeLoadedNotes gets an empty host and a nil list for the cleanup.
+func (e *Engine) loadFollowUpsOfCall(b *book) {
+	followers := b.followUps.followers // by the path of the task that they follow
+	if isRecorded := b.scriptCall != nil; !isRecorded {
+		clear(followers)
+		return
+	}
+	for path, tasks := range followers {
+		source := b.byPath(path)
+		isAfterHook := func(n *node) bool { return n == source } // The journal already records whether such a hook is due.
+		followers[path] = slices.DeleteFunc(tasks, isAfterHook)
+		if source == nil || !source.isUserTask() || len(followers[path]) == 0 {
+			delete(followers, path)
+		}
+	}
+	notes, _ := b.renumberItems(followup.WithoutWithdrawn(b.scriptCall.FollowUpNotes()))
+	e.storeLoadedNotes(b.followUps, "", nil, notes)
 }

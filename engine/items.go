@@ -7,15 +7,21 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc"
+	"github.com/zclconf/go-cty/cty"
 )
 
-// A task (node) with for_each = ["a", "b", "c"] runs three times for each host. If "b" fails, "c" is not begun, unless the task
+// A task with for_each = ["a", "b", "c"] runs three times for each host. If "b" fails, "c" is not begun, unless the task
 // tolerates the failure. Items that already run in parallel still finish. This file runs the items for one host, and joins
 // their outcomes into the outcome of the task. A task without for_each has a single item, which is nil.
 //
 // subject is the host for which the task runs. machines are the hosts on which it acts: the subject, its delegate, or all
 // hosts of a cluster-wide task.
+//
+// Some modules let items run concurrently. They compete for slots (Change.Slots), whose capacity run.occupy enforces. slotLimits
+// only decides when an item starts, and later items may overtake one that waits.
 
 // performItems runs the items and returns their joined outcome.
 func (r *run) performItems(ctx context.Context, n *node, subject string, machines []inventory.Host, items []*Item) *outcome {
@@ -95,4 +101,141 @@ func (r *run) joinItems(n *node, subject string, items []*Item, outcomes []*outc
 		joined.end(joined.err) // This sets the status from the error.
 	}
 	return joined
+}
+
+const (
+	// maxParallelItems limits how many items of a task run at once. Config.Parallelism also applies.
+	maxParallelItems = 16
+	// queuedItems is how many items are started beyond the capacity of a slot. The extra items keep the slot busy while others
+	// are still reading or starting.
+	queuedItems = 3
+)
+
+// runsItemsInParallel reports whether the task's items run concurrently. A task with hooks or checks runs one item at
+// a time.
+func (n *node) runsItemsInParallel() bool {
+	return n.spec.ItemsAtOnce && n.task.Items != nil && len(n.task.hooks()) == 0
+}
+
+// endedParallelItem is what the goroutine of an item reports when it ends.
+type endedParallelItem struct {
+	index int
+	ok    bool // Further items may start.
+}
+
+// runItemsInParallel runs the items of a task for the host subject. After a failure it starts no more items, but waits for the
+// running ones. It returns the outcome of each item, or nil for one that was not started.
+func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) []*outcome {
+	outcomes := make([]*outcome, len(items))
+	queue := r.newItemQueue(n, subject, items)
+	ended := make(chan endedParallelItem, len(items))
+	runItem := func(i int) {
+		item := endedParallelItem{index: i}
+		defer func() { ended <- item }() // also after a panic
+		outcomes[i] = r.runItemToOutcome(ctx, n, subject, on, items[i])
+		item.ok = n.allowsMoreItemsAfter(outcomes[i])
+	}
+	var work conc.WaitGroup
+	defer work.Wait()
+
+	progress := event.Progress{Of: len(items)}
+	running, limit := 0, min(maxParallelItems, r.e.cfg.Parallelism)
+	for {
+		r.e.tell(ctx, n.task.Path, subject, progress)
+
+		// Start as many items as the limits allow.
+		for progress.Failed == 0 && running < limit {
+			next := queue.enter()
+			if next < 0 {
+				break
+			}
+			work.Go(func() { runItem(next) })
+			running++
+		}
+		if running == 0 {
+			return outcomes
+		}
+
+		// Wait for one item to end.
+		item := <-ended
+		running--
+		queue.leave(item.index)
+		if item.ok {
+			progress.Done++
+		} else {
+			progress.Failed++
+		}
+	}
+}
+
+// newItemQueue returns a queue in which all items wait. Its method enter takes the slots of the first item that can start, and
+// returns that item's index, or -1. Its method leave frees an item's slots.
+func (r *run) newItemQueue(n *node, subject string, items []*Item) *slotPlan {
+	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
+	for _, item := range items {
+		approved := r.approved.of(n.task.Path, subject, item.Key)
+		queue.slots = append(queue.slots, n.slotLimits(approved))
+	}
+	return queue
+}
+
+// slotLimits returns, for each slot that an item's approved changes need, how many items may be running. No extra
+// items queue if the task has a timeout, because waiting would use it up. Disruptive changes do not queue either,
+// because a queued change would still run after another has failed.
+func (n *node) slotLimits(approved *HostPlan) map[string]int {
+	if approved == nil {
+		return nil
+	}
+	slots := map[string]int{}
+	for _, c := range approved.Changes {
+		for name, most := range c.Slots {
+			slots[name] = most
+			if n.task.Timeout == 0 && c.Risk != module.RiskDisruptive {
+				slots[name] += queuedItems
+			}
+		}
+	}
+	return slots
+}
+
+// joinResults combines the results of a task's items on one host. Outputs comes from the last item that has outputs.
+func joinResults(items []*Item, results []HostResult) HostResult {
+	if hasNoForEach := len(items) == 1 && items[0] == nil; hasNoForEach {
+		return results[0]
+	}
+	joined := HostResult{Status: event.Skipped}
+	successful := make(map[string]cty.Value, len(items))
+	others := map[string]cty.Value{}
+	for i, result := range results {
+		if result.Outputs != cty.NilVal {
+			joined.Outputs = result.Outputs
+		}
+		fields := outputsAndChanged(result)
+		status := cmp.Or(result.Status, event.NotRun)
+		isUnsuccessful := severity[status] >= severity[event.NotRun] // not run, cancelled, unreachable, refused or failed
+		if status == event.Skipped || isUnsuccessful {
+			fields["status"] = cty.StringVal(string(status))
+			others[items[i].Key] = cty.ObjectVal(fields)
+			continue
+		}
+		joined.Status = worse(joined.Status, result.Status)
+		joined.Changed = joined.Changed || result.Changed
+		joined.Forecast = joined.Forecast || result.Forecast
+		successful[items[i].Key] = cty.ObjectVal(fields)
+	}
+	joined.Items = cty.ObjectVal(successful)
+	if len(others) > 0 {
+		joined.OtherItems = cty.ObjectVal(others)
+	}
+	return joined
+}
+
+// outputsAndChanged returns the fields that an expression can read from an item's result.
+func outputsAndChanged(result HostResult) map[string]cty.Value {
+	fields := attributes(result.Outputs)
+	fields["changed"] = cty.BoolVal(result.Changed)
+	if result.Forecast { // The item is only planned so far.
+		fields["changed"] = cty.UnknownVal(cty.Bool)
+	}
+	return fields
 }

@@ -2,12 +2,16 @@ package engine
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/flow"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -16,6 +20,13 @@ import (
 // decides what runs again (resume_decision.go).
 //
 // A progress.Key names a task on one host, and a progress.Work also names one for_each item.
+//
+// The journal has only digests of arguments. To learn what a finished task did, a resume evaluates it again, with the results
+// that the earlier tasks had at the time.
+//
+// Planning a file again is harmless, but running a command again may not be. The kind of a task follows from its footprint, which
+// depends on its arguments. The file modules learn of earlier work through ability.Resumed, so that they can save a copy before
+// they write or remove a file for the second time.
 
 // pastWork is what a resume knows about the earlier processes of its run. It is nil if the run is not resumed.
 type pastWork struct {
@@ -159,3 +170,215 @@ func (w *pastWork) changesOf(n *node, host string, wanted func(item string) bool
 	}
 	return changes
 }
+
+// pastCall is a task evaluated for one host and item, together with its progress in the journal.
+type pastCall struct {
+	node  *node
+	call  *call
+	scope Scope
+	// host is the call's host, or the host that has run a run_once task.
+	host     string
+	recorded progress.Task
+}
+
+// pastCallOf adds the progress in the journal to a call that was evaluated in the scope s.
+func (w *pastWork) pastCallOf(n *node, c *call, s Scope) pastCall {
+	host, recorded := w.hostAndProgressOf(n, c.host)
+	return pastCall{n, c, s, host, recorded}
+}
+
+func (pc pastCall) work() progress.Work {
+	return pc.node.workOn(pc.host, pc.call.item)
+}
+
+// journalKeyOf returns the key of a for_each item. A task without for_each has one nil item.
+func journalKeyOf(item *Item) string {
+	if item == nil {
+		return progress.AnyItem
+	}
+	return item.Key
+}
+
+// ranOnOtherHost reports whether a run_once task has run on another host than the one for which it is evaluated now.
+func (pc pastCall) ranOnOtherHost() bool { return pc.call.host != pc.host }
+
+// hasNoRecord reports whether the journal has no progress of the task on this host. The task was not reached, is new, or
+// belongs to a block that starts over.
+func (pc pastCall) hasNoRecord() bool { return !pc.recorded.HasRecord() }
+
+// hasMadeChange reports whether the journal has a successful change or command of the call.
+func (pc pastCall) hasMadeChange() bool { return pc.recorded.HasMade(pc.call.item) }
+
+func (pc pastCall) footprint() traits.Footprint { return footprintOf(pc.call.args) }
+
+// isRead reports whether the call is a read-only command.
+func (pc pastCall) isRead() bool { return isRead(pc.footprint()) }
+
+// argumentsDigest returns the digest of the call's present arguments, in the form that the journal stores.
+func (w *pastWork) argumentsDigest(pc pastCall) string {
+	return w.book.identities.Of(pc.call.args, pc.node.task.Sensitive)
+}
+
+// isFinishedCommand reports whether the call has run the site's own code, whose effect pxrun cannot check.
+func (pc pastCall) isFinishedCommand() bool {
+	return pc.call.runs() && pc.hasMadeChange() && pc.footprint().Writes == traits.Anything
+}
+
+// runs reports whether the call could be evaluated, and its condition is true.
+func (c *call) runs() bool { return c.known() && c.skip == "" }
+
+func (w *pastWork) hostsOf(n *node, results map[string]TaskResult) []string {
+	hosts, _, _ := w.engine.selectHosts(w.book, n, Scope{Results: results})
+	return hosts
+}
+
+// callsOf evaluates all items of a task for a host. A for_each that cannot be evaluated gives one unknown call.
+func (w *pastWork) callsOf(n *node, host string, results map[string]TaskResult) (calls []pastCall) {
+	items, unknown, problems := w.engine.itemsOf(w.book, n, host, results)
+	if unknown != nil || problems.HasErrors() {
+		return []pastCall{w.pastCallOf(n, &call{host: host, unknown: "for_each is not known"}, Scope{})}
+	}
+	for _, item := range items {
+		scope := w.engine.scope(w.book, n, w.book.host(host), item, results)
+		calls = append(calls, w.pastCallOf(n, n.evaluate(scope, n.task.When), scope))
+	}
+	return calls
+}
+
+// originalResults returns the results that commands, files and similar tasks had when the run stopped. It omits the tasks of
+// Proxmox modules, which a resume plans again, and the tasks that no expression refers to.
+func (w *pastWork) originalResults() map[string]TaskResult {
+	cache := &w.originalResultsCache
+	cache.once.Do(func() {
+		for _, n := range w.book.nodes {
+			if n.task.Unreferenced || !n.usesGeneralModule() {
+				continue
+			}
+			hosts := map[string]HostResult{}
+			for _, host := range w.book.hosts {
+				if n.includes(host) {
+					hosts[host] = w.rebuildResult(n, host, cache.results.view(), nil)
+				}
+			}
+			cache.results.put(n.task, hosts)
+		}
+	})
+	return cache.results.view()
+}
+
+// rebuildResult rebuilds the result of a finished task on a host. results are those of the earlier tasks, which its for_each may
+// use. The optional map outputs replaces the stored outputs of some items, to try out the effect of other values.
+func (w *pastWork) rebuildResult(n *node, host string, results map[string]TaskResult, outputs map[progress.Work]cty.Value) HostResult {
+	ranOn, recorded := w.hostAndProgressOf(n, host)
+	items, unknown, problems := w.engine.itemsOf(w.book, n, host, results)
+	if !recorded.IsDone() || unknown != nil || problems.HasErrors() {
+		return n.unknownResult()
+	}
+	parts := make([]HostResult, len(items))
+	for i, item := range items {
+		key := journalKeyOf(item)
+		parts[i] = w.itemResult(n, ranOn, &call{item: key}, recorded)
+		if value, replaced := outputs[n.workOn(ranOn, key)]; replaced {
+			parts[i] = HostResult{Status: event.OK, Outputs: value}
+		}
+	}
+	return joinResults(items, parts)
+}
+
+// isRead reports whether a footprint belongs to a read-only command.
+func isRead(f traits.Footprint) bool { return f.Reads == traits.Anything && f.Writes == traits.Nothing }
+
+// isUnguardedCommand reports whether a footprint belongs to a command that writes, and has neither `creates` nor `unless`.
+func isUnguardedCommand(f traits.Footprint) bool {
+	return f.Writes == traits.Anything && !f.HasGuard()
+}
+
+// declaresState reports whether a task compares the host with a desired state, such as "nginx is running". A command does not
+// count, even if its `creates` reads the host.
+func (n *node) declaresState(f traits.Footprint) bool {
+	return n.spec.Purpose == module.State && f.Reads == traits.System && !f.IsCommand
+}
+
+// isImperative reports whether a task writes without such a comparison, as "restart nginx" does. If args is nil, the module's
+// default arguments apply.
+func (n *node) isImperative(args any) bool {
+	f := n.footprint(args)
+	isCheckOrDrain := !n.affectsLaterTasks()
+	return !isCheckOrDrain && f.Writes != traits.Nothing && !n.declaresState(f)
+}
+
+// The next four functions depend only on the task's module. A general module is one that is not specific to Proxmox VE.
+
+// writesFiles reports whether the module writes only the paths that the task names, and performs no action such as a command.
+func (n *node) writesFiles() bool {
+	return !n.performsAction() && n.footprintOfModule().Writes == traits.Listed
+}
+
+// managesFile narrows writesFiles to the general modules that also compare the file with a desired state, such as file,
+// template and line.
+func (n *node) managesFile() bool {
+	return n.usesGeneralModule() && n.writesFiles() && n.declaresState(n.footprintOfModule())
+}
+
+// changesMoreThanFiles reports whether the task runs a command, or manages something like a service or a package.
+func (n *node) changesMoreThanFiles() bool {
+	return n.usesGeneralModule() && !n.writesFiles() && n.affectsLaterTasks()
+}
+
+// isAssertion reports whether the task only tests a condition, as the module assert does.
+func (n *node) isAssertion() bool {
+	return n.usesGeneralModule() && n.spec.Purpose == module.Check && n.footprintOfModule().Writes == traits.Nothing
+}
+
+// The last two functions depend on where the task is written.
+
+// isUserTask reports whether the task is neither in a built-in runbook nor in a hook. A resume asks the user about such tasks.
+func (n *node) isUserTask() bool {
+	isInBuiltInRunbook := n.task.Procedure != ""
+	return !isInBuiltInRunbook && !n.isHookTask()
+}
+
+// isHookTask reports whether the task is in a hook, or runs between the hosts of a rolling block.
+func (n *node) isHookTask() bool { return n.task.Aside }
+
+// HasEarlierChange reports whether any task began a change with a matching ID before this resume.
+func (t *target) HasEarlierChange(matches func(id string) bool) bool {
+	past := t.e.cfg.Past
+	return past != nil && slices.ContainsFunc(past.Progress, func(entry progress.Entry) bool {
+		return entry.Kind == progress.Began && matches(entry.Change)
+	})
+}
+
+// RepeatsWork reports whether this task began the change, or was completed on this host, before this resume.
+func (t *target) RepeatsWork(changeID string) bool {
+	// A Lua script knows this from its own record of calls, even if an edit has renamed the task.
+	if t.b.scriptCall.FinishedBefore() {
+		return true
+	}
+	past := t.e.cfg.Past
+	return past != nil && slices.ContainsFunc(past.Progress, func(entry progress.Entry) bool {
+		if entry.Step != t.n.task.Path {
+			return false
+		}
+		if entry.Kind == progress.Began { // In a loop, the recorded ID ends with "[ITEM]".
+			return entry.Change == changeID || strings.HasPrefix(entry.Change, changeID+"[")
+		}
+		// A task with run_once is completed for all hosts by any one of them.
+		return entry.Kind == progress.Completed && (entry.Host == t.Host().Name || t.n.once())
+	})
+}
+
+// NoteWritten keeps only a short checksum, and only on the controller, because the content may be secret.
+func (t *target) NoteWritten(path, sum string) {
+	if store := t.e.cfg.Outputs; store != nil {
+		_ = store.SaveOutputs(t.writtenKey(path), []byte(resume.Checksum(t.e.cfg.RunID, sum))) // without it, a resume saves a copy
+	}
+}
+
+// HasWritten compares with the record of NoteWritten.
+func (t *target) HasWritten(path, sum string) bool {
+	stored := t.e.loadRecord(t.writtenKey(path))
+	return sum != "" && string(stored) == resume.Checksum(t.e.cfg.RunID, sum)
+}
+
+func (t *target) writtenKey(path string) string { return "written " + t.Host().Name + "/" + path }

@@ -1,10 +1,13 @@
 package engine
 
 import (
+	"cmp"
+
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -12,8 +15,17 @@ import (
 // Suppose that a run creates a VM, executes a command, and then fails. The resume simply plans the VM's task again, because a
 // module for Proxmox VE objects can see that its work is done. It skips the command, because the journal says that it has run.
 //
-// This file makes that decision for one call: a task (node) evaluated for one host and for_each item. A pastCall is a call
-// together with its entry in the journal. No host is read here. The planner does that afterwards, in resume_review.go.
+// This file makes that decision for one call. No host is read here: resume_review.go does that afterwards. A call of a
+// general-purpose module goes through three stages:
+//
+//  1. Facts: what the journal says about the call, such as "finished" or "edited".
+//  2. Decision: the action and reason that the plan shows, from resume.Decide ("the table"). In doubt, the user makes a choice.
+//  3. Resumption: what the engine does. skipCall leaves the call out, and gives later tasks its recorded result. repeatCall
+//     plans the call as in a new run, which changes nothing if, for example, a file is already correct.
+//
+// Suppose that a lua task mounts a disk and registers the undo "unmount", and that a later command takes a backup. If the undo has
+// begun, a resume must mount the disk again. If the undo has not begun, an automatic takeover skips both tasks. It inherits the
+// undo from the journal, and runs or discards it when the work ends.
 
 // resumption says how to resume a call. The zero value means that the call is planned as in a new run.
 type resumption struct {
@@ -195,4 +207,176 @@ func (t *target) countsAsChangedEarlier() bool {
 
 func (n *node) refuseResume(host, saw, want, fix string) *module.Refusal {
 	return &module.Refusal{Host: host, Gate: "resume task " + n.task.Name, Saw: saw, Want: want, Fix: fix}
+}
+
+// resumeByJournal handles three exceptions, and leaves all other calls to the table. fresh has the tasks that make new changes
+// during this resume.
+func (w *pastWork) resumeByJournal(pc pastCall, fresh *freshChanges) resumption {
+	// The user has already chosen to start this call over, or has made a choice that needs this read or check again.
+	if choice := w.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
+		return w.repeatCall(pc, choice.Decision)
+	}
+	// The user has declined to repeat the command, or the command may have run under another task name.
+	facts := w.collectFacts(pc, fresh)
+	if decision, applies := w.preventUnwantedRepeat(pc, facts.History); applies {
+		return w.repeatOrSkipCall(pc, decision)
+	}
+	// The call has other arguments now, but is still the same work.
+	if r, applies := w.resumeWithOtherArguments(pc, facts.History); applies {
+		return r
+	}
+	return w.resumeByTable(pc, facts, fresh)
+}
+
+// resumeWithOtherArguments handles a call whose arguments differ although the user has not edited the call itself.
+func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (_ resumption, applies bool) {
+	// After a new change by an earlier task, or after the cleanup of its block, the call is due whatever its arguments are.
+	if facts.FollowsChange || facts.CleanedUp {
+		return resumption{}, false
+	}
+	// The call is "install VERSION", and the read-only command that supplies VERSION now prints v2 instead of v1.
+	choice, usesNewAnswer := w.choiceAboutUsedRead(pc.node, pc.host, pc.recorded.LastChange)
+	if usesNewAnswer && facts.Finished && w.isSameItemWithOtherArguments(pc) {
+		return w.resumeWithNewAnswer(pc, choice), true
+	}
+	// The for_each has changed from ["a", "b"] to ["b"]. Item 0 looks edited, but "b" has already run as item 1.
+	if facts.Edited {
+		if result, hasMoved := w.resultOfMovedItem(pc); hasMoved {
+			return resumption{decision: decisionForFinishedWork, skipped: true, result: result}, true
+		}
+	}
+	return resumption{}, false
+}
+
+func (w *pastWork) isSameItemWithOtherArguments(pc pastCall) bool {
+	return pc.call.known() && !w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same
+}
+
+// resumeWithNewAnswer lets the user's choice about the new output (v2) decide whether the call changes the host a second time.
+func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
+	_, hasRecordedArguments := pc.recorded.Identities[pc.call.item] // They are recorded even if there was nothing to change.
+	hasRun := hasRecordedArguments || pc.hasMadeChange()
+	changesHost := pc.node.affectsLaterTasks() && !pc.isRead()
+	switch {
+	case !changesHost || !hasRun:
+		// The call cannot make a second change, so it is planned again whatever the choice. The plan lists it as finished work.
+		return w.repeatCall(pc, decisionForFinishedWork)
+	case choice.Action == resume.Skip:
+		return w.skipCall(pc, choice.Decision)
+	}
+	return w.repeatCall(pc, choice.Decision)
+}
+
+// resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
+func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
+	// An earlier resume may have asked the same question. Its choice to continue still applies if it was stored with the same
+	// doubt ID. For an edit, the ID is the digest of the new arguments, so a second edit raises the question again.
+	reason := decisionWithoutChoice(facts.History).Reason
+	decision := w.decideWithChoice(pc, facts.History, facts.doubtIDs[reason])
+	if decision.Action == resume.StartOver {
+		return w.repeatCall(pc, decision)
+	}
+	// On a finished host, or for a command that has succeeded, an edit takes effect only if the user chooses to start over.
+	if decision.Reason == resume.EditOfFinishedHost || decision.Reason == resume.EditedCommand {
+		return w.skipCall(pc, decision)
+	}
+	r := w.resumeFromRecord(pc, facts.History, decision, fresh)
+	r.decision = cmp.Or(r.decision, decision) // The table's decision is the default.
+	r.retriedTask = facts.retriedTask
+	return r
+}
+
+// resumeFromRecord keeps the progress that the journal has for a call, unless that record is out of date. An unfinished call
+// can continue from its record, but an edited call must begin anew. The table says "retry" for both, so the facts decide here.
+func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision resume.Decision, fresh *freshChanges) resumption {
+	// An edit, or a choice to start over, makes every record out of date.
+	followsEdit := w.runbookEdited && facts.FollowsChange
+	if facts.Edited || followsEdit || w.callStartsOver(pc) {
+		return w.repeatCall(pc, decision)
+	}
+	// Otherwise the rules of blocks come first. For example, a failure that has led into a rescue section stays a failure.
+	if r, decided := w.resumeInBlock(pc, fresh); decided {
+		return r
+	}
+	if facts.FollowsChange {
+		return w.repeatCall(pc, decision)
+	}
+	return w.reuseResult(pc)
+}
+
+// callFacts is the input of resume.Decide for one call.
+type callFacts struct {
+	resume.History
+	// doubtIDs has an ID for each question that the facts may raise, such as the digest of edited arguments. The user's
+	// choice is stored with the ID, and the question is not asked again while the ID stays the same.
+	doubtIDs map[resume.Reason]string
+	// retriedTask names the failed task behind RetryMayRevert.
+	retriedTask string
+}
+
+// collectFacts collects the facts about a call. fresh has the tasks that make changes in this process.
+func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
+	facts := callFacts{doubtIDs: map[resume.Reason]string{}}
+	itemFinished := pc.node.task.Items != nil && pc.hasMadeChange() // Another item of the task may have failed.
+	facts.Finished = pc.recorded.IsDone() || itemFinished
+	facts.FollowsChange = w.followsNewChange(pc, fresh)
+	facts.FromPlace = w.engine.cfg.Place.From != "" && pc.node.index >= w.place
+	facts.Edited = w.newResultAltersArguments(pc)
+	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
+		w.addUserEdit(&facts, pc)
+	}
+	// w.cleanedUp has the tasks whose changes a cleanup has reverted. The resume drops their old records, so Finished must be set
+	// here. If such a call does have a record, it has run again after the cleanup, and no longer counts as cleaned up.
+	if w.cleanedUp[pc.node.keyOn(pc.host)] && pc.hasNoRecord() {
+		facts.Finished = true
+		facts.CleanedUp = true
+	}
+	w.addBoot(&facts, pc)
+	w.addPreparation(&facts, pc)
+	w.addLateRetryDoubt(&facts, pc, fresh)
+	return facts
+}
+
+// newResultAltersArguments reports whether the call gets other arguments from a task that runs again.
+func (w *pastWork) newResultAltersArguments(pc pastCall) bool {
+	if w.lateRetryAltersArguments(pc) { // The call uses the result of a failed keep_going task, which is now retried.
+		return true
+	}
+	// The call's for_each is the output of a read. If [sda, sdb] has become [sdb], item 0 is now another disk.
+	return w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same
+}
+
+// followsNewChange reports whether a task before the call has changed the host since the call ran, or is about to. The
+// user's choice to start over counts as such a change.
+func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
+	n := pc.node
+	// A run_once task is exempt, because it is not about the host that happened to run it.
+	changedByEarlierResume := pc.recorded.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.recorded.End)
+	return changedByEarlierResume || w.callStartsOver(pc) || fresh.requiresRerun(w.book, n, pc.host, pc.scope)
+}
+
+// hasFinishedHost reports whether the task is in a rolling block that had finished the host before the resume.
+func (w *pastWork) hasFinishedHost(n *node, host string) bool {
+	return n.isInRollingBlock() && w.engine.finishedBefore(w.book, n.block, host)
+}
+
+// resumeTemporaryChange treats the work of pc, a task on one host and for_each item, as reverted if its undo has begun, or if
+// alwaysRedoesTemporaryChange says so. Otherwise applies is false, and the caller uses the ordinary rules of a resume.
+func (w *pastWork) resumeTemporaryChange(pc pastCall) (_ resumption, applies bool) {
+	_, isUndone := pc.recorded.UndoneItems[pc.call.item]
+	if isUndone || w.alwaysRedoesTemporaryChange(pc.node) {
+		return resumption{decision: decisionWithoutChoice(resume.History{Finished: pc.recorded.IsDone(), Undone: true})}, true
+	}
+	return resumption{}, false
+}
+
+// alwaysRedoesTemporaryChange reports whether task n has registered an undo (w.Temporary), and is planned again even if that undo
+// has not run. Any one of these reasons is enough:
+//   - The change can end without a trace in the journal, for example by expiring (w.MayHaveEnded).
+//   - A person resumes the run, and may have reverted the change by hand.
+//   - The task uses a module for Proxmox VE, such as the drain, which reads the host and plans only what is missing. A
+//     general-purpose module, such as lua, might instead make its change twice.
+func (w *pastWork) alwaysRedoesTemporaryChange(n *node) bool {
+	mayBeUndoneByHand := !w.engine.cfg.Unattended // pxrun prints the commands of pending undos for the admin.
+	return w.MayHaveEnded[n.task.Path] || (w.Temporary[n.task.Path] && (mayBeUndoneByHand || !n.usesGeneralModule()))
 }

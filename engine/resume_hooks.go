@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -24,6 +25,8 @@ import (
 //
 // The parameter tasks has the tasks of the block: tasks.work is the main work, and tasks.after are the tasks that clean up
 // after it.
+//
+// A completed before hook may have to run again too: it may have silenced alerts for an hour, and the resume comes a day later.
 
 // findUnfinished returns the unfinished tasks of each idle host, which is a host without main work or cleanup.
 func (p *planner) findUnfinished(ctx context.Context, block *Rolling, works map[string]*hostWork) map[string][]*node {
@@ -140,4 +143,20 @@ func (w *pastWork) hasCompleted(n *node, host string) bool {
 	}
 	recorded := w.progressOf(n, host)
 	return recorded.IsDone() && w.isStillValid(n, host, recorded.End)
+}
+
+// repeatsOnResume reports whether a task runs again, even if it has completed, whenever a resume starts its host again.
+// All hooks do, since their effect may be gone, except for the after hooks that follow the main work.
+func (b *book) repeatsOnResume(n *node) bool {
+	if !n.isHookTask() {
+		return false
+	}
+	if !n.isInRollingBlock() {
+		return true
+	}
+	tasks, _ := b.partsOf(n.block)
+	followsMainWork := len(tasks.work) > 0 && n.index > tasks.work[0].index
+	isAfterHook := n.task.Point != nil && strings.HasPrefix(n.task.Point.Name, string(module.After))
+	staysCompleted := isAfterHook && followsMainWork
+	return !staysCompleted
 }

@@ -1,6 +1,14 @@
 package engine
 
 import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -10,8 +18,11 @@ import (
 // restarts the service, and must not if it takes a backup. Unless the command uses that task's result, pxrun cannot
 // distinguish the two cases, and has to ask the user.
 //
-// This file finds those commands. As the planner goes through the tasks (nodes), it notes why each one makes changes. At a
-// finished command, it then looks at the causes so far.
+// A renamed command looks new, and would run twice too. Reordering a loop that includes a runbook also renames tasks. pxrun
+// suspects a rename if the journal has the same command under another task, which no longer has it in the runbook.
+//
+// The reason of the first question is MayFollow, and that of the second is EditUnknown. The answer "continue" declines the
+// repeat, and is stored as resume.Skip. Other unexpected repeats get a warning.
 
 // causeOfWork says what the planned change of a task means for the finished commands after it.
 type causeOfWork int
@@ -96,4 +107,102 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 		inDoubt = inDoubt || cause == laterWorkInDoubt
 	}
 	return inDoubt
+}
+
+// preventUnwantedRepeat precedes the ordinary rules of a resume. It asks about a command that may have been renamed, and skips
+// one that the user has declined to repeat after an added task. If applies is false, the ordinary rules decide.
+func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ resume.Decision, applies bool) {
+	// A repeat is wanted if a block's cleanup may have reverted the command, or if the user has chosen to start over.
+	if facts.CleanedUp || w.callStartsOver(pc) {
+		return resume.Decision{}, false
+	}
+	if w.mayBeRenamed(pc) {
+		return w.decideOnRenamedCommand(pc, facts), true
+	}
+	hasRun := pc.hasMadeChange() && (!facts.Edited || w.isSucceededCommand(pc))
+	if hasRun && w.userDeclinedRepeat(pc.node, pc.host, resume.MayFollow, positionOfThisProcess) {
+		return resume.Decision{Action: resume.Skip, Reason: resume.MayFollow}, true
+	}
+	return resume.Decision{}, false
+}
+
+// decideOnRenamedCommand asks whether to run a command that may have run under another name. The choice holds until the
+// command's arguments change. If the command also follows an earlier task's change, the choice holds only for this resume.
+func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
+	doubtID := w.doubtIDOfThisResume()
+	if !facts.FollowsChange {
+		doubtID = w.argumentsDigest(pc)
+	}
+	doubt := resume.History{Finished: true, EditUnknown: true}
+	return w.decideWithChoice(pc, doubt, doubtID)
+}
+
+// doubtIDOfThisResume returns the doubt ID for a choice that holds only for this resume: how often the run has stopped so far.
+func (w *pastWork) doubtIDOfThisResume() string {
+	return strconv.Itoa(w.StopsBefore(positionOfThisProcess))
+}
+
+// userDeclinedRepeat reports whether the user has chosen to continue when asked about task n for the given reason. It considers
+// only one resume, the one to which the given position in the journal belongs.
+func (w *pastWork) userDeclinedRepeat(n *node, host string, reason resume.Reason, position int) bool {
+	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
+		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == reason
+		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)
+		return isAboutTask && c.Action == resume.Skip && inSameResume
+	})
+}
+
+// mayBeRenamed checks these conditions for pc, which is a task (node) evaluated for one host and item.
+func (w *pastWork) mayBeRenamed(pc pastCall) bool {
+	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(pc.footprint()) {
+		return false
+	}
+	commandIdentity := w.argumentsDigest(pc)
+	if pc.recorded.Identities[pc.call.item] == commandIdentity {
+		return false
+	}
+	for step := range w.recordedHosts { // These are the paths of all tasks in the journal.
+		hasRunCommand := len(w.Tasks[progress.Key{Step: step, Host: pc.host}].ItemsByIdentity[commandIdentity]) > 0
+		if step != pc.node.task.Path && hasRunCommand && !w.mayStillHaveCommand(step, pc.host, commandIdentity) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayStillHaveCommand reports whether the runbook may still have the command in its old task, so that the new task is a copy.
+// A call that is skipped or cannot be evaluated may have any command.
+func (w *pastWork) mayStillHaveCommand(step, host, commandIdentity string) bool {
+	n := w.book.byPath(step)
+	return n != nil && slices.ContainsFunc(w.callsOf(n, host, nil), func(pc pastCall) bool {
+		return !pc.call.runs() || w.book.identities.Compare(commandIdentity, pc.call.args) == identity.Same
+	})
+}
+
+// warnOfRepeatedCommand warns before a resume repeats a command that has already succeeded. The plan normally lists such
+// commands under "Start over", so the warning is given only where the user may not learn it from that list:
+//   - after a crash, when the run may continue unattended;
+//   - in a retried task() call, because the journal of an older pxrun does not record the commands inside such a call;
+//   - for a module written in Lua.
+func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
+	replaysCrash := r.b.past != nil && r.e.cfg.Replay
+	isUnlisted := r.b.past != nil && n.usesSiteModule() // "Start over" omits the modules written in Lua.
+	retriesWholeCall := r.b.past == nil && r.b.scriptCall.IsRetried()
+	if !replaysCrash && !retriesWholeCall && !isUnlisted {
+		return
+	}
+	isCommand := (c.Impact.Opaque && n.usesGeneralModule()) || (c.Imperative && n.usesSiteModule())
+	isRepeatableHook := c.Hook != "" || r.b.repeatsOnResume(n)
+	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path) // noteRegeneratedOutput warns of a lost output.
+	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(r.e.cfg.Past.Progress, n.keyOn(host), c.ID) {
+		text := "task " + cmp.Or(n.task.Name, n.spec.Name) + " runs again, although it has succeeded on this host before the resume"
+		r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
+	}
+}
+
+func hasSucceeded(entries []progress.Entry, task progress.Key, changeID string) bool {
+	return slices.ContainsFunc(entries, func(e progress.Entry) bool {
+		isSuccess := e.Kind == progress.Made || e.Kind == progress.Unchanged
+		return isSuccess && e.Step == task.Step && e.Host == task.Host && e.Change == changeID
+	})
 }

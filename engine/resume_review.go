@@ -2,9 +2,13 @@ package engine
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // Suppose that a run writes app.conf and then fails, and that somebody repairs the file by hand. The journal cannot show that
@@ -17,11 +21,12 @@ import (
 //     was added to the runbook, or restores a state that it had already set. The command may have nothing to do with it.
 //  4. The call's finished work is no longer in effect, or its output has changed.
 //
-// The user is then normally asked whether to continue or to start over.
+// The user is then normally asked whether to continue or to start over. Nothing here waits for input: the first plan contains the
+// question, and the plan is made again with the choice in cfg.OnDoubt. In names, "answer" means the output of a read, and never
+// the user's choice.
 //
-// A call is a task (node) evaluated for one host and item, and a pastCall adds its entry in the journal. A resumption is the
-// decision about a call, and fromJournal is that decision before the review. p.fresh has the tasks that make new changes in this
-// resume. In names, "answer" means the output of a read.
+// The plan cannot check a file whose path comes from a command that has to run again, so the run checks it just before the task
+// acts. A run cannot ask this question. It refuses the task, and records a "late doubt", about which the next resume asks.
 
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
@@ -109,4 +114,228 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, fromJourn
 		return fromJournal
 	}
 	return p.askAboutExternalChange(pc, fromJournal, w.findExternalChange(ctx, pc, fromJournal))
+}
+
+// findExternalChange checks a finished call again. r is the decision that the journal alone has led to. The zero result means
+// that nothing has changed.
+func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
+	stateAtStop := w.stateAtStop(pc.node, pc.work())
+	now := w.checkNow(ctx, pc)
+	if now.state == progress.Intact {
+		if pc.isRead() { // It still passes, but may print something else.
+			return w.compareAnswers(ctx, pc, r.result.Outputs, now)
+		}
+		return externalChange{}
+	}
+	if pc.isRead() || pc.node.spec.Purpose == module.Check {
+		return judgeFailingCheck(stateAtStop)
+	}
+	return w.judgeMissingWork(pc, r, stateAtStop, now.state)
+}
+
+// judgeFailingCheck handles a read or check that passed during the run, and no longer does.
+func judgeFailingCheck(stateAtStop string) externalChange {
+	found := externalChange{oldValue: "passed", newValue: "does not pass"}
+	switch stateAtStop {
+	case progress.Intact: // Somebody else is the cause, so ask the user, and then check again.
+		found.AnswerChanged = true
+		found.repeatsRead = true
+	case progress.Altered: // The run itself is the cause, so later tasks keep the original result.
+		found.keepsOld = true
+	default: // Either may be the cause. Ask, and keep the original result if the user continues.
+		found.AnswerChanged = true
+		found.keepsOld = true
+	}
+	return found
+}
+
+// judgeMissingWork handles a finished change that is no longer in effect, or cannot be checked.
+// r.assumedCause, if set, is a later change of the same run, such as a shell command, that may have reverted the work.
+func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stateNow string) (found externalChange) {
+	if stateAtStop == progress.Intact { // The run left the work in effect, so somebody else has reverted it.
+		found.WorkReverted = true
+		return found
+	}
+	if laterTaskMayHaveReverted := r.assumedCause != nil; laterTaskMayHaveReverted {
+		// Without a state from the stop, nothing shows whether it was that task or somebody else. So ask.
+		found.WorkReverted = stateAtStop == stateUndetermined && stateNow == progress.Altered
+		// For example, the work has started a service, and a failed block's cleanup has stopped it. The block's retry may need it.
+		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
+	}
+	return found
+}
+
+// findExternalChangeByDigest replaces findExternalChange for a read whose original answer is not stored, for example because it may be
+// secret. At most a digest is left to compare with. An answer that differs every time, such as a new token, is not a change.
+func (w *pastWork) findExternalChangeByDigest(ctx context.Context, pc pastCall) (found externalChange) {
+	originalDigest := w.originalAnswerDigest(pc)
+	if !pc.isRead() || pc.footprint().Volatile {
+		return found
+	}
+	now := w.checkNow(ctx, pc)
+	if now.state != progress.Intact {
+		return found
+	}
+	present := w.book.answerDigest(pc.node, now.outputs)
+	if originalDigest == "" { // Nothing can be compared, so assume a change if later work may rely on the answer.
+		found.AnswerChanged = w.hasChangeAfter(pc, (*node).affectsLaterTasks)
+	} else {
+		found.AnswerChanged = present != originalDigest && w.isStableAnswer(ctx, pc, present)
+	}
+	found.repeatsRead = found.AnswerChanged
+	found.oldLost = true
+	found.oldValue = w.showAnswer(pc, cty.NilVal)
+	found.newValue = w.showAnswer(pc, now.outputs)
+	return found
+}
+
+// externalChange describes how a finished call differs on the host now. The zero value means that it does not.
+type externalChange struct {
+	// History has the finding as input for resume.Decide, for example AnswerChanged or WorkReverted.
+	resume.History
+	// oldValue and newValue are shown in the question.
+	oldValue, newValue string
+	// repeatsRead says that the read or check is made again after the choice.
+	repeatsRead bool
+
+	// The choice to continue normally uses the new value. These are the special cases.
+	keepsOld    bool // The run itself may have overwritten the old value, so continuing uses the recorded one.
+	oldLost     bool // The old value is not available, so both choices use the new one.
+	overwritten bool // The old value is not available, and the run itself has replaced it, so the resume must refuse.
+}
+
+// askAboutExternalChange returns the question, or the result of the user's choice. There are three cases:
+//
+//  1. The change matters by itself. The user is asked about it, or has chosen already.
+//  2. It is a new answer that raises no question, but the user has made a choice about another one. It is accepted too.
+//  3. Otherwise fromJournal stands, which is the decision that was made without looking at the host.
+func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
+	w := p.b.past
+	change.Finished = true // Only finished calls get here.
+	doubtID := w.doubtIDOfExternalChange(pc, change)
+	decision := w.decideWithChoice(pc, change.History, doubtID) // This also records a new choice.
+	// The reason Finished means that nothing speaks against skipping the call.
+	if changeMatters := decision.Reason != resume.Finished; changeMatters {
+		return p.resumptionAfterChange(pc, decision, change)
+	}
+	if userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice; userHasChosen && change.repeatsRead {
+		// If a task runs on "installed && enabled", the user may have been asked about only one read, but the run needs both.
+		// Skip is how the choice to continue is stored. The read is still repeated, because of its doubt ID.
+		accepted := w.choose(pc, resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}, doubtID)
+		return p.resumptionAfterChange(pc, accepted, change)
+	}
+	return fromJournal
+}
+
+// doubtIDOfExternalChange returns an ID that tells this change from later changes of the same call. It is stored with the
+// choice, as Choice.Occasion, and the user is not asked twice about one doubt ID.
+//
+// A read gets a new doubt ID each time it runs. Any other call gets one each time the run stops and checks that finished
+// call.
+func (w *pastWork) doubtIDOfExternalChange(pc pastCall, change externalChange) string {
+	if change.repeatsRead {
+		positionInJournal := pc.recorded.End
+		return repeatedReadPrefix + strconv.Itoa(positionInJournal)
+	}
+	stopsThatCheckedCall := w.CheckCount[pc.work()]
+	return strconv.Itoa(stopsThatCheckedCall)
+}
+
+// resumptionAfterChange computes the resumption anew, because a choice may just have been recorded. It then adds what the plan
+// shows to the user.
+func (p *planner) resumptionAfterChange(pc pastCall, decision resume.Decision, change externalChange) resumption {
+	r := p.b.past.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
+	r.decision = decision
+	r.external = change
+	r.assumedCause = nil // What the host has shown replaces the journal's guess at a cause.
+	return r
+}
+
+// checkResumedCall returns the refusal of a call that must not run without a person's choice, or nil.
+func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, resumed resumption) error {
+	w := r.b.past
+	if w == nil { // This is not a resume.
+		return nil
+	}
+	pc := w.pastCallOf(n, c, s)
+	if resumed.decision.Action == resume.Ask { // This doubt follows from the journal, so it needs no record of its own.
+		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
+	}
+	// Each call is reviewed once: by the plan, or else here at its first attempt.
+	needsReview := w.reviewed.add(pc.work())
+	if needsReview && n.isUserTask() && c.runs() {
+		if err := r.reviewCallLate(ctx, pc, resumed); err != nil {
+			return err
+		}
+	}
+	return w.refuseIfOverwritten(n, c) // The plan or reviewCallLate may have added the call to w.overwrittenReads.
+}
+
+// reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.
+func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumption) error {
+	w := r.b.past
+	switch lost := w.recheckLostAnswer(ctx, pc, resumed); {
+	// The call writes a file that has changed since the call ran.
+	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
+		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.doubtIDOfChangedFile(pc))
+		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
+
+	// The call reads another value than it did at first, and this controller does not have the first value.
+	case lost.AnswerChanged:
+		// repeatedReadPrefix makes the next resume repeat the read, whether the user chooses to continue or to start over.
+		r.recordLateDoubt(ctx, pc, resume.AnswerChanged, repeatedReadPrefix)
+		return lateDoubtError(pc, "the run may have overwritten the value that the task read first, "+
+			"and this controller does not have that value")
+
+	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
+	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
+	case lost.overwritten:
+		w.overwrittenReads.add(pc.work())
+	}
+	return nil
+}
+
+// recordLateDoubt keeps the next resume from retrying the refused call like any other failure. The doubt ID identifies the
+// question, and is stored with the user's choice.
+func (r *run) recordLateDoubt(ctx context.Context, pc pastCall, reason resume.Reason, doubtID string) {
+	doubt := progress.Choice{Work: pc.work(), Decision: resume.Decision{Action: resume.Ask, Reason: reason}, Occasion: doubtID}
+	r.e.tell(ctx, "", "", progress.Chosen{LateDoubts: []progress.Choice{doubt}})
+}
+
+func lateDoubtError(pc pastCall, saw string) error {
+	return safeguardError{pc.node.refuseResume(pc.call.host,
+		saw,
+		"a choice between continuing and starting over",
+		"resume the run again, and answer the question",
+	)}
+}
+
+// The next resume finds the recorded doubts in w.LateDoubts, and calls the two functions below.
+
+// applyChoiceToLateDoubts settles all recorded doubts, if the user has made a choice.
+func (w *pastWork) applyChoiceToLateDoubts() {
+	for _, doubt := range w.LateDoubts {
+		doubt.Action = w.engine.cfg.OnDoubt.Action()
+		if userHasChosen := doubt.Action != resume.Ask; userHasChosen {
+			w.addChoice(doubt)
+		}
+	}
+}
+
+// addLateDoubts lists the recorded doubts in the plan, even if this plan cannot evaluate their calls either.
+func (w *pastWork) addLateDoubts() {
+	for _, doubt := range w.LateDoubts {
+		n := w.book.byPath(doubt.Step)
+		if n == nil { // An edit has removed the task.
+			continue
+		}
+		item := resume.Item{Decision: doubt.Decision, Host: doubt.Host}
+		item.Action = w.engine.cfg.OnDoubt.Action()
+		if doubt.Reason == resume.AnswerChanged {
+			item.Old = "(not recorded)"
+			item.New = "(read during the run)"
+			item.OldLost = true
+		}
+		w.listItem(n, doubt.Item, item)
+	}
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -23,8 +24,14 @@ import (
 //
 //  5. The soak of another host.
 //  6. An approval that was requested and not answered.
-//  7. Enough time for its work (rolling_time_limits.go).
-//  8. Its own approval (rolling_approval_rules.go).
+//  7. Enough time for its work.
+//  8. Its own approval.
+//
+// The time limits are the schedule's window, the block's own hours, and stop_after. Hosts that do not fit are postponed until a
+// resume. Only before its first host does a block wait for its hours. A takeover is a resume that no person has started.
+//
+// Tasks that continue an upgrade after its block, such as the restart of Ceph's daemons, must respect the same limits and
+// approval. They ask through watch.Continuation.
 
 // rollingSnapshot holds all inputs of the decision.
 type rollingSnapshot struct {
@@ -166,4 +173,187 @@ func blockProgress(all event.Terms, block string, hosts []string, isTakeover boo
 		own.Hosts = append(own.Hosts, h)
 	}
 	return own
+}
+
+// checkTimeLimits checks the limits for the next host, p.candidate, whose work takes about p.estimate.
+func (p rollingSnapshot) checkTimeLimits() rollingDecision {
+	block, scheduleEnds := p.block, p.scheduleEnds
+	if !scheduleEnds.IsZero() && !block.earliestStart(p.now).Add(p.estimate).Before(scheduleEnds) {
+		return p.postponef("the work would not finish before the schedule's window ends, %s", formatDayAndTime(scheduleEnds))
+	}
+	workEnds := p.now.Add(p.estimate)
+	began, anyHostStarted := p.firstStart()
+	if block.Hours != nil {
+		open, nextChange := block.Hours.At(p.now) // An open window closes at nextChange, and a closed one opens.
+		switch {
+		case !open && !anyHostStarted:
+			return rollingDecision{action: awaitWindow, until: nextChange}
+		case !open:
+			return p.postponef("the window is closed; resume the run when the window opens again, %s", formatDayAndTime(nextChange))
+		case workEnds.After(nextChange):
+			return p.postponef("the work takes about %s, and the window closes %s; resume the run in the next window",
+				minutes(p.estimate), formatDayAndTime(nextChange))
+		}
+	}
+	if end := began.Add(block.StopAfter); block.StopAfter > 0 && workEnds.After(end) {
+		return p.postponef("the work takes about %s, and the time limit stop_after ends %s; resume the run when there is time",
+			minutes(p.estimate), formatDayAndTime(end))
+	}
+	return rollingDecision{action: proceed}
+}
+
+func (p rollingSnapshot) postponef(format string, args ...any) rollingDecision {
+	return rollingDecision{action: postponeRest, reason: p.candidate + " was not started: " + fmt.Sprintf(format, args...)}
+}
+
+// firstStart returns the time from which stop_after counts. After a takeover, that may be before this process began.
+func (p rollingSnapshot) firstStart() (began time.Time, anyHostStarted bool) {
+	began = p.began
+	for _, h := range p.progress.Hosts {
+		if at := h.Attempt.StartedAt; !at.IsZero() {
+			anyHostStarted = true
+			if at.Before(began) {
+				began = at
+			}
+		}
+	}
+	return began, anyHostStarted
+}
+
+// earliestStart is the first moment from now on at which the block's own hours let a host begin.
+func (b *Rolling) earliestStart(now time.Time) time.Time {
+	if b.Hours != nil {
+		if open, change := b.Hours.At(now); !open {
+			return change
+		}
+	}
+	return now
+}
+
+func formatDayAndTime(t time.Time) string { return t.Format("Mon 15:04 MST") }
+
+func (p rollingSnapshot) needsApproval(candidate event.HostTerms) bool {
+	if candidate.Approved || candidate.Started {
+		return false
+	}
+	if _, rejected := p.rejection(); rejected {
+		return !p.startOverridesRejection()
+	}
+	if p.block.Pause == AfterFirst {
+		// First marks the host that was started without a question.
+		_, firstHasStarted := p.progress.Find(func(h event.HostTerms) bool { return h.Started || h.First })
+		return firstHasStarted && !candidate.First
+	}
+	return p.block.Pause == BeforeHost
+}
+
+// rejection finds a host whose start somebody has rejected.
+func (p rollingSnapshot) rejection() (event.HostTerms, bool) {
+	return p.progress.Find(func(h event.HostTerms) bool { return h.RejectedBy != "" })
+}
+
+// startOverridesRejection reports whether an earlier rejection needs no approval to override it. That is so if somebody has
+// started the block again, and has configured it not to ask.
+func (p rollingSnapshot) startOverridesRejection() bool {
+	return !p.block.asksForApprovals() && !p.isTakeover
+}
+
+func (b *Rolling) asksForApprovals() bool { return b.Pause == BeforeHost || b.Pause == AfterFirst }
+
+// approvalQuestion builds the request to approve the candidate. It names every host that the approval allows to start.
+func (p rollingSnapshot) approvalQuestion() event.Paused {
+	hosts := []string{p.candidate}
+	if asksOnceForAll := p.block.Pause != BeforeHost; asksOnceForAll {
+		hosts = append(hosts, without(p.notStarted, p.candidate)...)
+	}
+	expires := WithinWindow(p.now.Add(p.block.pauseLimit()), p.scheduleEnds)
+	reason := "an approval is needed before " + strings.Join(hosts, ", ")
+	if h, rejected := p.rejection(); rejected {
+		reason += fmt.Sprintf("; approving overrides the rejection by %s", h.RejectedBy)
+	}
+	return event.Paused{Block: p.block.Name, Releases: event.NewHostList(hosts...), Until: expires, Reason: reason}
+}
+
+// pauseLimit is how long a question waits for its answer.
+func (b *Rolling) pauseLimit() time.Duration {
+	if b.PauseLimit <= 0 {
+		return pauseWithin
+	}
+	return b.PauseLimit
+}
+
+// hasOpenQuestion reports whether a question from before the resume, saved with host h, still applies to the candidate.
+func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
+	q := h.Attempt.Question
+	if q == nil || q.Handover { // A handover asks something else: whether manual work on a host is done.
+		return false
+	}
+	coversCandidate := slices.Contains(q.Releases.Names(), p.candidate)
+	// A takeover keeps even an expired question, and so ends as the earlier process would have.
+	isStillValid := p.isTakeover || p.now.Before(q.Until)
+	return coversCandidate && isStillValid
+}
+
+// repeatedQuestion returns the open question about h, to be asked again.
+func (p rollingSnapshot) repeatedQuestion(h event.HostTerms) event.Paused {
+	q := *h.Attempt.Question
+	q.Again = true
+	if !p.isTakeover { // The earlier process's window may have shortened the time to answer. A manual resume gets all of it.
+		q.Until = h.Attempt.AskedAt.Add(p.block.pauseLimit())
+	}
+	q.Until = WithinWindow(q.Until, p.scheduleEnds)
+	return q
+}
+
+// OutOfTime returns why no more work may start: a window has closed, or stop_after has expired. It returns "" if there is still
+// time.
+func (t *target) OutOfTime() string {
+	if t.isPlanning() {
+		return ""
+	}
+	now := t.e.cfg.Clock.Now()
+	if end := t.e.cfg.BeginBy; !end.IsZero() && !now.Before(end) {
+		return "the schedule's window has ended"
+	}
+	for _, block := range RollingBlocks(t.b.rb.Steps) {
+		began, isOver := t.run.startOfFinishedBlock(block)
+		if !isOver {
+			continue
+		}
+		if why := block.timeLimitReason(began, now); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+func (r *run) startOfFinishedBlock(block *Rolling) (began time.Time, isOver bool) {
+	value, _ := r.passed.Load(block)
+	began, isOver = value.(time.Time)
+	return began, isOver
+}
+
+func (b *Rolling) timeLimitReason(began, now time.Time) string {
+	if b.Hours != nil {
+		if open, _ := b.Hours.At(now); !open {
+			return "the window is closed"
+		}
+	}
+	if b.StopAfter > 0 && now.After(began.Add(b.StopAfter)) {
+		return "the stop_after time limit was reached"
+	}
+	return ""
+}
+
+// Unapproved reports whether it is known that the user has approved no work for this task.
+func (t *target) Unapproved() bool {
+	if t.isPlanning() { // A plan that an older version has saved may lack the task.
+		saved := t.e.cfg.Saved
+		return saved != nil && !slices.ContainsFunc(saved.Tasks, func(p TaskPlan) bool { return p.Step == t.n.task.Path })
+	}
+	h := t.run.approved[t.key]
+	if h == nil { // The task was not planned for this host, for example because it was deferred as a whole.
+		return false
+	}
+	return !h.isDeferred() && len(h.Changes) == 0
 }
