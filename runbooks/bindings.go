@@ -1,8 +1,10 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 
@@ -18,7 +20,15 @@ import (
 //	locals { release = trimspace(task.uname.stdout) }
 //
 // Such a value is kept as a binding. collectUses records that it needs the task uname, and checkBindings refuses
-// local.release wherever uname has not ended yet. bindings_evaluate.go computes the values.
+// local.release wherever uname has not ended yet.
+//
+// HCL has no lazy variables. So withBindings evaluates the bindings before their consumer, the expression that refers to them,
+// and omits those that fail. The reference then fails as the binding's own expression would: try() catches the error, and an
+// untaken branch ignores it. A value is cached in one of three ways:
+//
+//	dir  = "/srv/${self.name}"    1. Uses no facts or results: cached for the whole run
+//	out  = task.a.stdout          2. Is an alias of a result: never cached, because it varies by consumer
+//	text = upper(task.a.stdout)   3. Uses facts or results: cached while one consumer is evaluated
 
 // binding is a named expression that is evaluated only when it is used, in the environment where it was written.
 // It is a local value of a runbook, or an argument that depends on the host or on a result.
@@ -150,6 +160,208 @@ func (l *loader) checkResultsOf(b *binding, sc scope, at hcl.Range) diag.List {
 		if existsButUnavailable := diags != nil && sc.tasks.later(use.name); existsButUnavailable {
 			return diag.Error(diags[0].Summary, fmt.Sprintf("%s depends on %s (%s). %s",
 				b.ref, use.written, place(use.reference.SourceRange()), diags[0].Detail), at)
+		}
+	}
+	return nil
+}
+
+// bindingResult is the outcome of evaluating a binding.
+type bindingResult struct {
+	value cty.Value
+	// failure is the error that prevented a value, or nil.
+	failure *hcl.Diagnostic
+	// rejection says that an argument violates its declaration. try() does not catch that.
+	rejection *hcl.Diagnostic
+}
+
+// bindingFailures are kept in an evaluation context, under a name that no expression can write.
+type bindingFailures struct {
+	byRef     map[ref]*hcl.Diagnostic
+	rejection *hcl.Diagnostic
+}
+
+const failuresVariable = "#"
+
+var failuresType = cty.Capsule("failures", reflect.TypeFor[bindingFailures]())
+
+// withBindings returns the runbook's HCL context (e.base) plus the local values and arguments that an expression refers
+// to (deps.named). current has the host, its facts and the task results so far. evaluated caches the bindings for this
+// one evaluation, and may be nil.
+func (e *environment) withBindings(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) *hcl.EvalContext {
+	if len(deps.named) == 0 {
+		return e.base
+	}
+	if evaluated == nil {
+		evaluated = map[*binding]bindingResult{}
+	}
+	// objects["local"]["disk"] becomes local.disk. A ref has these two keys as kind and name.
+	objects := e.fixedValues(deps.named)
+	failures := &bindingFailures{byRef: map[ref]*hcl.Diagnostic{}}
+	for _, r := range deps.named {
+		for _, b := range e.bindings.find(r) {
+			v := b.value(current, deps.reading, evaluated)
+			objects[b.kind][b.name] = v.value
+			failures.rejection = cmp.Or(failures.rejection, v.rejection)
+			if v.failure != nil {
+				delete(objects[b.kind], b.name)
+				failures.byRef[r] = v.failure
+			}
+		}
+	}
+	variables := maps.Clone(e.base.Variables)
+	variables[failuresVariable] = cty.CapsuleVal(failuresType, failures)
+	for kind, values := range objects {
+		variables[kind] = cty.ObjectVal(values)
+		wholeObject := ref{kind: kind} // as in keys(local), which must fail rather than silently lack a name
+		if failures.byRef[wholeObject] != nil {
+			delete(variables, kind)
+		}
+	}
+	return &hcl.EvalContext{Variables: variables, Functions: e.base.Functions}
+}
+
+func failuresIn(ctx *hcl.EvalContext) bindingFailures {
+	for ; ctx != nil; ctx = ctx.Parent() {
+		if v, found := ctx.Variables[failuresVariable]; found {
+			return *v.EncapsulatedValue().(*bindingFailures)
+		}
+	}
+	return bindingFailures{}
+}
+
+// fixedValues picks the site's local values and the constant arguments that some references read.
+func (e *environment) fixedValues(refs []ref) map[string]map[string]cty.Value {
+	objects := map[string]map[string]cty.Value{}
+	for _, r := range refs {
+		if objects[r.kind] == nil {
+			objects[r.kind] = map[string]cty.Value{}
+		}
+		all, exists := e.base.Variables[r.kind]
+		if wholeObject := r.name == ""; wholeObject {
+			maps.Copy(objects[r.kind], valueMap(all))
+		} else if exists && all.Type().HasAttribute(r.name) {
+			objects[r.kind][r.name] = all.GetAttr(r.name)
+		}
+	}
+	return objects
+}
+
+// explainFailedBinding replaces the error of a reference to a binding with the reason why the binding has no value.
+func explainFailedBinding(d *hcl.Diagnostic) {
+	reference, ok := d.Expression.(*hclsyntax.ScopeTraversalExpr)
+	if !ok {
+		return
+	}
+	r, failures := refOf(reference.Traversal), failuresIn(d.EvalContext).byRef
+	if cause := cmp.Or(failures[r], failures[ref{kind: r.kind}]); cause != nil {
+		*d = *cause
+	}
+}
+
+// withRejection adds the error of an invalid argument to an evaluation that has caught or avoided it.
+func withRejection(diags diag.List, ctx *hcl.EvalContext) diag.List {
+	if rejection := failuresIn(ctx).rejection; rejection != nil && !diags.HasErrors() {
+		return append(diags, new(*rejection))
+	}
+	return diags
+}
+
+// value returns the binding's value. consumerUsage says where the consumer is, and how it reads the results of tasks.
+func (b *binding) value(current engine.Scope, consumerUsage resultUsage, evaluated map[*binding]bindingResult) bindingResult {
+	if b.invalid { // the error was reported when the site was loaded
+		return bindingResult{value: cty.DynamicVal}
+	}
+	if v, found := evaluated[b]; found {
+		return v
+	}
+	if b.compute != nil { // a Go function stands in for the expression
+		evaluated[b] = b.compute(current)
+		return evaluated[b]
+	}
+	deps := b.dependenciesFor(consumerUsage)
+	seesResults := len(b.taskResults) > 0 && len(current.Results) > 0
+	seesFacts := b.uses.facts && (hasFacts(current.Facts) || current.FactsOf != nil)
+	switch {
+	case !seesResults && !seesFacts:
+		return b.evaluateOncePerHost(current, deps, evaluated)
+	case seesResults && b.isAlias():
+		deps.reading = deps.reading.throughAlias(consumerUsage, b.name)
+		return b.evaluate(current, deps, evaluated)
+	default:
+		evaluated[b] = b.evaluate(current, deps, evaluated)
+		return evaluated[b]
+	}
+}
+
+// dependenciesFor returns what the binding's expression uses, as if the expression were written in the consumer's place.
+// That place determines which results and items are visible. deps.reading is the binding's own resultUsage.
+func (b *binding) dependenciesFor(consumerUsage resultUsage) uses {
+	deps := b.uses
+	deps.reading.task = consumerUsage.task
+	deps.reading.block = consumerUsage.block
+	deps.reading.isForEach = consumerUsage.isForEach
+	return deps
+}
+
+// evaluateOncePerHost handles case 1. A value that does not use `self` is shared by all hosts.
+func (b *binding) evaluateOncePerHost(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) bindingResult {
+	const allHosts = ""
+	cacheKey := allHosts
+	if dependsOnHost := b.uses.self; dependsOnHost && current.Host != nil {
+		cacheKey = current.Host.Name
+	}
+	if cached, found := b.cache.Load(cacheKey); found {
+		return cached.(bindingResult)
+	}
+	v := b.evaluate(current, deps, evaluated)
+	evaluated[b] = v
+	if v.failure == nil {
+		b.cache.Store(cacheKey, v)
+	}
+	return v
+}
+
+// isAlias reports whether the binding is just another name for one value, such as task.NAME.stdout.
+func (b *binding) isAlias() bool {
+	t, diags := hcl.AbsTraversalForExpr(b.expr)
+	return !diags.HasErrors() && len(t) > 1
+}
+
+// throughAlias handles case 2. If task a has no stdout, reading task.a.stdout is an error, except in an expression that tests
+// it for null. The test `local.out == null` must work too, although it is in the consumer and does not mention stdout.
+// So the alias is evaluated with its own usage and the consumer's combined.
+func (usage resultUsage) throughAlias(consumerUsage resultUsage, alias string) resultUsage {
+	combined := usage
+	// Both maps are sets of names. If the consumer tests "out", the names that the alias reads, such as "stdout", count as tested.
+	combined.testsForNull = maps.Clone(consumerUsage.testsForNull)
+	if consumerUsage.testsForNull[alias] {
+		maps.Copy(combined.testsForNull, usage.reads)
+	}
+	combined.reads = maps.Clone(usage.reads)
+	maps.Copy(combined.reads, consumerUsage.reads)
+	return combined
+}
+
+// evaluate evaluates the binding's expression. For an argument, it also checks the value against the declaration.
+// Any error is a failure. A violated declaration is also a rejection, which try() cannot catch.
+func (b *binding) evaluate(current engine.Scope, deps uses, evaluated map[*binding]bindingResult) bindingResult {
+	// withBindings supplies `local` and `arg`. withMoment adds `self`, `each` and `task`.
+	ctx := b.env.withMoment(b.env.withBindings(current, deps, evaluated), current, deps)
+	value, diags := b.expr.Value(ctx)
+	v := bindingResult{value: value, rejection: failuresIn(ctx).rejection}
+	v.failure = firstError(b.env.explainMissingOutputs(diags, current, deps))
+	if v.failure == nil && b.convert != nil {
+		v.value, diags = b.convert(value)
+		v.failure = firstError(diags)
+		v.rejection = cmp.Or(v.rejection, v.failure)
+	}
+	return v
+}
+
+func firstError(diags diag.List) *hcl.Diagnostic {
+	for _, d := range clean(diags) {
+		if d.Severity == hcl.DiagError {
+			return d
 		}
 	}
 	return nil

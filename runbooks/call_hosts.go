@@ -2,20 +2,19 @@ package runbooks
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 )
 
-// A task of one runbook can call another runbook. This file finds the hosts of a runbook that may have been called in that
-// way. Suppose that the caller has `hosts = ["a", "b"]`:
+// This file finds the hosts of a runbook that another one may have called. If the caller has `hosts = ["a", "b"]`, a callee
+// without that attribute inherits it. One with `hosts = ["b", "c"]` runs only on b, with a warning that a is left out.
 //
-//   - A runbook without a hosts attribute inherits the caller's attribute, and runs on a and b.
-//   - A runbook with `hosts = ["b", "c"]` runs only on b, which both select. call_hosts_limit.go sets that limit.
-//
-// Each runbook has its own builder. bu.hosts is the attribute in effect. If that is inherited, bu.hostsOwner is the builder
-// of the runbook in which it is written. A nil list of hosts means "not known", whereas an empty list means "no host".
+// Each runbook has its own builder. A nil list of hosts means "not known before the run", and an empty list means "no host".
 
 // chooseHosts sets bu.hosts for a called runbook with the body content. If the call is inside a rolling block of the caller,
 // nothing is inherited, because that block selects the hosts.
@@ -100,4 +99,67 @@ func (bu *builder) withinCaller(own []string) []string {
 		return own
 	}
 	return sharedHosts(bu.callerHosts, own)
+}
+
+// limitOwnHosts sets callee.callerHosts, to which the callee's hosts are limited whenever they are evaluated.
+func (bu *builder) limitOwnHosts(callee *builder, calleeBody *hcl.BodyContent, task *hcl.Block, pos position) {
+	// The callee's attribute matters only to those of its tasks that do not name their hosts themselves.
+	attributeIsUsed := callee.hasOwnHosts() && tasksWithoutHosts(calleeBody.Blocks)
+	if !attributeIsUsed || bu.hasChosenHostsOf(callee) {
+		return
+	}
+	calleeHosts := callee.knownHosts()
+	callee.callerHosts = bu.hostsOfCallAt(pos)
+
+	// Warn if the callee omits some of the caller's hosts. With for_each, one task makes several calls, but gets one warning.
+	shared := callee.withinCaller(calleeHosts)
+	bothKnown := calleeHosts != nil && callee.callerHosts != nil
+	dropsHosts := bothKnown && len(shared) != len(callee.callerHosts)
+	if !dropsHosts || slices.Contains(bu.warnedOfHosts, task.DefRange) {
+		return
+	}
+	bu.warnedOfHosts = append(bu.warnedOfHosts, task.DefRange)
+	bu.l.report(describeDroppedHosts(callee, calleeHosts, shared, task.DefRange))
+}
+
+// hasChosenHostsOf reports whether the callee's hosts are the caller's own choice, and so need no limit.
+func (bu *builder) hasChosenHostsOf(callee *builder) bool {
+	// The callee has something like `hosts = arg.targets`.
+	passedAsArgument := callee.env.usesOf(callee.hosts.Expr.Variables()).arguments
+	// To run a callee on all of its hosts, expandOnOwnHosts gives the caller the callee's attribute.
+	sameAttribute := bu.hosts != nil && bu.hosts.Range == callee.hosts.Range
+	return passedAsArgument || sameAttribute
+}
+
+// hostsOfCallAt returns the caller's hosts. If neither its attribute nor a rolling block selects any, these are its cluster's nodes.
+func (bu *builder) hostsOfCallAt(pos position) []string {
+	if bu.hosts == nil && bu.cluster != nil && pos.rolling == nil {
+		return bu.cluster.nodeNames()
+	}
+	return bu.hostsAt(pos)
+}
+
+// describeDroppedHosts returns a warning, or an error if the two runbooks have no host in common.
+func describeDroppedHosts(callee *builder, calleeHosts, shared []string, at hcl.Range) diag.List {
+	name := callee.hooksOf // This is the runbook's declared name, whereas callee.name is the path of the call.
+	text := fmt.Sprintf("The runbook %q is for %s (%s), but its caller runs on %s.",
+		name, summarizeHosts(calleeHosts), place(callee.hosts.Range), summarizeHosts(callee.callerHosts))
+	remedy := fmt.Sprintf("To use all hosts of the calling runbook, remove \"hosts\" from the runbook %q.", name)
+	if len(shared) == 0 && len(calleeHosts) > 0 {
+		return diag.Error("Called runbook is for other hosts",
+			text+" "+remedy+" To keep the hosts of the called runbook, add these hosts to the calling runbook. "+
+				"Alternatively, set \"hosts\" in each task of the called runbook.", at)
+	}
+	return diag.Warning("Called runbook has its own hosts", text+" The runbook runs only on "+summarizeHosts(shared)+". "+remedy, at)
+}
+
+func summarizeHosts(names []string) string {
+	const listed = 5
+	switch {
+	case len(names) == 0:
+		return "no host"
+	case len(names) > listed:
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:listed], ", "), len(names)-listed)
+	}
+	return enumerate(names)
 }

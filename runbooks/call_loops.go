@@ -2,6 +2,7 @@ package runbooks
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -18,9 +19,13 @@ import (
 //	task "check_disk" "disks" { for_each = split("\n", task.list.stdout) }
 //
 // The tasks of a run are fixed before it starts, when these items are still unknown. So the builder reserves one call
-// of the runbook, a slot, for each possible item (ADR 141). This file reads the loop, and assigns the items to
-// the slots during the run. If the possible keys are known, each slot is named after a key. Otherwise the slots are
-// numbered, and are filled in order. call_slots.go makes each call use its item, or skip an empty slot.
+// of the runbook, a slot, for each possible item (ADR 141).
+//
+// If the possible keys are known, each slot is named after a key. Otherwise the slots are numbered, and are filled in order.
+// Slot 1 may then get "sda" in one run and "sdb" in the next, so the engine also needs the identity of the item.
+//
+// Every slot has a hidden variable, here called ITEM, which replaces HCL's `each`. It is null in an empty slot, whose call is
+// skipped. A parameter named slot is the declaration of ITEM, and one named each or item is its value.
 
 const (
 	// A slot's item is a named value, like local.NAME or arg.NAME, with itemKind in place of "local" or "arg". The # keeps
@@ -121,4 +126,208 @@ func (s *taskShape) callsByKey(current engine.Scope) map[string]*taskShape {
 		}
 	}
 	return calls
+}
+
+// possibleSlots returns the slots for a for_each expression. numbered means that they are positions, and not keys.
+func (e *environment) possibleSlots(expr hcl.Expression) (slots []string, numbered bool) {
+	if loop, ok := hcl.UnwrapExpression(expr).(*hclsyntax.ForExpr); ok {
+		slots, numbered = e.possibleSlots(loop.CollExpr)
+		keepsKeys := loop.KeyExpr != nil && loop.KeyVar != "" && hcl.ExprAsKeyword(loop.KeyExpr) == loop.KeyVar
+		if keepsKeys { // { for k, v in … : k => … }
+			return slots, numbered
+		}
+		return numberedSlots(len(slots)), true
+	}
+	if source := e.taskOfItemsReference(expr); source != nil {
+		return source.slotsForItems()
+	}
+	if v, diags := e.eval(expr); !diags.HasErrors() && v.IsWhollyKnown() && !v.IsMarked() {
+		if items, wrong := itemsOf(v, nil, expr.Range()); !wrong.HasErrors() {
+			return itemKeys(items), false
+		}
+	}
+	return numberedSlots(defaultMaxItems), true
+}
+
+// taskOfItemsReference returns the task NAME if expr is exactly task.NAME.items, or else nil.
+func (e *environment) taskOfItemsReference(expr hcl.Expression) *taskShape {
+	t, diags := hcl.AbsTraversalForExpr(expr)
+	if diags.HasErrors() || len(t) != 3 || t.RootName() != "task" {
+		return nil
+	}
+	if attribute, _ := step(t, 2); attribute != "items" {
+		return nil
+	}
+	name, _ := step(t, 1)
+	return e.tasks[name]
+}
+
+// slotsForItems returns the slots for a loop over the items of the task that s describes.
+func (s *taskShape) slotsForItems() (slots []string, numbered bool) {
+	if s.usesRunbook { // that task calls a runbook too, and byItem has its calls by key or slot
+		slots, _ = inNumericOrder(slices.Sorted(maps.Keys(s.byItem)))
+		return slots, s.loop != nil && s.loop.numbered
+	}
+	for _, part := range s.engineTasks() {
+		if hasForEach := part.items; !hasForEach {
+			return numberedSlots(defaultMaxItems), true
+		}
+		items, unknown, _ := part.task.Items(engine.Scope{})
+		if unknown != nil {
+			return numberedSlots(defaultMaxItems), true
+		}
+		slots = append(slots, itemKeys(items)...)
+	}
+	return slots, false
+}
+
+func itemKeys(items []engine.Item) []string {
+	return valuesOf(items, func(item engine.Item) string { return item.Key })
+}
+
+func numberedSlots(count int) (all []string) {
+	for i := range count {
+		all = append(all, strconv.Itoa(i))
+	}
+	return all
+}
+
+// bindSlot declares ITEM as a binding: a named value that, like a local value, is computed when an expression uses it.
+func (bu *builder) bindSlot(loop *resultLoop, call *hcl.Block, slotKey string) *binding {
+	b := &binding{ref: ref{itemKind, call.Labels[1] + "[" + slotKey + "]"}, expr: loop.forEach.Expr, env: bu.env}
+	b.collectUses()
+	b.compute = func(current engine.Scope) bindingResult {
+		items, diags := loop.assignItems(current)
+		if items == nil { // for_each is not known yet, or has failed
+			return bindingResult{value: cty.DynamicVal, failure: firstError(diags)}
+		}
+		if item, filled := items[slotKey]; filled {
+			return bindingResult{value: eachOf(&item)}
+		}
+		return bindingResult{value: cty.NullVal(cty.DynamicPseudoType)}
+	}
+	bu.env.bindings.add(b)
+	return b
+}
+
+// bindEachToSlot returns a function that rewrites one argument of the call, so that `each` means ITEM. In an empty slot the
+// argument fails, but the slot's tasks are skipped and ignore the error.
+func bindEachToSlot(slot *binding) func(*hclsyntax.Attribute) hclsyntax.Expression {
+	return func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		if !slices.ContainsFunc(attr.Expr.Variables(), isEach) {
+			return attr.Expr
+		}
+		return dependingOnSlot(slot, attr.Expr, func(each cty.Value, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+			return attr.Expr.Value(withName(ctx, "each", each))
+		})
+	}
+}
+
+// onlyIfFilled returns the position at which the slot's steps are built. They inherit the condition ITEM != null from it.
+func (bu *builder) onlyIfFilled(loop *resultLoop, slot *binding, call *hcl.Block, pos position) position {
+	pos.inherited = bu.inheritSlotCondition(loop, slot, pos)
+
+	// Some tasks are not allowed in such a loop, or in one whose slots have only numbers as keys. call_places.go refuses them.
+	pos.calledIn.loopSentence = describeCall(call, "a loop over results")
+	pos.calledIn.numberedLoop = pos.calledIn.numberedLoop || loop.numbered
+	return pos
+}
+
+// inheritSlotCondition returns the settings that the steps would inherit if the call had `when = ITEM != null`.
+func (bu *builder) inheritSlotCondition(loop *resultLoop, slot *binding, pos position) inheritedSettings {
+	when := loop.forEach.AsHCLAttribute() // The condition has no source text of its own, so messages quote for_each.
+	when.Expr = dependingOnSlot(slot, loop.forEach.Expr, slotIsFilled)
+	inherited := bu.inherit(hcl.Attributes{"when": when}, pos, "")
+	inherited.hasItem = inherited.when // for hostsWithItem
+
+	// The prototype is an engine.Task that never runs. Its fields are merged into every task of the slot.
+	inherited.prototype.Condition += " has this item"                               // the plan shows this after the text of for_each
+	inherited.prototype.LoopItem = identifyItem(slot, inherited.prototype.LoopItem) // tells the engine which item the slot has got
+	return inherited
+}
+
+// slotIsFilled computes ITEM != null.
+func slotIsFilled(each cty.Value, _ *hcl.EvalContext) (cty.Value, diag.List) {
+	if !each.IsKnown() {
+		return cty.UnknownVal(cty.Bool), nil
+	}
+	return cty.BoolVal(!each.IsNull()), nil
+}
+
+// slotFunc computes a value from ITEM.
+type slotFunc func(item cty.Value, ctx *hcl.EvalContext) (cty.Value, diag.List)
+
+// dependingOnSlot returns an expression that looks like expr in messages, but gets its value from compute.
+func dependingOnSlot(slot *binding, expr hclsyntax.Expression, compute slotFunc) hclsyntax.Expression {
+	itemReference := newReference(slot.kind, slot.name, expr.Range())
+	wrapped := wrapExpr(expr, func(_ hcl.Expression, ctx *hcl.EvalContext) (cty.Value, diag.List) {
+		if failure := failuresIn(ctx).byRef[slot.ref]; failure != nil { // ITEM could not be computed
+			return cty.DynamicVal, diag.List{new(*failure)}
+		}
+		item, _ := itemReference.TraverseAbs(ctx)
+		return compute(item, ctx)
+	})
+	// ctx gets only the bindings that an expression lists as its variables. So remove `each` from that list, and add ITEM.
+	wrapped.suppliedName = "each"
+	wrapped.extraReferences = []hcl.Traversal{itemReference}
+	return wrapped
+}
+
+// hostsWithItem keeps a rolling block in a slot from visiting the hosts on which that slot is empty. hasItem is the
+// condition ITEM != null, and over selects the block's hosts.
+func (bu *builder) hostsWithItem(hasItem condition, over hostSelector) hostSelector {
+	inSlot := hasItem.evaluate != nil
+	if !inSlot || hasItem.facts { // facts are read only after the hosts are selected
+		return over
+	}
+	return func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		names, unknown, diags := over(s)
+		if unknown != nil || diags.HasErrors() {
+			return nil, unknown, diags
+		}
+		kept := []string{}
+		for _, name := range names {
+			holds, undecided, problems := hasItem.evaluate(bu.env.onHost(s, name))
+			if undecided != nil {
+				return nil, undecided, diags
+			}
+			if holds || problems.HasErrors() { // the host's first task reports the error
+				kept = append(kept, name)
+			}
+		}
+		return kept, nil, diags
+	}
+}
+
+// identifyItem returns the function for engine.Task.LoopItem. outer is the same function of an enclosing loop, or nil.
+// In nested loops, the identity is the pair of both identities, or null if either slot is empty.
+func identifyItem(slot *binding, outer func(engine.Scope) cty.Value) func(engine.Scope) cty.Value {
+	return func(current engine.Scope) cty.Value {
+		identity := slotItemIdentity(slot, current)
+		if outer == nil || identity.IsNull() {
+			return identity
+		}
+		enclosing := outer(current)
+		if enclosing.IsNull() {
+			return enclosing
+		}
+		return cty.TupleVal([]cty.Value{enclosing, identity})
+	}
+}
+
+// slotItemIdentity identifies an item of a map by its key, and an item of a list by its index and value. A value that
+// may contain a task's result differs between runs, and is left out.
+func slotItemIdentity(slot *binding, current engine.Scope) cty.Value {
+	each := slot.compute(current).value
+	if !each.IsKnown() || each.IsNull() {
+		return each
+	}
+	key, value := each.GetAttr("key"), each.GetAttr("value")
+	_, isListIndex := inNumericOrder([]string{key.AsString()}) // The second result says whether the key is a number.
+	// With for_each = task.NAME.items, which uses a whole collection, each value is the result of one item of that task.
+	mayContainResult := slot.uses.usesWholeCollection() && !value.Type().IsPrimitiveType()
+	if isListIndex && !mayContainResult {
+		return each
+	}
+	return key
 }

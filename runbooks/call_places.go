@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // A task can call another runbook from inside a rolling block, a parallel block or a loop over results. Some steps of
@@ -21,6 +22,8 @@ import (
 //	a numbered loop            an object that is named after its task, since that name has the item's position
 //
 // checkBuiltInCall applies the first row, and checkCalledTask the others. position.calledIn says where the call is.
+//
+// A task only for hosts that the rolling block does not visit would never run, and gets a warning.
 
 // enclosingCalls records the constructs from which the current runbook is called. Each string is a sentence for error
 // messages that describes such a call. It also serves as a flag: "" means that there is no such call.
@@ -122,4 +125,55 @@ func (bu *builder) checkCalledTask(t *engine.Task, pos position) {
 		bu.warnOfHostsOutsideBlock(t, pos)
 		bu.restrictToCurrentHost(t, pos)
 	}
+}
+
+// warnOfHostsOutsideBlock reports the first mistake.
+func (bu *builder) warnOfHostsOutsideBlock(t *engine.Task, pos position) {
+	taskHosts, blockHosts := hostsBeforeRun(t.Hosts), hostsBeforeRun(pos.rolling.Over)
+	if len(taskHosts) > 0 && len(blockHosts) > 0 && len(sharedHosts(blockHosts, taskHosts)) == 0 {
+		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("%s That block does not include %s, so this task never runs. "+
+			"Use delegate_to to act on another host.", pos.calledIn.rollingSentence, summarizeHosts(taskHosts)), t.Range))
+	}
+}
+
+// restrictToCurrentHost reports the second mistake. Task results may select the block's hosts, so it also wraps t.Hosts to
+// repeat the check in the plan and the run.
+func (bu *builder) restrictToCurrentHost(t *engine.Task, pos position) {
+	if len(possibleDelegates(t, nil)) == 0 || onlyReads(t) {
+		return
+	}
+	hosts := t.Hosts
+	bu.l.report(bu.checkDelegatesInBlock(t, hosts, pos, engine.Scope{}))
+	t.Hosts = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		names, unknown, diags := hosts(s)
+		return names, unknown, slices.Concat(diags, bu.checkDelegatesInBlock(t, hosts, pos, s))
+	}
+}
+
+// checkDelegatesInBlock returns an error if one host of the rolling block delegates the task to another.
+func (bu *builder) checkDelegatesInBlock(t *engine.Task, hosts hostSelector, pos position, s engine.Scope) diag.List {
+	taskHosts, _, _ := hosts(s)
+	blockHosts, _, _ := pos.rolling.Over(s)
+	for _, current := range sharedHosts(blockHosts, taskHosts) {
+		host, _ := bu.l.site.Host(current)
+		delegate := cmp.Or(t.DelegateTo, t.Delegates[current]) // the same for all hosts, or set for each
+		changesOtherHost := delegate != current && slices.Contains(blockHosts, delegate)
+		if !changesOtherHost || conditionIsFalse(t, engine.Scope{Host: &host}) {
+			continue
+		}
+		return diag.Error("Task not allowed in this call", fmt.Sprintf("%s This task would change %s while the block works on %s. "+
+			"If that is intended, write the task directly in the rolling block or hook.", pos.calledIn.rollingSentence, delegate, current), t.Range)
+	}
+	return nil
+}
+
+func onlyReads(t *engine.Task) bool {
+	args, _ := t.Values(engine.Scope{}).UnmarkDeep()
+	declared := args.IsKnown() && valueMap(args)["read_only"] == cty.True
+	return declared || t.Module.Spec().Purpose == module.Check
+}
+
+// sharedHosts returns the hosts that are also in limit. A nil limit allows all hosts.
+func sharedHosts(hosts, limit []string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return limit != nil && !slices.Contains(limit, host) })
 }

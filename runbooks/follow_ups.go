@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // A task with `when = task.conf.changed` is a follow-up of the task conf, like a handler in Ansible. The engine must
@@ -124,4 +125,45 @@ func (bu *builder) linkRollingFollowUps(r *engine.Rolling, over hcl.Expression, 
 			bu.addTaskReferences(t, syntax, pos)
 		}
 	}
+}
+
+func (outcome statusAttributes) isChange() bool { return slices.Equal(outcome, changeAttributes) }
+
+// isContainedIn reports whether a reference task.NAME.ATTR names a part of the result that contains the outcome.
+func (outcome statusAttributes) isContainedIn(t taskUse) bool {
+	hasWholeResults := t.attr == "" || t.attr == "results" || t.attr == "items"
+	return hasWholeResults || slices.Contains(outcome, t.attr)
+}
+
+// isReadBy reports whether the expression reads an attribute that reveals the outcome, from any value.
+func (outcome statusAttributes) isReadBy(expr hclsyntax.Expression) bool {
+	return slices.ContainsFunc(syntaxNodesIn(expr), outcome.isReadByNode)
+}
+
+func (outcome statusAttributes) isReadByNode(n hclsyntax.Node) bool {
+	switch n := n.(type) {
+	case *hclsyntax.LiteralValueExpr: // as in lookup(task.conf, "changed", false)
+		mainAttribute := outcome[0] // a string such as "status" is too common to count
+		return n.Val.RawEquals(cty.StringVal(mainAttribute))
+	case *hclsyntax.ObjectConsExpr:
+		// A template that gets the whole result may or may not read the outcome. That counts for a change, but not for a failure.
+		return outcome.isChange() && slices.ContainsFunc(n.Items, passesWholeResult)
+	default:
+		return slices.ContainsFunc(attributeNamesIn(n), func(name string) bool { return slices.Contains(outcome, name) })
+	}
+}
+
+// passesWholeResult recognises { conf = task.conf }, with which a template can read any attribute of the result.
+func passesWholeResult(item hclsyntax.ObjectConsItem) bool {
+	reference, ok := item.ValueExpr.(*hclsyntax.ScopeTraversalExpr)
+	return ok && reference.Traversal.RootName() == "task" && len(reference.Traversal) == 2
+}
+
+// isReadInBinding is isReadBy for a reference that is inside a local value or an argument, as in `when = local.conf_changed`.
+// That value's expression has been searched before, and t has the answers.
+func (outcome statusAttributes) isReadInBinding(t taskUse) bool {
+	if outcome.isChange() {
+		return t.asksChange
+	}
+	return t.asksFailure
 }

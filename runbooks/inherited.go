@@ -1,9 +1,14 @@
 package runbooks
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
+
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -16,7 +21,9 @@ import (
 //
 // The engine knows nothing of this inheritance. The builder calls inherit when it enters the block, carries the result
 // in its position, and calls applyToTask for each task. Here, nginx gets the conjunction of both conditions.
-// inherited_hosts.go restricts the hosts.
+//
+// A task runs only on the hosts that both it and the block select. Host lists may depend on task results, so the functions that
+// compute them are wrapped. A built-in runbook is limited only as a whole, by the hosts of the calling runbook.
 
 // inheritedSettings combines the settings of all blocks and calls around a step.
 type inheritedSettings struct {
@@ -119,5 +126,164 @@ func inheritTaskDependencies(t, outer *engine.Task) {
 			refs = append(refs, ownReferences(item)...)
 		}
 		return refs
+	}
+}
+
+// inheritFromCall is inherit for a task that calls a runbook. It also returns the task without when, hosts and tags, so
+// that only the runbook's arguments remain. An attribute that the runbook declares as an argument is not inherited.
+func (bu *builder) inheritFromCall(b *hcl.Block, declared []*Variable, pos position) (*hcl.Block, inheritedSettings) {
+	body, isSyntax := b.Body.(*hclsyntax.Body)
+	if !isSyntax {
+		return b, pos.inherited
+	}
+	rest := cloneBody(body)
+	attrs := hcl.Attributes{}
+	for _, common := range blockSchema.Attributes {
+		if attr := body.Attributes[common.Name]; attr != nil && !slices.Contains(namesOf(declared), attr.Name) {
+			attrs[attr.Name] = attr.AsHCLAttribute()
+			delete(rest.Attributes, attr.Name)
+		}
+	}
+	inherited := bu.inherit(attrs, pos, b.Labels[1])
+	if inherited.alwaysSkipped { // its arguments need not be valid
+		rest = withUnknownAttributes(rest)
+	}
+	call := *b
+	call.Body = rest
+	return &call, inherited
+}
+
+// forBuiltIn makes the inherited condition the same for all hosts, since a built-in runbook runs whole or not at all.
+func (bu *builder) forBuiltIn(inherited inheritedSettings, call *hcl.Block) inheritedSettings {
+	conditionDependsOnHost := inherited.when.self
+	if inherited.hosts != nil || conditionDependsOnHost {
+		bu.l.report(diag.Error("Built-in runbook limited to some hosts", fmt.Sprintf("The tasks of %q depend on each other for safety, so the runbook cannot run partially. "+
+			"Do not restrict the runbook with \"hosts\", or with a \"when\" condition that uses \"self\". "+
+			"Select nodes with the \"hosts\" of the calling runbook, or with --limit.", call.Labels[0]), call.DefRange))
+	}
+	if evaluate := inherited.when.evaluate; evaluate != nil {
+		inherited.when.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
+			return evaluate(engine.Scope{Results: s.Results}) // without a host, task.NAME.changed means "on any host"
+		}
+	}
+	return inherited
+}
+
+// limitForBuiltIns returns the runbook's hosts, if they limit the built-in runbooks that it calls at pos. They do not if they include
+// only hosts outside the cluster, or if a rolling block selects the hosts.
+func (bu *builder) limitForBuiltIns(pos position) []string {
+	if bu.cluster == nil || bu.procedure != "" || pos.rolling != nil {
+		return nil
+	}
+	hosts := bu.certainHosts()
+	if nodes := sharedHosts(hosts, bu.cluster.nodeNames()); len(nodes) > 0 || len(hosts) == 0 {
+		return nodes
+	}
+	return nil
+}
+
+// and returns the conjunction of two conditions, each of which is true, false or not known yet. Like &&, it does not
+// evaluate inner if c is false.
+func (c condition) and(inner condition) condition {
+	if inner.evaluate == nil {
+		return c
+	}
+	both := inner
+	both.self = c.self || inner.self
+	both.facts = c.facts || inner.facts
+	both.tasks = slices.Concat(c.tasks, inner.tasks)
+	both.evaluate = func(s engine.Scope) (bool, *engine.Unknown, diag.List) {
+		holds, unknown, diags := c.evaluate(s)
+		switch {
+		case holds:
+			return inner.evaluate(s)
+		case unknown != nil && inner.isFalse(s): // false, whatever c turns out to be
+			return false, nil, nil
+		}
+		return false, unknown, diags
+	}
+	return both
+}
+
+// isFalse reports whether the condition is certainly false. With an empty scope, that means false on every host.
+func (c condition) isFalse(s engine.Scope) bool {
+	if c.evaluate == nil {
+		return false
+	}
+	holds, unknown, diags := c.evaluate(s)
+	return !holds && unknown == nil && !diags.HasErrors()
+}
+
+// hostSelector evaluates a `hosts` attribute. It returns the host names, or the reason why they are not known yet. With
+// an empty scope, it returns what is known before the run.
+type hostSelector = func(engine.Scope) ([]string, *engine.Unknown, diag.List)
+
+func selectNoHosts(engine.Scope) ([]string, *engine.Unknown, diag.List) { return []string{}, nil, nil }
+
+// limitHosts intersects a step's own hosts with the inherited hosts, and warns if none remains.
+func (bu *builder) limitHosts(inherited inheritedSettings, own hostSelector, at hcl.Range) hostSelector {
+	own = emptyWhereSkipped(inherited, own)
+	if inherited.hosts == nil {
+		return own
+	}
+	limited := func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		outer, outerUnknown, outerDiags := inherited.hosts(s)
+		names, unknown, diags := own(s)
+		unknown = cmp.Or(outerUnknown, unknown)
+		diags = slices.Concat(outerDiags, diags)
+		switch {
+		case unknown != nil || diags.HasErrors():
+			return nil, unknown, diags
+		case names == nil || slices.Equal(names, outer): // nil means that the step has no list of its own
+			return outer, nil, diags
+		}
+		return slices.DeleteFunc(slices.Clone(names), func(host string) bool { return !slices.Contains(outer, host) }), nil, diags
+	}
+	outer := hostsBeforeRun(inherited.hosts)
+	names := hostsBeforeRun(own)
+	if shared := hostsBeforeRun(limited); len(shared) == 0 && len(names) > 0 && len(outer) > 0 {
+		bu.l.report(diag.Warning("No hosts", fmt.Sprintf("This step selects %s, but its block or calling task is limited to %s, so nothing will be done here. "+
+			"Use delegate_to to act on another host.", summarizeHosts(names), summarizeHosts(outer)), at))
+	}
+	return limited
+}
+
+// limitRolling restricts a rolling block to the inherited hosts, and drops the hosts on which the inherited condition
+// is false before the run.
+func (bu *builder) limitRolling(r *engine.Rolling, inherited inheritedSettings) {
+	// If the runbook is called in a loop over results, a host without an item for this call is dropped too.
+	over := bu.hostsWithItem(inherited.hasItem, bu.limitHosts(inherited, r.Over, r.Range))
+	r.Over = over
+	if inherited.when.evaluate == nil { // no condition is inherited
+		return
+	}
+	r.Over = func(s engine.Scope) ([]string, *engine.Unknown, diag.List) {
+		names, unknown, diags := over(s)
+		return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			host, _ := bu.l.site.Host(name)
+			return inherited.when.isFalse(engine.Scope{Host: &host})
+		}), unknown, diags
+	}
+}
+
+// emptyWhereSkipped wraps a list of hosts or items: where the inherited condition is false, an invalid or unknown list
+// becomes empty.
+func emptyWhereSkipped[T any](
+	inherited inheritedSettings, list func(engine.Scope) ([]T, *engine.Unknown, diag.List),
+) func(engine.Scope) ([]T, *engine.Unknown, diag.List) {
+	if list == nil || inherited.when.evaluate == nil {
+		return list
+	}
+	return func(s engine.Scope) ([]T, *engine.Unknown, diag.List) {
+		all, unknown, diags := list(s)
+		beforeRun := engine.Scope{Host: s.Host}
+		if diags.HasErrors() && inherited.when.isFalse(s) {
+			return []T{}, nil, nil
+		}
+		// An unknown list may still become known, so it is dropped only if no task result can change the condition.
+		if unknown != nil && inherited.when.isFalse(beforeRun) {
+			return []T{}, nil, nil
+		}
+		return all, unknown, diags
 	}
 }

@@ -1,8 +1,11 @@
 package runbooks
 
 import (
+	"cmp"
+	"path"
 	"slices"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
@@ -11,7 +14,7 @@ import (
 // storages must exist before the guests are restored, while a task inside a guest must wait until the guest runs. So the
 // steps are sorted into three parts: BeforeRestore < BeforeStart < AfterStart (ADR 92). There are five passes:
 //
-//  1. Each step gets the part that its modules ask for. Some steps are fixed there (recovery_steps.go).
+//  1. Each step gets the part that its modules ask for. Some steps are fixed there.
 //  2. A step that is not fixed moves to an earlier part if a step there depends on it.
 //  3. A step that may need a running guest moves to the last part, if nothing earlier may need it.
 //  4. Steps that configure the network move ahead of those that use it. All others keep their order.
@@ -110,4 +113,104 @@ func allHaveTrait(step engine.Step, is func(traits.Traits) bool) bool {
 // hasTrait reports whether any task of the step has the trait.
 func hasTrait(step engine.Step, is func(traits.Traits) bool) bool {
 	return slices.ContainsFunc(tasksIn(step), func(t *engine.Task) bool { return is(traits.Of(t.Module)) })
+}
+
+// initialParts returns the part of each step, which is the latest part of its tasks. A step is fixed if none of its tasks
+// has got its part by default.
+func (l *loader) initialParts(steps []engine.Step) (parts []traits.Part, fixed []bool) {
+	parts = slices.Repeat([]traits.Part{traits.BeforeRestore}, len(steps))
+	fixed = slices.Repeat([]bool{true}, len(steps))
+	defaultPart := traits.BeforeRestore
+	for i, step := range steps {
+		for _, t := range tasksIn(step) {
+			required, ok := l.requiredPart(t)
+			if !ok {
+				parts[i] = max(parts[i], defaultPart)
+				fixed[i] = false
+				continue
+			}
+			parts[i] = max(parts[i], required)
+			if concernsGuest := required == traits.BeforeStart; concernsGuest {
+				defaultPart = traits.AfterStart
+			}
+		}
+	}
+	return parts, fixed
+}
+
+// requiredPart returns the part in which a task must run, if there is one.
+func (l *loader) requiredPart(t *engine.Task) (traits.Part, bool) {
+	if l.mayRunInsideGuest(t) {
+		return traits.AfterStart, true
+	}
+	ofModule := traits.Of(t.Module)
+	if namesGuests := ofModule.GuestArgument != "" && l.argumentsOf[t].attribute(ofModule.GuestArgument) != nil; namesGuests {
+		return traits.BeforeStart, true
+	}
+	if ofModule.Part == traits.ByPlace || ofModule.Part == traits.Late {
+		return 0, false // these two values are not parts: they let the surrounding steps decide
+	}
+	return ofModule.Part, true
+}
+
+// mayRunInsideGuest reports whether a task's hosts or its delegate_to include a guest. Hosts that are unknown before the
+// run are assumed to be nodes.
+func (l *loader) mayRunInsideGuest(t *engine.Task) bool {
+	hosts := hostsBeforeRun(t.Hosts)
+	delegates := possibleDelegates(t, hosts) // those of all hosts, if hosts is nil
+	return slices.ContainsFunc(slices.Concat(hosts, delegates), func(name string) bool {
+		host, _ := l.site.Host(name)
+		return host.Guest != nil
+	})
+}
+
+// attribute returns the named attribute, or nil if it is not written in the task.
+func (a *arguments) attribute(name string) *hcl.Attribute {
+	content, _, _ := a.body.PartialContent(&hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: name}}})
+	return content.Attributes[name]
+}
+
+// stepDependencies returns, for each step, the indexes of the steps that it needs. A step needs those whose results it
+// uses. A step that declares the resource pool "prod/web" also needs the earlier step that declares "prod".
+func stepDependencies(steps []engine.Step) [][]int {
+	dependencies := make([][]int, len(steps))
+	stepOfTask, stepOfPool := map[string]int{}, map[string]int{}
+	for i, step := range steps {
+		for _, t := range tasksIn(step) {
+			stepOfTask[t.Path] = i
+			if pool := poolOf(t); pool != "" {
+				stepOfPool[pool] = i
+				if stepOfParent, ok := stepOfPool[path.Dir(pool)]; ok {
+					dependencies[i] = append(dependencies[i], stepOfParent)
+				}
+			}
+			for _, used := range resultsUsedByAnyItem(t) {
+				dependencies[i] = append(dependencies[i], stepOfTask[used.Path])
+			}
+		}
+	}
+	return dependencies
+}
+
+func resultsUsedByAnyItem(t *engine.Task) []engine.Ref {
+	if t.Refers == nil {
+		return nil
+	}
+	return t.Refers(nil)
+}
+
+// poolDeclaration is implemented by the arguments of the pool module.
+type poolDeclaration interface {
+	Members(taskLabel string) (pool string, guestIDs []int)
+}
+
+// poolOf is the resource pool that a task declares, if that is known without a run.
+func poolOf(t *engine.Task) (pool string) {
+	if traits.Of(t.Module).Makes.Thing != traits.Pool || t.Items != nil || t.KnownArgs == nil {
+		return ""
+	}
+	if args, ok := t.KnownArgs(engine.Scope{}).(poolDeclaration); ok {
+		pool, _ = args.Members(cmp.Or(t.Label, t.Name))
+	}
+	return pool
 }

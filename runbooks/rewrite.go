@@ -12,6 +12,9 @@ import (
 
 // The builder uses one parsed block many times, for example once for each for_each item, with another value of `each`.
 // These helpers return modified copies of HCL expressions and bodies, and leave the parsed file unchanged.
+//
+// A task's settings are the attributes that are fixed before the run, such as hosts and timeout. The module's arguments, `when`
+// and `for_each` are not settings, because the engine evaluates them later.
 
 // evaluation gives the value of an expression.
 type evaluation = func(hcl.Expression, *hcl.EvalContext) (cty.Value, diag.List)
@@ -95,4 +98,48 @@ func annotateErrors(diags diag.List, what string) diag.List {
 		}
 	}
 	return diags
+}
+
+// settingRewrite returns the expression that replaces an attribute's own.
+type settingRewrite = func(*hclsyntax.Attribute) hclsyntax.Expression
+
+// nestedSettingNames are the settings inside blocks such as retry { … }.
+var nestedSettingNames = []string{"timeout", "attempts", "delay"}
+
+// rewriteSettings returns a copy of a task's body with rewrite applied to each setting. common is the schema of the
+// attributes and blocks that all tasks have.
+func rewriteSettings(body *hclsyntax.Body, common *hcl.BodySchema, rewrite settingRewrite) *hclsyntax.Body {
+	settingNames := valuesOf(common.Attributes, func(a hcl.AttributeSchema) string { return a.Name })
+	settingBlocks := valuesOf(common.Blocks, func(b hcl.BlockHeaderSchema) string { return b.Type })
+	rewritten := rewriteNamedSettings(body, settingNames, rewrite)
+	rewritten.Blocks = valuesOf(body.Blocks, func(b *hclsyntax.Block) *hclsyntax.Block {
+		switch {
+		case slices.Contains(settingBlocks, b.Type):
+			return withBody(b, rewriteNamedSettings(b.Body, nestedSettingNames, rewrite))
+		case slices.Contains(settingBlocks, generatedBlockType(b)):
+			return rewriteDynamicSettingBlock(b, rewrite)
+		}
+		return b
+	})
+	return rewritten
+}
+
+func rewriteNamedSettings(body *hclsyntax.Body, names []string, rewrite settingRewrite) *hclsyntax.Body {
+	return rewriteAttributes(body, func(attr *hclsyntax.Attribute) hclsyntax.Expression {
+		if attr.Name != "when" && attr.Name != "for_each" && slices.Contains(names, attr.Name) {
+			return rewrite(attr)
+		}
+		return attr.Expr
+	})
+}
+
+// rewriteDynamicSettingBlock handles a block such as dynamic "retry" { … }: its own attributes, and then its content.
+func rewriteDynamicSettingBlock(b *hclsyntax.Block, rewrite settingRewrite) *hclsyntax.Block {
+	body := rewriteAttributes(b.Body, rewrite)
+	if iteratorOf(b) != "each" { // an iterator of that name shadows the task's `each`
+		body.Blocks = valuesOf(body.Blocks, func(content *hclsyntax.Block) *hclsyntax.Block {
+			return withBody(content, rewriteNamedSettings(content.Body, nestedSettingNames, rewrite))
+		})
+	}
+	return withBody(b, body)
 }

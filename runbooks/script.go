@@ -2,10 +2,12 @@ package runbooks
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
@@ -17,6 +19,10 @@ import (
 
 // A runbook can have `script = "FILE.lua"` instead of steps. This file compiles and checks that script while the site
 // is loaded. The controller runs it later.
+//
+// Package calls does the checks, also for the script of a single task. Its Place lists what a script may name. A nil
+// calls.Names accepts any name, and an empty one accepts none. Inside the library "ops", a script calls the module "ops.backup"
+// just "backup".
 
 // Script is the body of a runbook that is written in Lua. Such a runbook has no steps.
 type Script struct {
@@ -141,3 +147,91 @@ func hasScript(runbook *hcl.Block) bool { return runbookContent(runbook).Attribu
 
 // ScriptOf is the body of a runbook that is written in Lua; nil for any other.
 func (d *Document) ScriptOf(runbook string) *Script { return d.infoOf(runbook).script }
+
+// namesInSite returns the variables and hosts that every Lua script of the runbook can use.
+func (bu *builder) namesInSite() calls.Place {
+	return calls.Place{NoCluster: bu.cluster == nil, Variables: calls.KeysOf(bu.l.variableBy), Hosts: bu.env.hostNames.hosts}
+}
+
+// namesForRunbook returns the Place of a script runbook. Its task() can call any module, and the runbooks of the site, of the
+// libraries, and of pxrun itself (stockNames).
+func (bu *builder) namesForRunbook(s *Script) calls.Place {
+	l := bu.l
+	place := bu.namesInSite()
+	place.Kind = calls.Runbook
+	place.HTTP = s.HTTP
+	place.Secrets = calls.KeysOf(l.secretBy)
+	place.Arguments = append(calls.Names{}, bu.args...) // never nil
+	place.Tasks = slices.Concat(l.tasks.Names(), l.decls.runbooks.order, l.libraries.runbooks, stockNames())
+	place.ArgumentsOf = l.argumentsInLua
+	return l.restrictToLibrary(place, s)
+}
+
+// argumentsInLua returns the argument names that Lua's task() accepts for a module or a runbook.
+func (l *loader) argumentsInLua(task string) calls.Names {
+	names := calls.Names{}
+	if m, ok := l.tasks.Get(task); ok {
+		for _, f := range m.Args().Fields() {
+			names = append(names, f.Name)
+		}
+		return append(names, "hosts", "timeout", "sensitive")
+	}
+	if runbook, ok := l.callable(task); ok {
+		for _, b := range runbookContent(runbook).Blocks.OfType("argument") {
+			names = append(names, b.Labels[0])
+		}
+	}
+	return names
+}
+
+// callChecker is implemented by the arguments of modules that run a script.
+type callChecker interface{ CheckCalls(calls.Place) diag.List }
+
+// checkCalls reports the invalid calls in the script of a task, a hook or a gate.
+func (bu *builder) checkCalls(a *arguments, s engine.Scope) diag.List {
+	if _, scripted := a.module.NewArgs().(callChecker); !scripted {
+		return nil
+	}
+	v, _, _ := a.read(s) // the arguments as an HCL value; a.known decodes the known ones into the module's struct
+	if v, _ = v.UnmarkDeep(); !v.IsKnown() || !v.Type().IsObjectType() {
+		return nil
+	}
+	place := bu.namesInSite()
+	place.NoCluster = len(bu.l.skeleton.clusters) == 0 // a runbook without a cluster may inherit one from its caller
+	place.Secrets = keysIn(v.AsValueMap()["secrets"])
+	return a.known(s).(callChecker).CheckCalls(place)
+}
+
+// keysIn returns the keys of a map whose values may be unknown. It returns nil if the keys are unknown too.
+func keysIn(v cty.Value) calls.Names {
+	switch {
+	case v == cty.NilVal || v.IsNull():
+		return calls.Names{}
+	case v.IsKnown() && (v.Type().IsMapType() || v.Type().IsObjectType()):
+		return calls.KeysOf(v.AsValueMap())
+	}
+	return nil
+}
+
+// calledTasks returns the qualified names of the modules and runbooks that a script calls.
+func (l *loader) calledTasks(script scriptFile) []string {
+	if script.code == nil {
+		return nil
+	}
+	lib := l.libraries.all.Holding(script.code.Name) // nil for a script of the site, whose names Qualify leaves unchanged
+	return valuesOf(calls.Tasks(script.uses), lib.Qualify)
+}
+
+// restrictToLibrary adjusts the names against which a script is validated: a library's script cannot use the site's
+// secrets, variables, modules or runbooks.
+func (l *loader) restrictToLibrary(place calls.Place, s *Script) calls.Place {
+	if s.Code == nil {
+		return place
+	}
+	if lib := l.libraries.all.Holding(s.Code.Name); lib != nil {
+		place.Secrets, place.Variables = calls.Names{}, calls.Names{}
+		place.Tasks = slices.Concat(l.opts.Modules.Names(), slices.Sorted(maps.Keys(lib.Tasks)), stockNames())
+		place.ArgumentsOf = func(task string) calls.Names { return l.argumentsInLua(lib.Qualify(task)) }
+	}
+	return place
+}

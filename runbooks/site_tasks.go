@@ -1,12 +1,18 @@
 package runbooks
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
+	"github.com/pxrun/pxrun/lua"
+	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // Suppose that the cluster has a user alice, and a module must know whether the site declares her. Any runbook may do
@@ -15,6 +21,10 @@ import (
 //
 // In doubt, the search includes a task. A task whose arguments are unknown is returned as Opaque, which means that it may
 // declare any object of its module.
+//
+// A task whose condition is false everywhere is marked Off: the site names the object without managing it. Of a Lua runbook,
+// only the literals are known. Of a task's result, only `id` is known, because it equals the argument `id` or else the task's
+// name.
 
 // Tasks returns the function that makes such a search. running names the runbooks that the current command plans.
 func (d *Document) Tasks(running ...string) rights.Site {
@@ -172,4 +182,234 @@ func (s taskSearch) onAllSiteHosts() taskSearch {
 		s.hosts = append(s.hosts, host.Name)
 	}
 	return s
+}
+
+// taskPerItem returns one entry for each for_each item of a task on one host, or a single entry without for_each.
+func taskPerItem(t *engine.Task, host engine.Scope) (all rights.Tasks) {
+	opaque := rights.Task{Module: t.Module.Spec().Name, Label: cmp.Or(t.Label, t.Name), Opaque: true}
+	scopes := []engine.Scope{host}
+	if t.Items != nil {
+		items, unknown, problems := t.Items(host)
+		if unknown != nil || problems.HasErrors() {
+			return rights.Tasks{opaque}
+		}
+		scopes = lists.Map(items, func(item engine.Item) engine.Scope {
+			return engine.Scope{Host: host.Host, Item: &item, Results: host.Results}
+		})
+	}
+	for _, scope := range scopes {
+		switch {
+		case !conditionIsFalse(t, scope):
+			all = append(all, withValues(opaque, t.Values(scope)))
+		case conditionIsFalse(t, engine.Scope{Results: host.Results}): // off regardless of host and item
+			named := withValues(opaque, t.Values(scope)).Values
+			all = append(all, rights.Task{Module: opaque.Module, Label: opaque.Label, Values: named, Off: true})
+		}
+	}
+	return all
+}
+
+// values implements engine.Task.Values: it returns the evaluated arguments, or an unknown value after an error.
+func (a *arguments) values(s engine.Scope) cty.Value {
+	v, _, problems := a.read(s)
+	if problems.HasErrors() {
+		return cty.DynamicVal
+	}
+	return v
+}
+
+// withValues returns t with the known parts of the evaluated arguments as strings, and the names of the unknown ones.
+func withValues(t rights.Task, args cty.Value) rights.Task {
+	args, _ = args.UnmarkDeep()
+	if !args.IsKnown() {
+		return t
+	}
+	t.Opaque, t.Values = false, map[string][]string{}
+	for name, v := range args.AsValueMap() {
+		if !v.IsWhollyKnown() {
+			t.Unknown = append(t.Unknown, name)
+		}
+		if v.IsKnown() && !v.IsNull() {
+			t.Values[name] = knownTexts(v)
+			addBlockValues(t.Values, name, v)
+		}
+	}
+	return t
+}
+
+// addBlockValues lists the arguments of repeated blocks under names such as "disk.device", and each block's own under "disk.0.device".
+func addBlockValues(values map[string][]string, name string, blocks cty.Value) {
+	if !blocks.CanIterateElements() {
+		return
+	}
+	for i, block := range blocks.AsValueSlice() {
+		if !block.IsKnown() || block.IsNull() || !block.Type().IsObjectType() {
+			continue
+		}
+		for argument, v := range block.AsValueMap() {
+			key := name + "." + argument
+			values[key] = append(values[key], knownTexts(v)...)
+			values[fmt.Sprintf("%s.%d.%s", name, i, argument)] = knownTexts(v)
+		}
+	}
+}
+
+func knownTexts(v cty.Value) (texts []string) {
+	if !v.IsKnown() || v.IsNull() {
+		return nil
+	}
+	if v.CanIterateElements() {
+		return slices.Concat(lists.Map(v.AsValueSlice(), knownTexts)...)
+	}
+	if text, err := convert.Convert(v, cty.String); err == nil {
+		return []string{text.AsString()}
+	}
+	return nil
+}
+
+// knownIDs simulates the result of each task at most once, when another task first refers to it.
+type knownIDs struct {
+	host      string                       // the host under whose name the results are stored
+	unvisited map[string]*engine.Task      // by path
+	results   map[string]engine.TaskResult // by the task's name
+}
+
+func newKnownIDs(tasks []*engine.Task, host string) knownIDs {
+	k := knownIDs{host: host, unvisited: map[string]*engine.Task{}, results: map[string]engine.TaskResult{}}
+	for _, t := range tasks {
+		k.unvisited[t.Path] = t
+	}
+	return k
+}
+
+// resultsFor returns the results with which the arguments of t can be evaluated.
+func (k knownIDs) resultsFor(t *engine.Task) map[string]engine.TaskResult {
+	for _, path := range pathsOfTasksUsedBy(t) {
+		if used := k.unvisited[path]; used != nil {
+			delete(k.unvisited, path)
+			k.simulateResult(used)
+		}
+	}
+	return k.results
+}
+
+func pathsOfTasksUsedBy(t *engine.Task) []string {
+	paths := []string{t.ItemsOf} // the task in `for_each = task.NAME.items`, or ""
+	for _, ref := range resultsUsedByAnyItem(t) {
+		paths = append(paths, ref.Path)
+	}
+	return paths
+}
+
+// simulateResult adds the result of t to k.results, unless t has no output `id`, or its for_each cannot be evaluated.
+func (k knownIDs) simulateResult(t *engine.Task) {
+	if !t.Module.Outputs().Type().HasAttribute("id") || t.Values == nil {
+		return
+	}
+	scope := engine.Scope{Results: k.resultsFor(t)} // the id of t may itself come from an earlier task
+	result := engine.HostResult{Status: event.Deferred, Forecast: true}
+	if t.Items == nil {
+		result.Outputs = cty.ObjectVal(outputsWithID(t, scope))
+	} else {
+		items, unknown, problems := t.Items(scope)
+		if unknown != nil || problems.HasErrors() {
+			return
+		}
+		result.Items, result.Outputs = simulateItemOutputs(t, scope, items)
+	}
+	hosts := map[string]engine.HostResult{k.host: result}
+	k.results[t.Name] = engine.TaskResult{Status: event.Deferred, Forecast: true, Hosts: hosts}
+}
+
+// simulateItemOutputs returns the outputs of the for_each items, except those whose `when` is false. As in a run, the last
+// item's outputs also serve as those of the whole task.
+func simulateItemOutputs(t *engine.Task, scope engine.Scope, items []engine.Item) (ofEachItem, ofLastItem cty.Value) {
+	byKey := map[string]cty.Value{}
+	for _, item := range items {
+		scope.Item = &item
+		if conditionIsFalse(t, scope) {
+			continue
+		}
+		outputs := outputsWithID(t, scope)
+		ofLastItem = cty.ObjectVal(outputs)
+		outputs["changed"] = cty.UnknownVal(cty.Bool)
+		byKey[item.Key] = cty.ObjectVal(outputs)
+	}
+	return cty.ObjectVal(byKey), ofLastItem
+}
+
+// outputsWithID returns a task's outputs with `id` predicted and all others unknown.
+func outputsWithID(t *engine.Task, scope engine.Scope) map[string]cty.Value {
+	types, outputs := t.Module.Outputs().Type().AttributeTypes(), map[string]cty.Value{}
+	for name := range types {
+		outputs[name] = cty.DynamicVal
+	}
+	args, _ := t.Values(scope).UnmarkDeep()
+	if !args.IsKnown() || !args.Type().HasAttribute("id") {
+		return outputs
+	}
+	id := args.GetAttr("id")
+	if id.IsNull() {
+		id = cty.StringVal(cmp.Or(t.Label, t.Name))
+	}
+	if typed, err := convert.Convert(id, types["id"]); err == nil {
+		outputs["id"] = typed
+	}
+	return outputs
+}
+
+func (s taskSearch) findInScript(script *Script) (all rights.Tasks) {
+	if isCompiled := script.Code != nil; !isCompiled {
+		return s.opaqueTasks(s.modules)
+	}
+	for _, use := range script.Code.Uses() {
+		if use.Name == "task" {
+			all = append(all, s.findInTaskCall(script, use)...)
+		}
+	}
+	return all
+}
+
+// findInTaskCall returns the tasks that one call of task(NAME, FIELDS) may run.
+func (s taskSearch) findInTaskCall(script *Script, call lua.Use) rights.Tasks {
+	var args [2]lua.Value // An argument is nil if it is missing or computed.
+	copy(args[:], call.Args)
+	name, isLiteralName := args[0].(string)
+	fields, isLiteralTable := args[1].(map[string]lua.Value)
+	_, hasOwnHosts := fields["hosts"]
+	usesHostsOfScript := isLiteralTable && !hasOwnHosts
+	switch {
+	case usesHostsOfScript && len(s.matchingHosts(script.Hosts)) == 0: // It runs on none of the searched hosts.
+		return nil
+	case !isLiteralName:
+		return s.opaqueTasks(s.modules)
+	case slices.Contains(s.modules, name):
+		return rights.Tasks{withFields(rights.Task{Module: name, Opaque: !isLiteralTable}, fields)}
+	default: // The name may be that of a runbook.
+		return s.findInCalledRunbook(name)
+	}
+}
+
+// withFields returns t with the arguments from a Lua table. A nil value is one that the script computes.
+func withFields(t rights.Task, fields map[string]lua.Value) rights.Task {
+	t.Values = map[string][]string{}
+	for name, field := range fields {
+		values, isList := field.([]lua.Value)
+		if !isList {
+			values = []lua.Value{field}
+		}
+		for _, v := range values {
+			if v == nil {
+				t.Unknown = append(t.Unknown, name)
+			} else {
+				t.Values[name] = append(t.Values[name], fmt.Sprint(v))
+			}
+			block, _ := v.(map[string]lua.Value)
+			for argument, value := range block { // as in addBlockValues
+				key := name + "." + argument
+				t.Values[key] = append(t.Values[key], fmt.Sprint(value))
+			}
+		}
+	}
+	return t
 }

@@ -1,12 +1,15 @@
 package runbooks
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/zclconf/go-cty/cty"
+	"github.com/zclconf/go-cty/cty/convert"
 )
 
 // The engine never sees HCL, but must know whose results a task uses. This file finds that out from the task's syntax:
@@ -17,6 +20,8 @@ import (
 //	local.size                  uses whatever that local value refers to
 //
 // Each use becomes an engine.Ref: the path of an engine task, and an item's key or else anyItemKey.
+//
+// HCL parses a reference into a traversal of constant steps, which does not include a computed key such as each.key.
 
 // addTaskReferences adds the references in node to those that t.Refers returns. node is the task's body, or the `over`
 // expression of its rolling block.
@@ -111,4 +116,91 @@ func variablesInSourceOrder(node hclsyntax.Node) (variables []hcl.Traversal) {
 	}
 	slices.SortFunc(variables, func(a, b hcl.Traversal) int { return a.SourceRange().Start.Byte - b.SourceRange().Start.Byte })
 	return variables
+}
+
+// The positions of `items` and of a constant key in the traversal.
+const (
+	itemsAttributeStep = 2
+	itemKeyStep        = 3
+)
+
+// anyItemKey stands for the key in a reference that may read any item of a task.
+const anyItemKey = ""
+
+// itemKey returns the key of the item that a reference reads, or anyItemKey if that cannot be determined. computedKey may
+// be nil, and is evaluated with the given value of `each`. readsItem is false only for a null key, which selects nothing.
+func (e *environment) itemKey(t hcl.Traversal, computedKey hcl.Expression, each *engine.Item) (key string, readsItem bool) {
+	if attribute, _ := step(t, itemsAttributeStep); attribute != "items" {
+		return anyItemKey, true
+	}
+	if literal, isString := step(t, itemKeyStep); isString {
+		return literal, true
+	}
+	if len(t) > itemKeyStep {
+		if number, ok := t[itemKeyStep].(hcl.TraverseIndex); ok {
+			return itemKeyOfValue(number.Key)
+		}
+		return anyItemKey, true
+	}
+	if computedKey == nil {
+		return anyItemKey, true
+	}
+	ctx := e.context(engine.Scope{Item: each}, e.usesOf(computedKey.Variables()))
+	value, diags := computedKey.Value(ctx)
+	if diags.HasErrors() {
+		return anyItemKey, true
+	}
+	return itemKeyOfValue(value)
+}
+
+// itemKeyOfValue converts the value of a key to the results of itemKey.
+func itemKeyOfValue(value cty.Value) (key string, readsItem bool) {
+	text, err := convert.Convert(value, cty.String)
+	switch {
+	case err != nil || text.IsMarked() || !text.IsKnown(): // Secrets are marked.
+		return anyItemKey, true
+	case text.IsNull():
+		return "", false
+	}
+	return text.AsString(), true
+}
+
+// itemsSource handles a reference without a key: with for_each = task.disks.items, each item depends on the item of "disks"
+// that has the same key. It returns the path of that task, or "" for any other expression.
+func (bu *builder) itemsSource(forEach hcl.Expression) string {
+	source := bu.env.taskOfItemsReference(forEach)
+	if source == nil || source.usesRunbook {
+		return ""
+	}
+	first := source.engineTasks()[0]
+	if !first.items { // the task has no for_each
+		return ""
+	}
+	return cmp.Or(source.path, first.task.Path) // source.path is set if there is one engine task per item
+}
+
+// refs returns the engine tasks that produce the item with a key.
+func (s *taskShape) refs(key string) []engine.Ref {
+	// If the keys are known only during the run, the tasks are numbered (disks[0], disks[1]), and any of them may get the item.
+	if s.loop != nil && s.loop.numbered {
+		key = anyItemKey
+	}
+	if s.usesRunbook && key != anyItemKey {
+		if call := s.byItem[key]; call != nil {
+			return call.refs(anyItemKey)
+		}
+		return s.refs(anyItemKey) // no call has that key, so use all calls
+	}
+	if oneTaskRunsAllItems := s.items; oneTaskRunsAllItems {
+		return []engine.Ref{{Path: s.task.Path, Key: key}}
+	}
+	var refs []engine.Ref
+	for _, built := range s.engineTasks() {
+		hasForEach := built.items
+		forOtherItem := key != anyItemKey && hasForEach && !strings.HasSuffix(built.name, "["+key+"]")
+		if !forOtherItem {
+			refs = append(refs, engine.Ref{Path: built.task.Path})
+		}
+	}
+	return refs
 }

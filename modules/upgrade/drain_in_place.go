@@ -3,11 +3,16 @@ package upgrade
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // With drain = "auto", a node whose update does not disturb guests is upgraded "in place": its
@@ -17,6 +22,8 @@ import (
 //  2. In the run, planInPlace replaces the drain (type emptying). It still writes a drain record (type ledger), so that
 //     pxrun can check after the upgrade that the same guests run.
 //  3. Before the installation, refuseIfDrainNeeded checks that the update still needs no drain.
+//
+// Since no guest moves, less of the cluster is read before and after the upgrade. Anything unusual leads to a full read.
 
 // predictDrain returns the forecast that tells the user whether the node will be drained or upgraded in place.
 func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.Change, error) {
@@ -105,4 +112,75 @@ func refuseIfDrainNeeded(host, heading string, drainReasons []string) module.Ref
 		Saw: "the plan showed no drain, but the node's update now requires a drain: " + strings.Join(drainReasons, ", "),
 		Fix: "apply the runbook again instead of resuming: the new plan shows the drain",
 	}}
+}
+
+// readBeforeInPlace reads the guests and the state of HA, which the node's drain record will store. It returns nil if the caller
+// must read the whole cluster. The unavailable nodes are being upgraded or have failed, and are not contacted.
+func (a drainArgs) readBeforeInPlace(ctx context.Context, t module.Target, node string, unavailable []string) *world {
+	if !a.beginsOrdinaryInPlace(ctx, t, node) {
+		return nil
+	}
+	site, err := moves.ReadFrom(ctx, t, node)
+	if err != nil || !slices.Contains(site.Names(), node) {
+		return nil
+	}
+	// The gates need the whole cluster to decide how long they wait for a locked guest.
+	if slices.ContainsFunc(site.Guests, func(g guest.Guest) bool { return g.Lock != "" }) {
+		return nil
+	}
+
+	// Find out which guests really run.
+	isAvailable := func(name string) bool { return site.Online(name) && !slices.Contains(unavailable, name) }
+	site.Nodes = readRunningOn(ctx, t, lists.Filter(t.Cluster().Nodes, isAvailable))
+	w := &world{Site: site, actor: node} // The actor is the node that runs the commands for the cluster.
+	w.askIdleMachines(ctx, t)            // A VM whose QEMU runs only for a backup counts as stopped.
+	if starting, err := w.readStartingGuests(ctx, t, node); err != nil || len(starting) > 0 {
+		return nil
+	}
+	return w
+}
+
+// beginsOrdinaryInPlace reports whether the node's work can be done in place, the run expects no broken nodes, and the node has
+// no drain record yet.
+func (a drainArgs) beginsOrdinaryInPlace(ctx context.Context, t module.Target, node string) bool {
+	workWithoutRecord := a.decideDrain(t, nil)
+	if !workWithoutRecord.InPlace || t.Cluster() == nil || rollbacks.Tolerates(t).BrokenNodes {
+		return false
+	}
+	record, err := readLedger(ctx, t, node)
+	return err == nil && record == nil
+}
+
+// readBeforeReturn reads the cluster for a node's return to service.
+func readBeforeReturn(ctx context.Context, t module.Target, node string, record *ledger) (*world, error) {
+	if record.InPlace && t.Cluster() != nil {
+		if w, suffices := readOnlyUpgradedNode(ctx, t, node, record); suffices {
+			return w, nil
+		}
+	}
+	unavailable := t.Block().Out()
+	return look(ctx, t, node, unavailable)
+}
+
+// readOnlyUpgradedNode contacts no other node. That suffices unless Ceph fails to answer, or a guest has stopped or moved.
+func readOnlyUpgradedNode(ctx context.Context, t module.Target, node string, record *ledger) (_ *world, suffices bool) {
+	skippedNodes := lists.Filter(t.Cluster().Nodes, func(name string) bool { return name != node })
+	w, err := look(ctx, t, node, skippedNodes)
+	if err != nil {
+		return nil, false
+	}
+	cephFailsToAnswer := w.silence != ""
+	return w, !cephFailsToAnswer && w.runsAllGuestsOf(record, node)
+}
+
+// runsAllGuestsOf reports whether every guest of a record that still exists runs on the node.
+func (w *world) runsAllGuestsOf(record *ledger, node string) bool {
+	for _, g := range w.Guests {
+		runs, _ := w.Runs(g)
+		runsHere := runs && g.Node == node
+		if _, recorded := record.Find(g.SID()); recorded && !runsHere {
+			return false
+		}
+	}
+	return true
 }

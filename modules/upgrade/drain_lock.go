@@ -5,11 +5,17 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -21,6 +27,8 @@ import (
 //
 //   - HA or pxrun is already moving the guest, which is what the drain wants.
 //   - The lock is orphaned: its migration was interrupted, so nothing will ever remove it. The drain fails.
+//
+// The plan already refuses the stale lock of an interrupted task, unless the user accepts it. In doubt, a lock is not stale.
 
 // orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
 const orphanedLockChecks = 3
@@ -83,4 +91,62 @@ func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) erro
 	}
 	return fmt.Errorf("%s is locked (migrate), but no migration is running: the guest's last migration was interrupted%s\n"+
 		"  next: check that the guest is not running on another node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, fix)
+}
+
+// lockedGuests returns the IDs of the guests whose locks the drains of the simulated run p would wait for.
+func lockedGuests(p rolling.Proof) (ids []int) {
+	for _, step := range p.Steps() {
+		for _, g := range step.Guests {
+			// A deferred guest is shut down only if its node reboots.
+			untouched := g.Fate == rolling.Stays || (g.Deferred && step.Reboot == rolling.No)
+			if g.Locked != "" && !untouched {
+				ids = lists.AppendNew(ids, g.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// refuseStaleLocks refuses the given guests if no task will remove their locks. It skips nodes that already have a
+// drain record, where the lock may come from that drain's own migration.
+func (w *world) refuseStaleLocks(ctx context.Context, t module.Target, ids []int) (refusals module.Refusals) {
+	for _, id := range ids {
+		g, _ := w.Guest(id)
+		if drained := w.ledgers[g.Node] != nil; drained || !w.hasStaleLock(ctx, t, g) {
+			continue
+		}
+		p := checks.Problem{Check: "locked", Subject: problemSubject(g)}
+		refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), p, &module.Refusal{
+			Host: g.Node, Gate: gateTitles[rolling.GuestGate],
+			Saw:  fmt.Sprintf("%s is locked (%s), and no task is running for it", g, g.Lock),
+			Want: "no lock, or a task that will remove the lock",
+			Look: fmt.Sprintf("pvenode task list --vmid %d", g.ID),
+			Fix:  fmt.Sprintf("check the result of the guest's last task; then, on %s: %s unlock %d", g.Node, g.Kind.Tool(), g.ID),
+		})...)
+	}
+	return refusals
+}
+
+// hasStaleLock reports whether a guest is certainly locked without a running task. It reads the lock again, because
+// the task may have ended after the first read.
+func (w *world) hasStaleLock(ctx context.Context, t module.Target, g guest.Guest) bool {
+	ctx = transport.Afresh(ctx)
+	f := gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true, NoGuests: true})
+	mayHold := func(task gates.Worker) bool { return mayHoldLock(task, g.ID) }
+	if f.WorkersErr != nil || slices.ContainsFunc(f.Workers, mayHold) {
+		return false
+	}
+	site, err := moves.Read(ctx, t, w.actor)
+	if err != nil {
+		return false
+	}
+	now, _ := site.Guest(g.ID)
+	return now.Node == g.Node && now.Lock == g.Lock
+}
+
+// mayHoldLock reports whether a task may have locked a guest. A task's ID can have more than the guest's ID, as in "vm:100".
+func mayHoldLock(task gates.Worker, guestID int) bool {
+	numbers := strings.FieldsFunc(task.ID, func(r rune) bool { return !unicode.IsDigit(r) })
+	concerns := task.ID == "" || slices.Contains(numbers, strconv.Itoa(guestID)) // a job for several guests names none
+	return concerns && !task.Harmless()
 }

@@ -1,10 +1,17 @@
 package upgrade
 
 import (
+	"context"
 	"maps"
+	"net/url"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -12,6 +19,8 @@ import (
 // Gates are the safety checks that must pass just before a node is drained. This file evaluates them in advance, on the
 // cluster state (world) that the plan has read. The user then learns of a lasting problem, such as a broken corosync
 // link, from the plan and not in the middle of the run.
+//
+// The plan also finds VMs whose ISO image has been deleted. They keep running, but can no longer migrate.
 
 // previewNodeCount is the number of nodes whose gates must be checked to find all problems of the cluster. The gates ignore
 // the node to be drained, so a broken link between pve1 and pve2 shows only in the gates of pve3.
@@ -78,4 +87,62 @@ func followsRelease(t module.Target) bool {
 	return !module.Performing(t) && forecast.Of(t).Some(func(c forecast.Change) bool {
 		return c.Host != t.Host().Name && c.ID == deleteRecordChangeID(c.Host)
 	})
+}
+
+const listImagesWithin = 20 * time.Second
+
+// migratingGuests returns the IDs of the guests that migrate in the simulated run p. It skips drains that ignore the
+// gate gates.CannotStart.
+func (b blockArgs) migratingGuests(p rolling.Proof) (ids []int) {
+	for _, step := range p.Steps() {
+		ignored := slices.Contains(b.forHost(step.Node).Ignore, gates.CannotStart)
+		for _, g := range step.Guests {
+			if g.Fate == rolling.Moves && !ignored {
+				ids = append(ids, g.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// findDeletedMedia returns the migrating VMs whose ISO is gone, since their QEMU would not start on the target. The ISO of
+// a migrating VM is on a shared storage, so each storage is listed once. A failed listing proves nothing.
+func (w *world) findDeletedMedia(ctx context.Context, t module.Target, ids []int) (found []int) {
+	type listing struct {
+		images []string
+		err    error
+	}
+	byStorage := map[string]listing{}
+	for _, id := range ids {
+		g, _ := w.Guest(id)
+		for _, v := range g.Volumes {
+			name, isImage := strings.CutPrefix(v.File, v.Storage+":iso/")
+			if !isImage || v.Detached || strings.Contains(name, "/") { // a listing omits subfolders
+				continue
+			}
+			l, listed := byStorage[v.Storage]
+			if !listed {
+				l.images, l.err = listImages(ctx, t, g.Node, v.Storage)
+				byStorage[v.Storage] = l
+			}
+			if l.err == nil && !slices.Contains(l.images, v.File) {
+				found = lists.AppendNew(found, id)
+			}
+		}
+	}
+	return found
+}
+
+func listImages(ctx context.Context, t module.Target, node, storage string) ([]string, error) {
+	conn, err := t.Conn(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, listImagesWithin)
+	defer cancel()
+	type file struct{ Volid string }
+	var files []file
+	path := api.Join("/nodes", node, "storage", storage, "content")
+	err = api.Do(ctx, conn, api.Get(path, url.Values{"content": {"iso"}}), &files)
+	return lists.Map(files, func(f file) string { return f.Volid }), err
 }

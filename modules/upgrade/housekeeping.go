@@ -5,11 +5,15 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
@@ -20,6 +24,9 @@ import (
 //
 // Both affect the upgrade. For example, a new kernel may fit into /boot only after an old one is gone. So each step
 // returns its changes together with the package state that they will leave, and the upgrade is planned for that state.
+//
+// The pins become outdated when the package lists or the installed packages change. A node keeps the previous kernel that has
+// worked. That need not be the second newest, which it may never have booted.
 
 // housekeeping updates a host's blocked versions and removes its old kernels. The task packages_download or upgrade
 // does this before its own work, whichever runs first.
@@ -135,4 +142,73 @@ func downloadPlanned(t module.Target) bool {
 		_, holds := forecast.Value[plannedHolds](c)
 		return c.Does(forecast.Downloads) && !updatesAptPins && !removesKernels && !holds
 	})
+}
+
+// readRefreshed reads a host's packages after a refresh of the package lists. New lists may contain more versions that
+// must be blocked, so it also updates apt's pins.
+func readRefreshed(ctx context.Context, t module.Target, host string, hold ...string) (packages.State, error) {
+	const rounds = 20 // apt shows only one such version at a time
+	s, err := readPackagesOf(ctx, t, host, hold...)
+	for round := 0; err == nil && s.AptPinsOutdated() && round < rounds; round++ {
+		if err := rejected.MergeAndUpdatePins(ctx, t, host, s.Boot.Rejected); err != nil {
+			return s, err
+		}
+		s, err = readPackagesOf(ctx, t, host, hold...)
+	}
+	return s, err
+}
+
+// reconcilePins removes the apt pins and the kernel pin that a package change has made unnecessary, and restores a
+// kernel pin that an update of the boot loader has dropped. before is the state before the package change.
+func reconcilePins(ctx context.Context, t module.Target, before packages.State) error {
+	hasBlockedVersions := len(before.Boot.Rejected) > 0
+	hasKernelPin := before.Boot.PinBlocksNewKernels()
+	if !hasBlockedVersions && !hasKernelPin {
+		return nil
+	}
+	return rejected.UpdatePins(ctx, t, t.Host().Name)
+}
+
+// pinUpdateMayChangeVersions reports whether updating apt's pins may still change the versions that the upgrade installs.
+func pinUpdateMayChangeVersions(s packages.State) bool {
+	versionsFixed := s.Terms.Pinned
+	return s.NewPinsMayChangeUpgrade() && !versionsFixed
+}
+
+// blockedVersionsFirst is the explanation that a plan shows in that case.
+const blockedVersionsFirst = "apt's list of blocked versions is updated first, so the versions may differ"
+
+// findOldKernels lists the kernels that may be purged.
+func findOldKernels(ctx context.Context, t module.Target, host string, s packages.State) packages.OldKernels {
+	// A large system journal is slow to search, so first check without the history whether there is anything to remove.
+	if len(s.OldKernels()) == 0 {
+		return nil
+	}
+	booted, err := readBootedKernels(ctx, t, host)
+	if err != nil {
+		t.Warn(host, "no old kernel is removed, because the list of earlier boots cannot be read: "+err.Error())
+		return nil
+	}
+	s.Boot.Booted = append(s.Boot.Booted, booted...) // from this list, OldKernels chooses the kernel to keep
+	return s.OldKernels()
+}
+
+// bootHistoryProbe prints "kernel VERSION" from the record of pxrun's last reboot (sentFile), and "Linux version VERSION"
+// for each boot in the system journal. The record survives a volatile or rotated journal. journalctl exits with 1 if no
+// line matches.
+var bootHistoryProbe = transport.Command{Timeout: 3 * time.Minute, Script: `grep -s '^kernel ' ` + sentFile + `
+journalctl -q --no-pager -o cat -g '^Linux version ' _TRANSPORT=kernel PRIORITY=5 || [ $? = 1 ]`}
+
+var bootedKernel = lazy.Compile(`(?m)^(?:kernel|Linux version) (\S+)`)
+
+// readBootedKernels returns the versions of the kernels that a node has run, oldest first.
+func readBootedKernels(ctx context.Context, t module.Target, host string) (versions []string, _ error) {
+	history, err := members.Exec(ctx, t, host, bootHistoryProbe)
+	if err != nil {
+		return nil, err
+	}
+	for _, match := range bootedKernel.FindAllStringSubmatch(history.Out(), -1) {
+		versions = append(versions, match[1])
+	}
+	return versions, nil
 }

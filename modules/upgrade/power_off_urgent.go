@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,10 +23,17 @@ import (
 // one for each startup order, and then powers off. The controller does this:
 //
 //  1. It reads the cluster and computes the stages. Failed checks only cause warnings.
-//  2. It sends each node its schedule, and keeps trying in the background (power_off_schedules.go).
+//  2. It sends each node its schedule, and keeps trying in the background.
 //  3. It prepares the next boot, also in the background.
-//  4. It watches each stage, and lets the nodes continue early when all have finished it (power_off_stages.go).
+//  4. It watches each stage, and lets the nodes continue early when all have finished it.
 //  5. It confirms for each node that it is going to power off.
+//
+// A node that has lost its schedule gets it again if it has rebooted. Otherwise somebody has cancelled the power-off, and the
+// whole stop ends. The power-off follows the last stage, so that stage also waits until:
+//
+//   - HA has stopped;
+//   - every node has a schedule, or half of the time has passed (a rebooting node may still return);
+//   - the next boot is prepared.
 
 // urgentTimeout is how long a node may take to answer under a deadline.
 const urgentTimeout = 5 * time.Second
@@ -164,4 +172,185 @@ func (h *emergencyStop) prepareNextBoot(ctx context.Context) {
 			h.warnAndContinue("", v.Saw)
 		}
 	}
+}
+
+// schedulePowerOff writes the shutdown record to a node, and schedules the node's power-off.
+func (h *emergencyStop) schedulePowerOff(ctx context.Context, node string) error {
+	if _, err := h.t.Conn(ctx, node); err != nil {
+		return err
+	}
+	recordCtx, cancel := context.WithTimeout(ctx, urgentTimeout)
+	recordErr := runOn(recordCtx, h.t, node, "write the shutdown record", power.Append(h.shutdownRecord()))
+	cancel()
+	// The node must power off even without a record. Nodes that were not up at the start have a warning already.
+	if recordErr != nil && ctx.Err() == nil && slices.Contains(h.up, node) {
+		h.warnAndContinue(node, recordErr.Error())
+	}
+	if err := runOn(ctx, h.t, node, "schedule the power-off", h.ScheduleCommand(node, h.elapsed())); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.scheduled = append(h.scheduled, node)
+	return nil
+}
+
+// keepScheduled gives a node its schedule whenever it has none, until ctx ends. confirmPowerOff reports a lasting failure.
+func (h *emergencyStop) keepScheduled(ctx context.Context, node string) {
+	for h.t.Sleep(ctx, time.Second) == nil {
+		if !slices.Contains(h.scheduledNodes(), node) {
+			attemptCtx, cancel := context.WithTimeout(ctx, 3*urgentTimeout)
+			_ = h.schedulePowerOff(attemptCtx, node)
+			cancel()
+		}
+	}
+}
+
+func (h *emergencyStop) scheduledNodes() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.scheduled)
+}
+
+var errPowerOffCancelled = errors.New("the power-off was cancelled: the nodes stay on")
+
+// updateScheduledNodes compares the scheduled nodes with their fresh state v. Its only error is errPowerOffCancelled.
+func (h *emergencyStop) updateScheduledNodes(scheduled []string, v *powerView) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, node := range scheduled {
+		lastBootID := cmp.Or(h.scheduledBootIDs[node], h.nodes[node].bootID) // h.nodes is the state when the stop began
+		switch n, reachable := v.nodes[node]; {
+		case !reachable: // nothing new is known
+		case n.poweringOff:
+			h.poweringOff = union(h.poweringOff, []string{node})
+		case n.offScheduled:
+			h.scheduledBootIDs[node] = n.bootID
+		case n.bootID == lastBootID: // the schedule is gone without a reboot
+			return errPowerOffCancelled
+		default:
+			h.warnAndContinue(node, node+" rebooted during the stop: its guests may not have shut down cleanly")
+			h.scheduled, h.poweringOff = without(h.scheduled, []string{node}), without(h.poweringOff, []string{node})
+		}
+	}
+	return nil
+}
+
+// uncertainNodes returns the nodes that may lose their scheduled power-off, because they are unreachable or rebooting.
+func (h *emergencyStop) uncertainNodes(v *powerView) []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return union(without(v.unreachableNodes, h.poweringOff), v.nodesWhere(powerNode.isRebooting))
+}
+
+// confirmPowerOff checks for the last time that a node is going to power off.
+func (h *emergencyStop) confirmPowerOff(ctx context.Context, node string) error {
+	const byHand = "\nIf the node is still on, power it off manually"
+	scheduled := h.scheduledNodes()
+	if !slices.Contains(scheduled, node) {
+		return errors.New("the power-off command did not reach " + node + byHand)
+	}
+	// Undeclared nodes have no confirmation of their own, so the first scheduled node reports them.
+	if others := h.undeclaredNodes(); len(others) > 0 && node == scheduled[0] {
+		return fmt.Errorf("the power-off command did not reach %s, which the site does not declare%s", strings.Join(others, ", "), byHand)
+	}
+	v := readPowerNodes(ctx, h.t, []string{node}, urgentTimeout)
+	if err := h.updateScheduledNodes(scheduled, v); err != nil {
+		return err
+	}
+	// Only this node was read, so each list is either empty or names this node.
+	uncertain := len(h.uncertainNodes(v)) > 0
+	reachable := len(v.up) > 0
+	switch {
+	case uncertain && reachable:
+		return errors.New(node + " is rebooting, which cancels its scheduled power-off" + byHand)
+	case uncertain:
+		return errors.New(node + " accepted the power-off command and is now unreachable. " +
+			"It powers off automatically unless it has rebooted" + byHand)
+	case !slices.Contains(h.scheduledNodes(), node): // the update has just found it rebooted
+		return onEach(ctx, v.up, urgentTimeout, h.schedulePowerOff)
+	}
+	return nil
+}
+
+// stageWait is the wait for one stage of an emergency stop.
+type stageWait struct {
+	stop         *emergencyStop
+	stage        int
+	isLast       bool
+	bootPrepared <-chan struct{} // closed when prepareNextBoot has ended
+
+	records   power.Record // the nodes' shutdown records, to which they add the guests that they had to force off
+	cancelled error        // set if somebody has cancelled the power-off
+}
+
+// awaitStage waits until a stage is finished or its time is up. It fails only if the stop or the run is cancelled.
+func (h *emergencyStop) awaitStage(ctx context.Context, stage int, bootPrepared <-chan struct{}) error {
+	wait := &stageWait{stop: h, stage: stage, isLast: stage == len(h.Stages)-1, bootPrepared: bootPrepared, records: power.Record{}}
+	timeLeft := h.End(stage) - h.elapsed()
+	if wait.isLast {
+		timeLeft += 3 * time.Second // for the nodes to force the remaining guests off
+	}
+	err := h.t.WaitFor(ctx, module.Condition{
+		Name: fmt.Sprintf("guests are down (stage %d of %d)", stage+1, len(h.Stages)), Check: wait.poll, Every: time.Second,
+		Timeout: max(timeLeft, time.Second).Round(time.Second),
+	})
+	if wait.isLast {
+		h.warnOfForcedStops(h.t, wait.records, slices.Concat(h.Stages...))
+	}
+	if wait.cancelled != nil {
+		return wait.cancelled
+	}
+	if err != nil {
+		if runMustEnd := module.GoOn(ctx, h.t, h.declaredNodes[0]); runMustEnd != nil {
+			return runMustEnd
+		}
+		h.warnAndContinue("", err.Error())
+		return nil // the nodes continue on their own schedule
+	}
+	// A node that misses the signal follows its schedule.
+	_ = onEach(ctx, h.scheduledNodes(), urgentTimeout, func(ctx context.Context, node string) error {
+		return runOn(ctx, h.t, node, "signal the next stage", h.Signal(stage))
+	})
+	return nil
+}
+
+// poll reads the nodes once. It returns the reason to keep waiting, or nil to end the wait.
+func (w *stageWait) poll(ctx context.Context) error {
+	h := w.stop
+	scheduled := h.scheduledNodes()
+	if len(scheduled) == 0 {
+		return errors.New("no node has a scheduled power-off")
+	}
+	v := readPowerNodes(ctx, h.t, union(h.up, scheduled), urgentTimeout)
+	w.records.Add(v.record.String())
+	if w.cancelled = h.updateScheduledNodes(scheduled, v); w.cancelled != nil {
+		return nil //nolint:nilerr // it ends the wait, and is returned after it
+	}
+	if busy := h.busyNodes(v, w.stage); len(busy) > 0 {
+		return errors.New("waiting for " + strings.Join(busy, ", "))
+	}
+	if !w.isLast {
+		return nil
+	}
+	select {
+	case <-w.bootPrepared:
+		return nil
+	default:
+		return errors.New("waiting for Ceph's noout flag to be set or onboot to be turned off")
+	}
+}
+
+// busyNodes returns the nodes that keep a stage from being finished, according to their fresh state v.
+func (h *emergencyStop) busyNodes(v *powerView, stage int) []string {
+	isLastStage := stage == len(h.Stages)-1
+	laterGuests := h.Kept(stage)
+	busy := v.nodesWhere(func(n powerNode) bool {
+		awaitsHA := isLastStage && h.HA && n.haRunning
+		return awaitsHA || len(without(n.running, laterGuests)) > 0
+	})
+	if isLastStage && h.elapsed() < h.End(stage)/2 {
+		busy = union(busy, without(h.declaredNodes, h.scheduledNodes()))
+	}
+	return union(busy, h.uncertainNodes(v))
 }

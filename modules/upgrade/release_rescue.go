@@ -19,9 +19,16 @@ import (
 // up stopped and locked there. A "rescue" moves it to the node on which it last ran, always called last below:
 //
 //  1. Confirm that neither node runs the guest, and that no task is working on it.
-//  2. Remove the lock of the failed migration (release_unlock.go).
+//  2. Remove the lock of the failed migration.
 //  3. Migrate the stopped guest to last, and start it. qm and pct may be what is broken, so the API is the fallback.
 //  4. Verify that the guest is running.
+//
+// A guest is rescued only after pxrun or HA has failed to start it on f.node. Its lock is removed in the first possible way:
+//
+//  1. Use qm or pct on that node. These tools may be what is broken.
+//  2. Move the guest's configuration to the node where it last ran, and use the tools there. This is not done if disks
+//     would have to be copied, or if HA manages the guest.
+//  3. Delete the lock's line from the configuration.
 
 // rescueScript starts a stopped guest ($1) on the node where it last ran ($2), and first migrates it there from the
 // released node ($3). It respects a stop that somebody has ordered since a time ($4).
@@ -167,4 +174,115 @@ func (f filling) refuseBusyGuest(ctx context.Context, t module.Target, g guest.G
 		}
 	}
 	return nil
+}
+
+// startOrRescue starts a guest where it is. If the guest has just migrated back, it removes the lock of that migration
+// first, and rescues a guest that does not start.
+func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
+	last := f.returnedFrom(g)
+	if migratedBack := last != ""; !migratedBack {
+		return startAgain(ctx, t, g, f.args.Start, onLocked)
+	}
+	if g.Lock == "backup" {
+		g.Lock = "" // the lock stays in place, and the start waits for its backup
+	}
+	if g.Lock != "" { // removing it is safe only if the migration has ended, and neither node runs the guest
+		if !isStoppedOn(f.w.Site, g, f.node, last) {
+			return fmt.Errorf("%s is locked (%s), and may still run on %s", g, g.Lock, last)
+		}
+		if err := f.refuseBusyGuest(ctx, t, g, last); err != nil {
+			return err
+		}
+	}
+	err := unlockGuest(ctx, t, g)
+	if err == nil {
+		err = startAgain(ctx, t, g, f.args.Start, onLocked)
+	}
+	if err != nil {
+		return f.rescue(ctx, t, g, last, err)
+	}
+	return nil
+}
+
+// rescueHAGuests rescues the guests that have returned to the node, and that the HA manager has stopped trying to start.
+func (f filling) rescueHAGuests(ctx context.Context, t module.Target, dead []deadGuest) error {
+	var errs []error
+	for _, d := range dead {
+		last := f.returnedFrom(d.guest)
+		haGaveUp, migratedBack := d.lasting, last != ""
+		mayStayDown := slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID))
+		if haGaveUp && migratedBack && !mayStayDown {
+			errs = append(errs, f.rescue(ctx, t, d.guest, last, errors.New(d.saw)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// returnedFrom is the node from which a guest has migrated back to the released node, or "".
+func (f filling) returnedFrom(g guest.Guest) string {
+	if g.Node != f.node {
+		return ""
+	}
+	if before, _ := f.guest(g.SID()); before.Node != f.node { // where it was when this task was planned
+		return before.Node
+	}
+	recorded, _ := f.l.Find(g.SID()) // it was already back then, so ask the drain record
+	return recorded.To               // where the drain had sent it
+}
+
+// unlockForRescue removes the lock. last is the node on which the guest last ran, and move describes the migration there.
+func unlockForRescue(ctx context.Context, t module.Target, g guest.Guest, move guest.Move, last string) error {
+	if unlockGuest(ctx, t, g) == nil {
+		return nil
+	}
+	onlyConfigMoves := len(move.Copied) == 0 && !g.ByHA()
+	if g.Node != last && onlyConfigMoves {
+		return reassignGuest(ctx, t, g, last)
+	}
+	return deleteMigrationLock(ctx, t, g)
+}
+
+func unlockGuest(ctx context.Context, t module.Target, g guest.Guest) error {
+	if g.Lock == "" {
+		return nil
+	}
+	return runOn(ctx, t, g.Node, "unlock "+g.String(), transport.Command{
+		Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: askTimeout,
+	})
+}
+
+// reassignScript moves the configuration $1 to $2, as a migration does. The lock keeps the guest from starting meanwhile.
+const reassignScript = `grep -q '^lock: migrate' "$1" && mv "$1" "$2"`
+
+// reassignGuest gives a locked, stopped guest to another node, without using the tools of its present node.
+func reassignGuest(ctx context.Context, t module.Target, g guest.Guest, to string) error {
+	err := runOn(ctx, t, to, "move the configuration of "+g.String(), transport.Command{
+		Script: reassignScript, Argv: []string{guestConfigOn(g.Node, g), guestConfigOn(to, g)}, Mutates: true, Timeout: askTimeout,
+	})
+	if err != nil {
+		return err
+	}
+	g.Node = to
+	return unlockGuest(ctx, t, g)
+}
+
+// deleteLockScript deletes a migration's lock from the configuration $1, under the lock file $2, as remove_lock of
+// PVE::AbstractConfig does. The API cannot unlock a container: PUT config refuses a locked one, and has no skiplock.
+const deleteLockScript = `mkdir -p "${2%/*}" && flock -w 10 "$2" sh -c '
+sed "/^lock: migrate\$/d" "$1" >"$1.tmp.$$" && mv "$1.tmp.$$" "$1" || { rm -f "$1.tmp.$$"; exit 1; }' sh "$1"`
+
+// deleteMigrationLock unlocks a guest without using the tools of its node.
+func deleteMigrationLock(ctx context.Context, t module.Target, g guest.Guest) error {
+	lockFile := fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", g.ID)
+	if g.Kind == guest.CT {
+		lockFile = fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", g.ID)
+	}
+	return runOn(ctx, t, g.Node, "delete the lock of "+g.String(), transport.Command{
+		Script: deleteLockScript, Argv: []string{guestConfigOn(g.Node, g), lockFile}, Mutates: true, Timeout: askTimeout,
+	})
+}
+
+func guestConfigOn(node string, g guest.Guest) string {
+	folder := map[guest.Kind]string{guest.VM: "qemu-server", guest.CT: "lxc"}[g.Kind]
+	return fmt.Sprintf("/etc/pve/nodes/%s/%s/%d.conf", node, folder, g.ID)
 }

@@ -2,12 +2,17 @@ package upgrade
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -19,6 +24,12 @@ import (
 //     neighbour (ARP) table. A serverLocator collects these answers.
 //  2. findServers matches the locations with the running guests.
 //  3. A stopped server cannot be found in that way, so addRecordedServers adds those that drains have recorded.
+//
+// Before a drain or reboot, the gates need the node's infra.Outage: the interrupted services, and the "clients" that use them.
+//
+//  1. The services of the servers on the node that stop or restart.
+//  2. Remote disks that need a manual login after the node's reboot (WithLostLogins).
+//  3. Storage that the node itself exports (WithNodeDown).
 
 // serverLocator collects the locations from all nodes, which answer in parallel.
 type serverLocator struct {
@@ -71,4 +82,107 @@ func (w *world) addRecordedServers(records ...*ledger) {
 	updated.Exports = w.servers.Exports
 	updated.ManualLogins = w.servers.ManualLogins
 	w.servers = updated
+}
+
+// drainOutage returns the outage from the servers that a drain moves or stops, as plans says. If the node will then reboot or
+// leave for good, it adds the outage from the node itself (parts 2 and 3).
+func (e emptying) drainOutage(plans []rolling.Plan, work rolling.Work) infra.Outage {
+	fateInDrain := func(g guest.Guest) infra.Fate {
+		guestPlan := lists.First(plans, func(p rolling.Plan) bool { return p.ID == g.ID })
+		// A server that stays on the node keeps running during the drain. withRebootOutage covers it later.
+		const includeReboot = false
+		return guestPlan.Interruption(includeReboot)
+	}
+	outage := e.w.outageOfServersOn(e.node, fateInDrain)
+	nodeGoesDown := work.Reboot == rolling.Yes || e.args.Permanent
+	if !nodeGoesDown {
+		return outage
+	}
+	nodeAfterDrain := func(g guest.Guest) string {
+		if p, moves := lists.Find(plans, func(p rolling.Plan) bool { return p.ID == g.ID && p.Fate == rolling.Moves }); moves {
+			return p.To
+		}
+		return e.w.servers.RunsOn(g)
+	}
+	if comesBack := !e.args.Permanent; comesBack {
+		outage = e.w.servers.WithLostLogins(outage, e.node, nodeAfterDrain)
+	}
+	outage = e.w.servers.WithPossibleNodeClients(outage, e.node, nodeAfterDrain)
+	return e.w.servers.WithNodeDown(outage, e.node, nodeAfterDrain)
+}
+
+// withRebootOutage sets options.Outage for the gates before a reboot: parts 1 and 2, for the guests that the drain has left on
+// the node.
+func withRebootOutage(ctx context.Context, t module.Target, node string, options gateOptions) (gateOptions, error) {
+	inCluster := t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, node)
+	guestsRemain := options.Empty && len(options.Stay) > 0 // the node must be empty, except for the guests in Stay
+	if !inCluster || !guestsRemain {
+		return options, nil
+	}
+	cluster, err := readClusterWithRecords(ctx, t, node, options.Away)
+	if err != nil && rollbacks.Tolerates(t).NoQuorum { // the reboot may bring the quorum back
+		options.Outage = outageWithoutQuorum(ctx, t, node)
+		return options, nil
+	}
+	if err != nil {
+		return options, err
+	}
+	fateAtReboot := func(g guest.Guest) infra.Fate {
+		if entry, _ := cluster.ledgers[node].Find(g.SID()); entry.AtReboot == rolling.Shutdown {
+			return infra.Stops
+		}
+		return infra.WithNode // it runs until the node goes down
+	}
+	options.Outage = cluster.outageOfServersOn(node, fateAtReboot)
+	options.Outage = cluster.servers.WithLostLogins(options.Outage, node, cluster.servers.RunsOn)
+	return options, nil
+}
+
+// outageOfServersOn computes part 1. fate says what happens to each server on the node.
+func (w *world) outageOfServersOn(node string, fate func(guest.Guest) infra.Fate) infra.Outage {
+	outage := outageOfGuests(w.servers, node, fate)
+	// Arbiter names the interrupted QDevice. If there is none, the drain record may name one that is already stopped.
+	if outage.Arbiter == "" {
+		outage.Arbiter = w.ledgers[node].StoppedArbiter()
+	}
+	return outage
+}
+
+// outageOfGuests returns the harm that interrupting a node's guests does to their clients. That includes "possible" clients,
+// whose server could not be located and so may be one of these guests.
+func outageOfGuests(servers infra.Servers, node string, fate func(guest.Guest) infra.Fate) infra.Outage {
+	isInterrupted := func(g guest.Guest) bool { return g.Node == node && fate(g) != infra.Runs }
+	outageOfKnownServers := servers.Without(node, fate)
+	return servers.WithPossibleGuestClients(outageOfKnownServers, isInterrupted)
+}
+
+// outageWithoutQuorum finds the clients on other nodes that a reboot would harm in a cluster without quorum. Guests keep
+// running in such a cluster. The node's own guests are left to its shutdown, because pxrun cannot stop them in order.
+func outageWithoutQuorum(ctx context.Context, t module.Target, node string) (outage infra.Outage) {
+	nodes := t.Cluster().Nodes
+	// Ask each node which servers it uses. coverage says how completely each has answered, so the error is not needed.
+	locations, coverage, _ := gates.Locate(ctx, t, nodes)
+	reachableNodes := lists.Filter(nodes, func(name string) bool { return coverage[name] != infra.Silent })
+	// Ignore an incomplete answer from the rebooting node, because only clients on other nodes matter.
+	if coverage[node] != infra.Complete {
+		delete(coverage, node)
+	}
+	// Use the guests' configurations from the first node that can supply them.
+	for _, from := range reachableNodes {
+		site, err := gates.ReadPossiblyStaleGuests(ctx, t, from, reachableNodes)
+		if err != nil {
+			continue
+		}
+		servers := infra.New(site, gates.ServerRoles(t, site, locations))
+		servers.Coverage = coverage
+		allDie := func(guest.Guest) infra.Fate { return infra.Dies }
+		return outage.WithHarms(outageOfGuests(servers, node, allDie).Harms...)
+	}
+	// Without the configurations, any of the node's guests may be the server that another node uses.
+	for _, client := range infra.ClientNodes(locations) {
+		if client != node {
+			outage = outage.WithHarms(infra.Unlocated(client, "its guests"))
+		}
+	}
+	return outage
 }

@@ -4,14 +4,25 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 // A "server" is a guest that the cluster itself needs, such as a VM that exports an NFS storage. Guests that went down
 // with a node normally start when it returns to service, after its health checks. But these checks may need a server,
 // for example to find all storages active. So the health check (type waiting) starts the servers early.
+//
+// A started server needs time before it provides its service, so the drain and the return to service wait for it. A "test" is a
+// shell command that succeeds once a node can use the service.
 
 // basicChecks pass on a node that can start guests. The others may need a guest: storages, mounts and the clock.
 var basicChecks = []string{checkKernel, gates.WellAnswers, gates.WellPmxcfs, gates.WellMember, gates.WellServices, gates.WellNetwork}
@@ -66,4 +77,108 @@ func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerG
 	}
 	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
 	return f.start(ctx, t, g, entry, nil)
+}
+
+// serverBootTimeout is how long a server may take from its start until it provides its service.
+const serverBootTimeout = 10 * time.Minute
+
+// serverWaitLimit bounds awaitScript.
+const serverWaitLimit = serverBootTimeout + 2*time.Minute
+
+// thenAwaitRestartedServers makes a change that migrates guests wait for the servers that it restarts.
+func (e emptying) thenAwaitRestartedServers(c module.Change, plans ...rolling.Plan) module.Change {
+	migrate := c.Apply
+	c.Apply = func(ctx context.Context, t module.Target) error {
+		if err := migrate(ctx, t); err != nil {
+			return err
+		}
+		const nodeReboots = false
+		for _, p := range plans {
+			if p.Interruption(nodeReboots) != infra.Restarts {
+				continue
+			}
+			if err := e.w.awaitServer(ctx, t, p.To, p.ID); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return c
+}
+
+// awaitServers waits until the node's restarted servers provide their services, before the next node is drained.
+func (f filling) awaitServers(ctx context.Context, t module.Target) error {
+	for _, entry := range f.l.Servers() { // f.l is the drain record
+		g, exists := f.guest(entry.SID)
+		restarted := entry.DownWithNode() || g.Kind == guest.CT // a container restarts when it migrates
+		stoppedByUser := f.stopped[entry.SID]
+		if exists && restarted && !stoppedByUser {
+			if err := f.w.awaitServer(ctx, t, f.node, g.ID); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// awaitServer waits until a node has the storages and the vote that a guest provides, and all nodes have its shares.
+func (w *world) awaitServer(ctx context.Context, t module.Target, node string, id int) error {
+	for _, m := range w.servers.Mounts(id) {
+		if err := awaitTests(ctx, t, m.Node, "the share at "+m.Path, []string{mountTest(m)}); err != nil {
+			return err
+		}
+	}
+	tests := lists.Map(w.servers.Storages(id, node), storageTest)
+	if w.servers.Has(id, infra.QDevice) && w.ballot().Device > 0 { // the QDevice has votes
+		tests = append(tests, votingTest)
+	}
+	return awaitTests(ctx, t, node, w.servers.Provides(id), tests)
+}
+
+// awaitTests waits until the shell tests pass on a node. A timeout is only a warning, because a start or a gate that
+// needs the service fails with a better message.
+func awaitTests(ctx context.Context, t module.Target, node, what string, tests []string) error {
+	if len(tests) == 0 {
+		return nil
+	}
+	c := transport.Command{Script: awaitScript(tests), Timeout: serverWaitLimit}
+	_, err := outputOf(ctx, t, node, "wait for "+what, c)
+	return onlyWarn(ctx, t, err)
+}
+
+// awaitScript waits until all tests pass, and meanwhile retries the logins to remote disks. It fails after serverBootTimeout.
+func awaitScript(tests []string) string {
+	return fmt.Sprintf(`(
+	end=$(($(date +%%s) + %d))
+	until %s; do
+		[ "$(date +%%s)" -lt "$end" ] || { echo "no answer in time" >&2; exit 1; }
+		%s
+		sleep 3
+	done
+)
+`, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "), infra.LoginScript)
+}
+
+// storageReadyTests returns shell tests that pass when a guest's node has the shares and storages that the guest needs from
+// servers in the cluster.
+func storageReadyTests(servers infra.Servers, g guest.Guest) []string {
+	return append(lists.Map(servers.MountsOf(g), mountTest), lists.Map(servers.StoragesOf(g), storageTest)...)
+}
+
+// votingTest passes when the QDevice is alive (A) and votes (V) for this node.
+const votingTest = `corosync-quorumtool -s | grep -q ' A,V,.*(local)'`
+
+func storageTest(id string) string {
+	return "timeout -s KILL 30 pvesm status --storage " + shellescape.Quote(id) + " 2>/dev/null | grep -q ' active '"
+}
+
+// mountTest mounts a share of /etc/fstab that the boot could not mount, and passes once the share responds.
+func mountTest(m infra.Mount) string {
+	if m.IsDevice() {
+		return "test -e " + shellescape.Quote(m.Path)
+	}
+	// If the path is not mounted but is in fstab, mount it. Then ask the file system for its status.
+	const script = `mountpoint -q "$1" || ! grep -v '^#' /etc/fstab | grep -qF -- "$2" || mount "$1" && stat -f "$1"`
+	inFstab := strings.ReplaceAll(m.Path, " ", `\040`)
+	return "timeout -s KILL 30 " + shellescape.QuoteCommand([]string{"sh", "-c", script, "sh", m.Path, inFstab}) + " >/dev/null 2>&1"
 }

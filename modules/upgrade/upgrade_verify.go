@@ -1,8 +1,10 @@
 package upgrade
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -19,6 +22,10 @@ import (
 // apt's exit status does not prove that an upgrade is complete. So after the installation, this file reads the host's
 // packages again, compares them with the planned versions, and checks that the node can still boot. What was installed
 // is recorded even if apt has failed.
+//
+// The packages alone do not show later what was installed, so a summary is stored on the host (packages.State.Summary). The
+// user is told of modified configuration files that dpkg has kept, with the new version next to them as in
+// /etc/issue.dpkg-dist.
 
 // verifyAndRecordUpgrade returns an error unless the upgrade is complete. before is the host's state before the
 // installation, with the planned changes in before.Upgrade. r is the result of the job that ran apt.
@@ -121,4 +128,87 @@ func parseJobDuration(out string) (time.Duration, bool) {
 	word, _, found := strings.Cut(rest, " ")
 	n, err := strconv.Atoi(word)
 	return time.Duration(n) * time.Second, ok && found && err == nil && n >= 0
+}
+
+// reportKeptConfigFiles records and returns the files that a run of dpkg has kept.
+func reportKeptConfigFiles(t module.Target, before, after packages.State, r transport.Result) []string {
+	host, paths := t.Host().Name, keptConfigFiles(before, after, string(r.Stdout)+"\n"+string(r.Stderr))
+	for _, path := range paths {
+		t.Record(host, module.KeptFile{Path: path, New: newConfigPath(after, path)})
+		t.Warn(host, fmt.Sprintf("%s was modified on this node and is kept; compare it with the package's version in %s", path, newConfigPath(after, path)))
+	}
+	return paths
+}
+
+// keptConfigFiles returns the configuration files that dpkg kept although their package has a new version. They are
+// named in dpkg's output, or a new version has appeared next to them.
+func keptConfigFiles(before, after packages.State, out string) []string {
+	var list []string
+	for line := range strings.Lines(out) {
+		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "Configuration file '"); ok {
+			path, _, _ = strings.Cut(path, "'")
+			list = append(list, path)
+		}
+	}
+	for _, path := range after.Offered { // such as /etc/issue.dpkg-dist
+		if !slices.Contains(before.Offered, path) {
+			list = append(list, path[:strings.LastIndexByte(path, '.')])
+		}
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(path string) bool { return newConfigPath(after, path) == "" })
+}
+
+// newConfigPath returns the path of the package's version of a kept file, or "". It ignores .dpkg-new files, because
+// every configuration file of an unpacked package has one.
+func newConfigPath(after packages.State, path string) string {
+	for _, suffix := range []string{".dpkg-dist", ".ucf-dist"} {
+		if slices.Contains(after.Offered, path+suffix) {
+			return path + suffix
+		}
+	}
+	return ""
+}
+
+type upgradeSummary struct {
+	Run      string            `json:"run"`
+	Packages []packages.Change `json:"packages"`
+	Kept     []string          `json:"kept,omitempty"` // modified configuration files that dpkg did not replace
+}
+
+// writeUpgradeSummary stores done, the latest installation, merged with earlier, which is what the same run had installed
+// before, for example before a resume. The task's outputs are read from this summary.
+func writeUpgradeSummary(ctx context.Context, t module.Target, earlier, done upgradeSummary) error {
+	for _, c := range earlier.Packages {
+		if !slices.ContainsFunc(done.Packages, func(d packages.Change) bool { return d.Name == c.Name }) {
+			done.Packages = append(done.Packages, c)
+		}
+	}
+	done.Kept = lists.AppendNew(done.Kept, earlier.Kept...)
+	text, err := json.Marshal(done)
+	if err != nil {
+		return err
+	}
+	conn, err := t.Conn(ctx, t.Host().Name)
+	if err != nil {
+		return err
+	}
+	if err := conn.Put(ctx, transport.File{Path: summaryFile, Content: bytes.NewReader(text), Mode: 0o644}); err != nil {
+		t.Warn(t.Host().Name, "cannot write the upgrade summary to "+summaryFile+": "+err.Error())
+	}
+	return nil
+}
+
+// readOutcome reads the host's packages and this run's upgrade summary. The summary is empty if another run made the
+// last upgrade.
+func readOutcome(ctx context.Context, t module.Target) (packages.State, upgradeSummary, error) {
+	s, err := readPackages(ctx, t)
+	return s, summaryOfRun(t, s), err
+}
+
+func summaryOfRun(t module.Target, s packages.State) (done upgradeSummary) {
+	if json.Unmarshal(s.Summary, &done) != nil || done.Run != t.Run() || done.Run == "" {
+		done = upgradeSummary{} // none, or cut off by a full disk
+	}
+	return done
 }

@@ -3,8 +3,10 @@ package runbooks
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
@@ -13,6 +15,8 @@ import (
 // People who come from YAML, Jinja or the shell make typical mistakes in HCL, such as `name: value` or {{ item }}. The
 // parser's messages do not help with those. This file recognizes the mistakes in the source line, and says what to
 // write.
+//
+// It also explains names that begin with a digit. HCL reads host.01-pve as host[1] minus pve, and cannot parse host.2node.
 
 var (
 	// content = <<EOT, followed by a space
@@ -101,4 +105,56 @@ func labelHint(block string) string {
 	}
 	return fmt.Sprintf("A label must be a constant string. To compute the label of a block inside a task, write dynamic %q { … } with "+
 		`for_each = [ … ], labels = ["…${%[1]s.value}"] and the arguments in content { … }.`, block)
+}
+
+// Such a reference has one of two forms. Each pattern has two groups: the text before the dot, and the name after it.
+const (
+	// A name such as 2node or 01-pve is a mistake at any depth of a reference.
+	digitsAndLettersReference = `\b((?:var|local|arg|secret|self|each|task|host|group|cluster)` + // the root
+		`(?:\.[A-Za-z_][\w-]*|\[[^\]]*\])*)` + // any number of valid steps: .name or [key]
+		`\.(\d+[A-Za-z_-][\w-]*)`
+	// A name such as 101 or 10.0.0.1 is a mistake only where a name is expected. In var.ports.0, it is a valid index.
+	onlyDigitsReference = `\b(task|host|group|cluster(?:\.[A-Za-z_][\w-]*)?)` +
+		`\.(\d+(?:\.\d+)*)`
+)
+
+var digitName = lazy.Compile(digitsAndLettersReference + "|" + onlyDigitsReference)
+
+// explainDigitNames adds the hint to the errors in files that HCL could parse. For syntax errors, explainHabit does that.
+func (s *sources) explainDigitNames(diags hcl.Diagnostics) {
+	for _, d := range diags {
+		if d.Severity != hcl.DiagError || d.Subject == nil {
+			continue
+		}
+		file, hasSyntaxErrors := s.files[d.Subject.Filename], s.broken[d.Subject.Filename]
+		if file == nil || hasSyntaxErrors {
+			continue
+		}
+		if hint := digitNameHint(file.Bytes, *d.Subject); hint != "" && !strings.Contains(d.Detail, hint) {
+			d.Detail += " " + hint
+		}
+	}
+}
+
+// digitNameHint returns the hint if the range of an error overlaps such a reference, and otherwise "".
+func digitNameHint(src []byte, errorAt hcl.Range) string {
+	if errorAt.Start.Byte > len(src) {
+		return ""
+	}
+	lineStart := bytes.LastIndexByte(src[:errorAt.Start.Byte], '\n') + 1
+	line, _, _ := bytes.Cut(src[lineStart:], []byte("\n"))
+	for _, match := range digitName.Compiled().FindAllSubmatchIndex(line, -1) {
+		start, end := lineStart+match[0], lineStart+match[1]
+		if errorAt.Start.Byte < end && errorAt.End.Byte > start {
+			return fmt.Sprintf("A name that begins with a digit cannot follow a dot. Write %s.", bracketDigitName(line, match))
+		}
+	}
+	return ""
+}
+
+// bracketDigitName rewrites a match of digitName: host.2node becomes host["2node"].
+func bracketDigitName(line []byte, match []int) []byte {
+	// The first form fills groups 1 and 2, and the second form groups 3 and 4. The other two are empty.
+	const beforeDot, name = "$1$3", "$2$4"
+	return digitName.Compiled().Expand(nil, []byte(beforeDot+`["`+name+`"]`), line, match)
 }
