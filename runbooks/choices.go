@@ -91,7 +91,11 @@ func (v *Variable) choiceViolation(val cty.Value) string {
 		if v.Sensitive || secret.Is(val) {
 			return "is not one of " + allowed + "."
 		}
-		return fmt.Sprintf("%q is not one of %s.%s", word, allowed, diag.DidYouMean(word, v.choices))
+		hint := diag.DidYouMean(word, v.choices)
+		if hint == "" && v.Description != "" && !v.nodes {
+			hint = "\nDescription: " + v.Description
+		}
+		return fmt.Sprintf("%q is not one of %s.%s", word, allowed, hint)
 	}
 	return ""
 }

@@ -37,6 +37,7 @@ runbook "own" {
 		{"type = string\nchoices = [\"fast\", \"slow\"]", "slow", "", ""},
 		{"type = string\nchoices = [\"fast\", \"slow\"]", "slw", `--arg x: "slw" is not one of fast, slow. Did you mean "slow"?`, "x"},
 		{"type = string\nchoices = [\"fast\"]\nsensitive = true", "hunter2", "--arg x: is not one of fast.", "x"},
+		{"type = string\nchoices = [\"fast\"]\ndescription = \"The pace\"", "unhurried", "The pace", "x"},
 		{"default = 8\nchoices = [8, 9]", "9.0", "", ""},
 		{"type = list(string)\nchoices = cluster.nodes", "pve1", "", ""},
 		{"type = list(string)\nchoices = cluster.nodes", "pve1, web", `"web" is not one of the cluster's nodes: pve1.`, "x"},

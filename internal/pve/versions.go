@@ -7,9 +7,6 @@ import (
 	"strings"
 )
 
-// KnownMajors are the releases of Proxmox VE that this program knows how to handle.
-var KnownMajors = []int{8, 9}
-
 // Major returns the major number of a version such as "9.1.4" or "9.1.4~rc1"; 0 if it has none.
 func Major(version string) int {
 	digits := version[:len(version)-len(strings.TrimLeft(version, "0123456789"))]

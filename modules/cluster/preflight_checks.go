@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
 // check makes every check that needs no more than the nodes' states.
@@ -68,8 +69,14 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 			want: "proxmox-ve installed, because upgrades depend on it", look: "dpkg-query -W proxmox-ve", warn: true,
 		})
 	}
-	if major := pve.Major(s.Version()); !slices.Contains(pve.KnownMajors, major) {
-		add(problem{check: checkRelease, saw: "Proxmox VE " + s.Version(), want: fmt.Sprintf("one of the releases %v", pve.KnownMajors), look: "pveversion"})
+	if major := pve.Major(s.Version()); releases.PVE.Of(major).Name == "" {
+		want := fmt.Sprintf("a release from %d to %d", releases.PVE[0].Major, releases.PVE.Last())
+		unknown := problem{check: checkRelease, saw: "Proxmox VE " + s.Version(), want: want, look: "pveversion"}
+		if major > releases.PVE.Last() {
+			unknown.saw += releases.Newer
+			unknown.cure = "update pxrun"
+		}
+		add(unknown)
 	}
 	if s.Hostname != s.Host {
 		add(problem{

@@ -57,6 +57,11 @@ func TestPreflightRefuses(t *testing.T) {
 				n.release = "7.4.1"
 			}
 		}, checkRelease, "Proxmox VE 7.4.1", false},
+		{"newer release", ``, func(w *world) {
+			for _, n := range w.nodes {
+				n.release = "99.0.1"
+			}
+		}, checkRelease, "99.0.1 is newer", false},
 		{"two majors", ``, func(w *world) { w.nodes["pve2"].release = "8.4.1" }, checkRelease, "8 on pve2; 9 on pve1, pve3", false},
 		{"two minors", ``, func(w *world) { w.nodes["pve2"].release = "9.1.5" }, checkRelease, "2 different versions", true},
 		{"other name", ``, func(w *world) { w.nodes["pve2"].hostname = "node2" }, checkHostname, `hostname is "node2"`, false},

@@ -5,7 +5,7 @@ runbook "ceph_upgrade" {
 
   argument "to" {
     type        = string
-    description = "The next Ceph release for this cluster"
+    description = "The next Ceph release; update pxrun if it is not listed"
     choices     = ["CEPH_RELEASES"]
   }
   argument "ceph_accept" {

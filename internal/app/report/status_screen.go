@@ -74,20 +74,22 @@ func shortOutage(r health.Report, f pve.Finding) pve.Finding {
 	return f
 }
 
-// dueLines list the maintenance that is due. Only a single finding has room for its fix.
+// dueLines list the maintenance that is due. Only a single finding has room for its fix, but the end of support always names its runbook.
 func (l Look) dueLines(due []pve.Finding, onlyCount bool) []string {
 	if onlyCount && len(due) > 0 {
 		return []string{l.paint(strong, "Maintenance:") + " " + Count(len(due), "item") + " due (see -v)"}
 	}
+	hidesFixes := false
 	for i := range due {
 		due[i].Name = ""
 		due[i].Look = ""
-		if len(due) > 1 {
+		if len(due) > 1 && due[i].Check != "support" {
 			due[i].Remedy = ""
+			hidesFixes = true
 		}
 	}
 	lines := l.findings(due)[1:]
-	if len(due) > 1 {
+	if hidesFixes {
 		lines = append(lines, l.paint(dim, "  -v shows the fixes."))
 	}
 	return lines
