@@ -229,23 +229,6 @@ func (b *Board) Entry(name string) *Entry {
 	return b.Schedules[name]
 }
 
-// driftPrefix marks internal board entries. No schedule can have a name with this prefix.
-const driftPrefix = "drift@"
-
-// Drift is the stored state of a schedule's comparisons: see drift.State.
-func (b *Board) Drift(name string) string {
-	if e := b.Schedules[driftPrefix+name]; e != nil && e.Pause != nil {
-		return e.Pause.Reason
-	}
-	return ""
-}
-
-// SetDrift stores the state as the pause of an entry that no schedule has. Every released version keeps that when it
-// writes the board, and would drop a new field.
-func (b *Board) SetDrift(name, state string) {
-	b.Entry(driftPrefix + name).Pause = &Pause{Reason: state}
-}
-
 // Settle records the outcome of a scheduled run, and clears its claim, approval request and obstacle.
 func (e *Entry) Settle(o Outcome) {
 	if e.Claim != nil && e.Claim.Due.Equal(o.Due) && e.Claim.StartedBy == o.StartedBy {

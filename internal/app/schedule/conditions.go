@@ -1,8 +1,6 @@
 package schedule
 
 import (
-	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -36,24 +34,10 @@ type Observation struct {
 }
 
 const (
-	// conditionsEntry cannot be the name of a schedule.
-	conditionsEntry = "conditions@"
 	reportedChanges = 2
 	// keepConditions is long, since the controllers of a cluster may have different sites, and some run seldom.
 	keepConditions = 100 * 24 * time.Hour
 )
-
-// Conditions returns the stored observations. They are kept in the pause of an internal entry, which older releases
-// preserve; see SetDrift.
-func (b *Board) Conditions() (Conditions, error) {
-	var stored Conditions
-	if e := b.Schedules[conditionsEntry]; e != nil && e.Pause != nil {
-		if err := json.Unmarshal([]byte(e.Pause.Reason), &stored); err != nil {
-			return nil, fmt.Errorf("the list of already reported problems is damaged, so a notification may be repeated or missed: %w", err)
-		}
-	}
-	return stored, nil
-}
 
 // Observe stores observations, and returns the news to send, each text once. A damaged record is replaced, which is news too.
 func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
@@ -73,10 +57,7 @@ func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 	maps.DeleteFunc(all, func(_ string, o Observation) bool {
 		return (!o.Holds && o.Changes == 0) || now.Sub(o.Seen) > keepConditions
 	})
-	delete(b.Schedules, conditionsEntry)
-	if text, err := json.Marshal(all); err == nil && len(all) > 0 {
-		b.Entry(conditionsEntry).Pause = &Pause{Reason: string(text)}
-	}
+	b.setConditions(all)
 	return news
 }
 

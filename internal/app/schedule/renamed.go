@@ -35,7 +35,7 @@ func (s Schedule) pauseScope(b *Board, site []Schedule) *PauseScope {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.Schedules)) {
-		if name := strings.TrimPrefix(key, successPrefix); isAbsent(name, site) {
+		if name := countedSchedule(key); isAbsent(name, site) {
 			scope.Except = lists.AppendNew(scope.Except, name)
 		}
 	}
@@ -105,7 +105,7 @@ func (b *Board) absentNames(site []Schedule) []string {
 
 func isAbsent(name string, site []Schedule) bool {
 	exists := slices.ContainsFunc(site, func(s Schedule) bool { return s.Name == name })
-	return !exists && !strings.Contains(name, "@")
+	return !exists && !isRecord(name)
 }
 
 func (s Schedule) inheritsPauseOf(b *Board, name string) bool {

@@ -3,7 +3,6 @@ package schedule
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -16,26 +15,6 @@ type Round struct {
 	Entered time.Time
 	// Token identifies the claim that is about to start its run. It is "" while the cluster waits for others.
 	Token string
-}
-
-// roundPrefix marks internal board entries. No schedule can have a name with this prefix.
-const roundPrefix = "round@"
-
-// Round returns the round that a schedule entered last. It is stored in the pause of an internal entry, which older
-// releases preserve; see SetDrift.
-func (b *Board) Round(name string) Round {
-	e := b.Schedules[roundPrefix+name]
-	if e == nil || e.Pause == nil {
-		return Round{}
-	}
-	number, _ := strconv.Atoi(e.Pause.Reason) // 0 is no round
-	return Round{number, e.Pause.Until, e.Pause.By}
-}
-
-// Enter stores a schedule's round. It clears Green, because earlier successes do not count for the new round.
-func (b *Board) Enter(name string, r Round) {
-	b.Entry(roundPrefix + name).Pause = &Pause{Reason: strconv.Itoa(r.Number), Until: r.Entered, By: r.Token}
-	b.Entry(name).Green = nil
 }
 
 // Member is one cluster of a rollout, as it was read.

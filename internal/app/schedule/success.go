@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -40,9 +39,7 @@ const (
 )
 
 const (
-	// successPrefix marks internal board entries. No schedule can have a name with this prefix.
-	successPrefix = "success@"
-	stalledFrom   = 2
+	stalledFrom = 2
 	// maxCounted bounds the work for a frequent schedule whose timer has been off for months.
 	maxCounted = 2000
 	// outcomeWithin is the time that a controller gets, after the end of a window, to record the outcome.
@@ -54,23 +51,6 @@ const (
 
 // Stalled reports whether so many runs in a row are lost that the schedule has a problem.
 func (c Success) Stalled() bool { return c.Lost >= stalledFrom }
-
-// Success returns a schedule's stored count. It is kept in the pause of an internal entry, which older releases
-// preserve; see SetDrift. CountLost rebuilds a damaged record from the history.
-func (b *Board) Success(name string) (c Success) {
-	e := b.Schedules[successPrefix+name]
-	if e == nil || e.Pause == nil || json.Unmarshal([]byte(e.Pause.Reason), &c) != nil {
-		return Success{}
-	}
-	return c
-}
-
-// SetSuccess stores the count of a schedule.
-func (b *Board) SetSuccess(name string, c Success) {
-	if text, err := json.Marshal(c); err == nil { // only a year after 9999 fails
-		b.Entry(successPrefix + name).Pause = &Pause{Reason: string(text)}
-	}
-}
 
 // CountLost brings the board's count up to date, without storing it. The calendar says which runs were due, so a run
 // counts even if no controller came for it. skip applies to the skipped runs that are not counted yet.

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
-	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
@@ -20,7 +19,7 @@ import (
 // every minute (a tick), and the cursor lets it see without a connection that nothing is due. The board is
 // authoritative.
 type cursor struct {
-	// Timing is the schedule's cron expression, zone, cluster and enabled flag. A change resets the cursor, so that
+	// Timing is the job's cron expression or settings, zone, cluster and enabled flag. A change resets the cursor, so that
 	// earlier due times do not count as missed.
 	Timing string `json:"timing"`
 	// Settled is the time up to which all due runs have an outcome.
@@ -58,8 +57,9 @@ func (s *Scheduler) createStateFolder() (string, error) {
 }
 
 // loadOrCreateCursor reads a schedule's cursor. If it is missing or no longer valid, it saves a new one that starts now.
-func loadOrCreateCursor(dir string, sch schedule.Schedule, now time.Time) (cursor, error) {
-	timing := fmt.Sprintf("%s %s %s %t", sch.Cron, sch.Location, sch.Cluster, sch.Enabled)
+func loadOrCreateCursor(dir string, j job, now time.Time) (cursor, error) {
+	sch := j.schedule()
+	timing := fmt.Sprintf("%s %s %s %t", cmp.Or(j.settings, sch.Cron), sch.Location, sch.Cluster, sch.Enabled)
 	var c cursor
 	text, err := os.ReadFile(filepath.Join(dir, sch.Name+".json"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -85,9 +85,9 @@ func loadOrCreateCursor(dir string, sch schedule.Schedule, now time.Time) (curso
 
 // pending returns the due time to check. The zero time stands for an orphaned run, which may be taken over but is
 // never started.
-func (c *cursor) pending(sch schedule.Schedule, now time.Time) (time.Time, bool) {
-	due, ok := sch.Pending(c.Settled, now)
-	if !ok && c.Orphan && !isWeeklyDigestJob(sch) { // the weekly summary message has no run to take over
+func (c *cursor) pending(j job, now time.Time) (time.Time, bool) {
+	due, ok := j.timetable.Pending(c.Settled, now)
+	if !ok && c.Orphan && j.kind != kindDigest { // the weekly summary message has no run to take over
 		return time.Time{}, true
 	}
 	return due, ok

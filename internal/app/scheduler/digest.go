@@ -14,29 +14,24 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// The digest is a weekly notification that summarizes a cluster's scheduled runs. An internal job sends it: a schedule
-// that the site does not declare, but that the timer starts like any other. Board.Digest has the due time of the last
+// The digest is a weekly notification that summarizes a cluster's scheduled runs. Board.Digest has the due time of the last
 // digest, so that only one controller sends it.
 
-const (
-	digestCron = "0 8 * * MON"
-	// digestPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
-	digestPrefix = "digest@"
-)
-
-func isWeeklyDigestJob(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, digestPrefix) }
+const digestCron = "0 8 * * MON"
 
 // digestJobs returns a weekly job for each cluster with schedules, if a notify block subscribes to the digest.
-func (s *Scheduler) digestJobs() []schedule.Schedule {
+func (s *Scheduler) digestJobs() []job {
 	if !slices.ContainsFunc(s.doc.Notifies, func(n runbooks.Notify) bool { return slices.Contains(n.On, event.MomentDigest) }) {
 		return nil
 	}
-	var all []schedule.Schedule
+	var all []job
 	seen := map[string]bool{}
 	for _, d := range s.doc.Schedules {
 		if !seen[d.Cluster] {
 			seen[d.Cluster] = true
-			all = append(all, schedule.Schedule{Name: digestPrefix + d.Cluster, Cluster: d.Cluster, Cron: digestCron, Location: d.Location, Enabled: true, CatchUp: true})
+			j := kindDigest.onCluster(d.Cluster)
+			j.timetable = &schedule.Schedule{Name: j.name, Cluster: d.Cluster, Cron: digestCron, Location: d.Location, Enabled: true, CatchUp: true}
+			all = append(all, j)
 		}
 	}
 	return all

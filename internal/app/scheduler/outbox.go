@@ -2,37 +2,15 @@ package scheduler
 
 import (
 	"context"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Notifications that could not be delivered wait in an outbox. Internal jobs retry them: schedules that the site does
-// not declare, but for which the timer starts a process like for any other.
+// Notifications that could not be delivered wait in an outbox. Internal jobs retry them.
 
-// outboxPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
-const outboxPrefix = "outbox@"
-
-func isOutbox(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, outboxPrefix) }
-
-// outboxJobs returns the internal jobs that flush the outboxes: one per cluster, and one for hosts without a cluster.
-// The jobs have no due times.
-func (s *Scheduler) outboxJobs() []schedule.Schedule {
-	all := []schedule.Schedule{{Name: outboxPrefix, Location: time.UTC}}
-	for _, c := range s.doc.Site.Clusters {
-		all = append(all, schedule.Schedule{Name: outboxPrefix + c.Name, Cluster: c.Name, Location: time.UTC})
-	}
-	return all
-}
-
-// dueOutboxes returns the outbox jobs that have messages to send now. It connects to no host.
-func (s *Scheduler) dueOutboxes() []schedule.Schedule {
-	return slices.DeleteFunc(s.outboxJobs(), func(sch schedule.Schedule) bool {
-		return !s.controller.Outbox(s.doc, s.siteRequest, sch.Cluster, nil).Due()
-	})
+func (s *Scheduler) isOutboxDue(j job) bool {
+	return s.controller.Outbox(s.doc, s.siteRequest, j.cluster, nil).Due()
 }
 
 func (w *worker) flushIfDue(ctx context.Context) {
@@ -48,15 +26,15 @@ func Flush(ctx context.Context, c *controller.Controller, site controller.Reques
 	if err != nil {
 		return err
 	}
-	due := s.dueOutboxes()
+	due := lists.Filter(s.boardJobs(kindOutbox), s.isOutboxDue)
 	if len(due) == 0 {
 		return nil
 	}
 	if s, err = OpenOrOffline(ctx, c, site); err != nil {
 		return err
 	}
-	for _, sch := range due {
-		w := s.newWorker(sch, nil)
+	for _, j := range due {
+		w := s.newWorker(j.schedule(), nil)
 		w.outbox.Flush(ctx)
 		w.board.Close()
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -27,23 +26,9 @@ import (
 //  2. The sweep records and reports the dead run.
 //  3. When a sweep finds no such claim any more, it deletes its cursor.
 
-// sweepPrefix begins the names of the sweeps. The site's own schedules cannot have an @ in their names.
-const sweepPrefix = "removed@"
-
-func isSweep(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, sweepPrefix) }
-
-func sweepJob(cluster string) schedule.Schedule {
-	return schedule.Schedule{Name: sweepPrefix + cluster, Cluster: cluster, Location: time.UTC}
-}
-
-// sweepJobs returns a sweep for each board. Like outboxes, there is one per cluster, and one for hosts without a cluster.
-func (s *Scheduler) sweepJobs() []schedule.Schedule {
-	return lists.Map(s.outboxJobs(), func(box schedule.Schedule) schedule.Schedule { return sweepJob(box.Cluster) })
-}
-
 // requestSweep makes a cluster's sweep due by creating its cursor.
 func requestSweep(dir, cluster string, now time.Time) error {
-	_, err := loadOrCreateCursor(dir, sweepJob(cluster), now)
+	_, err := loadOrCreateCursor(dir, kindSweep.onCluster(cluster), now)
 	return err
 }
 
@@ -51,15 +36,12 @@ func (s *Scheduler) hasSchedule(name, cluster string) bool {
 	return slices.ContainsFunc(s.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == name && d.Cluster == cluster })
 }
 
-// updateSweeps performs step 1, and returns the sweeps that are due. It connects to nothing.
-func (s *Scheduler) updateSweeps(dir string, now time.Time) ([]schedule.Schedule, error) {
-	err := s.replaceRemovedCursors(dir, now)
-	return slices.DeleteFunc(s.sweepJobs(), func(sweep schedule.Schedule) bool {
-		_, noCursor := os.Stat(filepath.Join(dir, sweep.Name+".json"))
-		return noCursor != nil || len(s.hosts(sweep.Cluster)) == 0
-	}), err
+func (s *Scheduler) isSweepDue(j job, dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, j.name+".json"))
+	return err == nil && len(s.hosts(j.cluster)) > 0
 }
 
+// replaceRemovedCursors performs step 1. It connects to nothing.
 func (s *Scheduler) replaceRemovedCursors(dir string, now time.Time) error {
 	files, err := os.ReadDir(dir)
 	for _, file := range files {

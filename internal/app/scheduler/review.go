@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -23,22 +22,15 @@ import (
 // cursor, a local file, has the time of the next review (NotBefore), and since when reviews fail (Failing).
 
 const (
-	// reviewPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
-	reviewPrefix = "review@"
 	// reviewEvery must be under an hour, because loadOrCreateCursor resets a cursor whose NotBefore is an hour or more ahead.
 	reviewEvery = 59 * time.Minute
 	// outageGrace lets a single node reboot before a failed review is reported.
 	outageGrace = 15 * time.Minute
 )
 
-func isReview(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, reviewPrefix) }
-
 // reviewJobs returns an internal job that calls Controller.Review for each cluster with acceptances, guest policies or
-// a scheduled upgrade.
-//
-// Such a job needs no cron expression, so its field Cron holds a digest of those settings instead. A cursor is reset when
-// Cron changes. A review is therefore due at once when a setting is edited or an acceptance expires.
-func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
+// a scheduled upgrade. It is due at once when a setting is edited or an acceptance expires.
+func (s *Scheduler) reviewJobs() (all []job) {
 	for _, cluster := range s.doc.Site.Clusters {
 		accepted := slices.Clone(controller.ReviewedAcceptances(s.doc, cluster.Name))
 		policies := s.doc.GuestPolicies(cluster.Name)
@@ -53,14 +45,14 @@ func (s *Scheduler) reviewJobs() (all []schedule.Schedule) {
 			policies[i].Place = ""
 		}
 		digest := sha256.Sum256(fmt.Appendf(nil, "%#v %d %v %q", accepted, len(checks.InForce(accepted, s.controller.Now())), policies, upgrades))
-		all = append(all, schedule.Schedule{
-			Name: reviewPrefix + cluster.Name, Cluster: cluster.Name, Cron: fmt.Sprintf("%.8x", digest), Location: time.UTC,
-		})
+		j := kindReview.onCluster(cluster.Name)
+		j.settings = fmt.Sprintf("%.8x", digest)
+		all = append(all, j)
 	}
 	return all
 }
 
-// reviewedUpgrades describes the cluster's upgrade schedules for that digest, in one flat list of names, windows and
+// reviewedUpgrades describes the cluster's upgrade schedules for job.settings, in one flat list of names, windows and
 // arguments. The list is empty if the site sends no notifications.
 func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 	if len(s.doc.Notifies) == 0 {
@@ -73,12 +65,12 @@ func (s *Scheduler) reviewedUpgrades(cluster string) (words []string) {
 }
 
 // runReview runs a review job. If the cluster cannot be checked, it sends a notification instead of failing.
-func (w *worker) runReview(ctx context.Context, dir string) error {
-	progress, err := loadOrCreateCursor(dir, w.sch, w.controller.Now())
+func (w *worker) runReview(ctx context.Context, dir string, j job) error {
+	progress, err := loadOrCreateCursor(dir, j, w.controller.Now())
 	if err != nil {
 		return err
 	}
-	failure := w.reviewOnce(ctx)
+	failure := w.reviewOnce(ctx, j.settings)
 	now := w.controller.Now()
 	progress.NotBefore = now.Add(reviewEvery)
 	if failure == nil {
@@ -104,11 +96,11 @@ func (w *worker) runReview(ctx context.Context, dir string) error {
 
 // reviewOnce reviews the cluster, unless a controller has begun a review within the last hour. In both cases, the
 // access to the board verifies that this controller can log in.
-func (w *worker) reviewOnce(ctx context.Context) error {
+func (w *worker) reviewOnce(ctx context.Context, settings string) error {
 	claimed := false
 	err := w.board.Update(ctx, func(b *schedule.Board, now time.Time) error {
 		w.shareCounts(b, now)
-		claimed = b.ClaimReview(w.sch.Cron, w.controller.Owner, now, reviewEvery)
+		claimed = b.ClaimReview(settings, w.controller.Owner, now, reviewEvery)
 		return nil
 	})
 	if err != nil || !claimed {

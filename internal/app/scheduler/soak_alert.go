@@ -102,7 +102,7 @@ func (w *worker) clearSoakAlert(ctx context.Context, state *soakMonitorState) {
 // soakAlertID returns the message ID for a hold. All controllers and later scheduled runs compute the same ID, so the
 // hold is notified once.
 func soakAlertID(h schedule.Hold) string {
-	return fmt.Sprintf("%s%s/%.8x", monitorPrefix, h.Blocker.Name, sha256.Sum256([]byte(h.Reason)))
+	return fmt.Sprintf("%s%s/%.8x", kindMonitor, h.Blocker.Name, sha256.Sum256([]byte(h.Reason)))
 }
 
 // hasMessage reports whether a message was delivered or waits in the board's outbox.

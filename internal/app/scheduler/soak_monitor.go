@@ -3,7 +3,6 @@ package scheduler
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
@@ -25,8 +24,6 @@ import (
 // Each tick is a new process, which calls monitorSoak and keeps its state in a local file, the job's cursor.
 
 const (
-	// monitorPrefix begins the names of these jobs. The site's own schedules cannot have such a name.
-	monitorPrefix = "soak@"
 	// confirmAfter is the delay before a second check, which must confirm a fault that may be temporary.
 	confirmAfter = 20 * time.Second
 	// routineFor is how long a routine fault, such as a silent guest agent, is not notified.
@@ -46,16 +43,12 @@ type soakMonitorState struct {
 }
 
 // monitorSoak runs with every tick during a soak. Otherwise it runs hourly, for a soak that another machine has begun.
-func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Schedule) error {
-	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, monitorPrefix))
+func (s *Scheduler) monitorSoak(ctx context.Context, dir string, j job) error {
+	progress, err := loadOrCreateCursor(dir, j, s.controller.Now())
 	if err != nil {
 		return err
 	}
-	progress, err := loadOrCreateCursor(dir, job, s.controller.Now())
-	if err != nil {
-		return err
-	}
-	w := s.newWorker(sch, nil)
+	w := s.newWorker(j.watched.Schedule, nil)
 	defer w.board.Close()
 	began := s.controller.Now()
 	cluster := w.checkSoak(ctx, &progress.Soak)
@@ -79,7 +72,7 @@ func (s *Scheduler) monitorSoak(ctx context.Context, dir string, job schedule.Sc
 		pause = pollInterval // the next tick
 	}
 	progress.NotBefore = s.controller.Now().Add(pause)
-	return progress.save(dir, job.Name)
+	return progress.save(dir, j.name)
 }
 
 // checkSoak updates state, and returns the worker's cluster with its faults: ReadError says why it is unreachable, and

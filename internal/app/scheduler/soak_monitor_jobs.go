@@ -2,32 +2,25 @@ package scheduler
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
 // The soak monitor watches an upgraded cluster while other clusters wait for the same update. This file decides which
-// schedules get a monitor, and until when it watches. The timer runs a monitor as an internal job, which has the form
-// of a schedule, and stores the time of its next check in a local file (the cursor).
+// schedules get a monitor, and until when it watches.
 
-func (s *Scheduler) soakMonitorJobs() (all []schedule.Schedule) {
+// soakMonitorJobs returns the jobs that notify incidents during a soak. They block nothing: each cluster checks for
+// incidents itself before it starts.
+func (s *Scheduler) soakMonitorJobs() (all []job) {
 	for _, d := range s.doc.Schedules {
 		if s.isMonitored(d.Schedule) {
-			all = append(all, soakMonitorJob(d.Schedule))
+			all = append(all, kindMonitor.watching(d))
 		}
 	}
 	return all
 }
-
-// soakMonitorJob returns the internal job that notifies incidents during the soak of a schedule's cluster. The job has
-// no due times and blocks nothing: each cluster checks for incidents itself before it starts.
-func soakMonitorJob(sch schedule.Schedule) schedule.Schedule {
-	return schedule.Schedule{Name: monitorPrefix + sch.Name, Cluster: sch.Cluster, Location: time.UTC}
-}
-
-func isMonitor(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, monitorPrefix) }
 
 func (s *Scheduler) isMonitored(sch schedule.Schedule) bool {
 	return len(s.doc.Notifies) > 0 && len(s.awaitingSoak(sch)) > 0
@@ -81,10 +74,10 @@ func (w *worker) wakeMonitor() {
 	if err != nil {
 		return // no tick works without that folder
 	}
-	job := soakMonitorJob(w.sch)
-	c, err := loadOrCreateCursor(dir, job, w.controller.Now())
+	j := kindMonitor.watching(runbooks.Schedule{Schedule: w.sch})
+	c, err := loadOrCreateCursor(dir, j, w.controller.Now())
 	c.NotBefore = time.Time{}
-	if err := errors.Join(err, c.save(dir, job.Name)); err != nil {
+	if err := errors.Join(err, c.save(dir, j.name)); err != nil {
 		w.controller.View.Warn("the health checks during the soak may start an hour late: " + err.Error())
 	}
 }

@@ -2,12 +2,9 @@ package scheduler
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/runbooks"
@@ -22,32 +19,15 @@ import (
 // The timer decides without a connection whether the job is due. It uses the schedule's memory, a local copy of its state on
 // the board. The count of lost runs has the type schedule.Success.
 
-// watchPrefix begins the names of watch jobs. The site's own schedules cannot have such a name.
-const watchPrefix = "watch@"
-
-func isWatch(sch schedule.Schedule) bool { return strings.HasPrefix(sch.Name, watchPrefix) }
-
-// watchJob returns the watch job of a schedule.
-func watchJob(d runbooks.Schedule) schedule.Schedule {
-	return schedule.Schedule{Name: watchPrefix + d.Name, Cluster: d.Cluster, Location: time.UTC}
-}
-
-func (s *Scheduler) watchJobs() []schedule.Schedule { return lists.Map(s.doc.Schedules, watchJob) }
-
-// updateWatches brings the memory of each schedule up to date with the site, and lists the watch jobs that are due.
-func (s *Scheduler) updateWatches(now time.Time) (due []schedule.Schedule, err error) {
+// updateWatch brings the memory of a schedule up to date with the site, and reports whether its watch job is due.
+func (s *Scheduler) updateWatch(sch runbooks.Schedule, now time.Time) (due bool, err error) {
 	countFrom := now.Add(-firstLookBack) // A new count starts slightly in the past, to include a run that is due this minute.
-	for _, sch := range s.doc.Schedules {
-		old := s.controller.ScheduleMemory(s.siteRequest, sch.Name)
-		memory := sch.Remember(old, countFrom)
-		if memory != old {
-			err = errors.Join(err, s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory))
-		}
-		if s.isWatchJobDue(sch, memory, now) {
-			due = append(due, watchJob(sch))
-		}
+	old := s.controller.ScheduleMemory(s.siteRequest, sch.Name)
+	memory := sch.Remember(old, countFrom)
+	if memory != old {
+		err = s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory)
 	}
-	return due, err
+	return s.isWatchJobDue(sch, memory, now), err
 }
 
 func (s *Scheduler) isWatchJobDue(sch runbooks.Schedule, memory schedule.Memory, now time.Time) bool {
@@ -62,11 +42,7 @@ func (s *Scheduler) isWatchJobDue(sch runbooks.Schedule, memory schedule.Memory,
 
 // watchSuccess runs a watch job. It tries the board for a while, because this machine may have just started. If the board
 // stays unreachable, it falls back on the memory.
-func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) error {
-	sch, err := s.findSchedule(strings.TrimPrefix(job.Name, watchPrefix))
-	if err != nil {
-		return err
-	}
+func (s *Scheduler) watchSuccess(ctx context.Context, sch schedule.Schedule) error {
 	w := s.newWorker(sch, nil)
 	defer w.board.Close()
 	began := s.controller.Now()
@@ -85,7 +61,7 @@ func (s *Scheduler) watchSuccess(ctx context.Context, job schedule.Schedule) err
 		memory.Success = w.checkFromMemory(memory, boardErr)
 	}
 	memory.Checked = began.UTC()
-	err = s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory)
+	err := s.controller.SaveScheduleMemory(s.siteRequest, sch.Name, memory)
 	w.flushIfDue(ctx)
 	return err
 }

@@ -7,31 +7,19 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
-// This file decides for which jobs a tick starts a process. A job is a schedule of the site, or an internal job with a
-// name such as "outbox@CLUSTER". The decision needs only two local files for each job: its cursor, which says how far
-// it has been processed and when to try next, and a lock that its running process holds.
-//
-// The internal jobs are:
-//
-//   - digest: sends the weekly summary;
-//   - outbox: sends the waiting notifications;
-//   - sweep: reports the dead runs of schedules that were removed from the site;
-//   - review: checks a cluster hourly for problems to notify;
-//   - soak monitor: checks an upgraded cluster while others wait for it;
-//   - watch: reports a schedule that hangs or keeps failing.
+// A tick needs only two local files for each job: its cursor, which says how far it has been processed and when to try
+// next, and a lock that its running process holds.
 
-// job is a schedule or an internal job that needs a process now.
-type job struct {
-	name   string
+// dueJob needs a process now.
+type dueJob struct {
+	job
 	due    time.Time
 	cursor cursor
 }
@@ -50,7 +38,7 @@ func (t Ticker) startDueJobs(ctx context.Context, s *Scheduler, running map[stri
 	jobs, runningFromEarlier, err := s.dueJobs(ctx, dir, now, running)
 	for _, j := range jobs {
 		limit := t.MaxRuns
-		if strings.HasPrefix(j.name, watchPrefix) { // runs that hang must not keep the job that reports them from starting
+		if j.kind == kindWatch { // runs that hang must not keep the job that reports them from starting
 			limit++
 		}
 		if len(running)+runningFromEarlier >= limit {
@@ -87,53 +75,44 @@ func (s *Scheduler) refuseSensitiveVars() error {
 // dueJobs lists the jobs that need a process, and counts the running processes of earlier ticks. Untried jobs come
 // first, so that unreachable clusters do not delay others. Further ties go by due time, then by the order in the
 // files.
-func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []job, runningFromEarlier int, err error) {
-	sweeps, err := s.updateSweeps(dir, now)
-	watches, watchErr := s.updateWatches(now)
-	err = errors.Join(err, watchErr)
-	for _, sch := range slices.Concat(s.timedJobs(), s.dueOutboxes(), sweeps, s.reviewJobs(), s.soakMonitorJobs(), watches) {
-		progress, failed := loadOrCreateCursor(dir, sch, now)
+func (s *Scheduler) dueJobs(ctx context.Context, dir string, now time.Time, running map[string]bool) (jobs []dueJob, runningFromEarlier int, err error) {
+	err = s.replaceRemovedCursors(dir, now)
+	candidates := lists.Filter(s.jobs(), func(j job) bool {
+		mayHaveWork, failed := s.pollJob(j, dir, now)
+		err = errors.Join(err, failed)
+		return mayHaveWork
+	})
+	for _, j := range candidates {
+		progress, failed := loadOrCreateCursor(dir, j, now)
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
 		}
 		due, isDue := now, true
-		if hasDueTimes(sch) {
-			due, isDue = progress.pending(sch, now)
+		if j.timetable != nil {
+			due, isDue = progress.pending(j, now)
 		}
-		if !isDue || running[sch.Name] {
+		if !isDue || running[j.name] {
 			continue
 		}
 		// A run that needs an approval is pending before its due time. If its settings are edited meanwhile, it must ask again.
-		if sch.Approval != nil && now.Before(due) {
+		if sch := j.schedule(); sch.Approval != nil && now.Before(due) {
 			if settings := hashOf(s.readApprovalSettings(ctx, sch).Fingerprints); settings != progress.Settings {
 				progress.Settings, progress.NotBefore = settings, time.Time{}
 			}
 		}
-		lock := workLock(dir, sch.Name)
+		lock := workLock(dir, j.name)
 		unlocked, failed := lock.TryLock()
 		err = errors.Join(err, failed, lock.Close())
 		switch {
 		case !unlocked:
 			runningFromEarlier++
 		case !now.Before(progress.NotBefore):
-			jobs = append(jobs, job{sch.Name, due, progress})
+			jobs = append(jobs, dueJob{j, due, progress})
 		}
 	}
-	slices.SortStableFunc(jobs, func(a, b job) int {
+	slices.SortStableFunc(jobs, func(a, b dueJob) int {
 		return cmp.Or(a.cursor.NotBefore.Compare(b.cursor.NotBefore), a.due.Compare(b.due)) // NotBefore is zero for an untried job
 	})
 	return jobs, runningFromEarlier, err
-}
-
-// hasDueTimes reports whether a job is one of timedJobs. Any other job is due whenever it is listed.
-func hasDueTimes(sch schedule.Schedule) bool {
-	isCheck := isReview(sch) || isMonitor(sch) || isWatch(sch)
-	return !isCheck && !isOutbox(sch) && !isSweep(sch)
-}
-
-// timedJobs returns the jobs that have due times: the site's schedules and the digests.
-func (s *Scheduler) timedJobs() []schedule.Schedule {
-	all := lists.Map(s.doc.Schedules, func(d runbooks.Schedule) schedule.Schedule { return d.Schedule })
-	return append(all, s.digestJobs()...)
 }

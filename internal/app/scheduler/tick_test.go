@@ -93,7 +93,7 @@ func TestScenarioTwoHundredClustersStartInOrderBoundedAndEachByItself(t *testing
 			return func() error {
 				defer atWork.Add(-1)
 				sch := schedule.Schedule{Name: name, Cluster: "c" + name[1:], Cron: "0 2 * * SAT", Location: time.UTC, Enabled: true}
-				c, err := loadOrCreateCursor(filepath.Dir(log), sch, time.Now())
+				c, err := loadOrCreateCursor(filepath.Dir(log), job{name: name, timetable: &sch}, time.Now())
 				c.Settled = time.Now()
 				if name == "s7" {
 					err = errors.New("exit 1")

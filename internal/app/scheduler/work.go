@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const (
@@ -26,9 +26,8 @@ const (
 // need now: ask for approval, run, take over from a dead controller, or report a missed run. It does nothing if
 // another process of this machine works on the job.
 func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.Interrupts) (err error) {
-	jobs := slices.Concat(s.timedJobs(), s.outboxJobs(), s.sweepJobs(), s.reviewJobs(), s.soakMonitorJobs(), s.watchJobs())
-	i := slices.IndexFunc(jobs, func(sch schedule.Schedule) bool { return sch.Name == name })
-	if i < 0 {
+	j, found := lists.Find(s.jobs(), func(j job) bool { return j.name == name })
+	if !found {
 		return controller.Invalid("the site has no schedule %q", name)
 	}
 	dir, err := s.createStateFolder()
@@ -40,39 +39,26 @@ func (s *Scheduler) Work(ctx context.Context, name string, signals *controller.I
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	w := s.newWorker(jobs[i], signals)
+	w := s.newWorker(j.schedule(), signals)
 	defer w.board.Close()
-	switch {
-	case isOutbox(w.sch):
-		w.outbox.Flush(ctx)
-		return nil
-	case isSweep(w.sch):
-		return w.sweepRemovedClaims(ctx, dir)
-	case isReview(w.sch):
-		return w.runReview(ctx, dir)
-	case isMonitor(w.sch):
-		return s.monitorSoak(ctx, dir, w.sch)
-	case isWatch(w.sch):
-		return s.watchSuccess(ctx, w.sch)
-	}
-	return w.handleDueTimes(ctx, dir)
+	return w.runJob(ctx, dir, j)
 }
 
 // handleDueTimes handles the schedule's pending due times in order, until one has to wait for a later tick. It saves
 // its progress in the schedule's cursor, a file in dir that tells the next tick whether to start a process.
-func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
+func (w *worker) handleDueTimes(ctx context.Context, dir string, j job) error {
 	if w.controller.ScheduleMemory(w.siteRequest, w.sch.Name).Lost > 0 { // an earlier run did not succeed
 		_ = w.refreshOutcome(ctx) // a person may have finished that run; handleDueRun reports an unreadable board
 	}
 	defer w.wakeMonitor()       // the next tick checks whether a run, here or on another controller, has begun a soak
 	began := w.controller.Now() // later scheduled runs are for later processes, which read the files anew
-	progress, err := loadOrCreateCursor(dir, w.sch, began)
+	progress, err := loadOrCreateCursor(dir, j, began)
 	for finished := true; finished && err == nil; {
-		due, ok := progress.pending(w.sch, began)
+		due, ok := progress.pending(j, began)
 		if !ok {
 			break
 		}
-		finished, err = w.handleDueTime(ctx, due, &progress)
+		finished, err = w.handleDueTime(ctx, j, due, &progress)
 		err = cmp.Or(progress.save(dir, w.sch.Name), err)
 	}
 	if w.needsSweep { // the board has a claim of a schedule that was removed from the site
@@ -83,9 +69,9 @@ func (w *worker) handleDueTimes(ctx context.Context, dir string) error {
 
 // handleDueTime handles one due time and updates the cursor, even after an error. If the due time is not finished, a
 // later tick continues with it.
-func (w *worker) handleDueTime(ctx context.Context, due time.Time, progress *cursor) (finished bool, err error) {
+func (w *worker) handleDueTime(ctx context.Context, j job, due time.Time, progress *cursor) (finished bool, err error) {
 	handle := w.handleDueRun
-	if isWeeklyDigestJob(w.sch) { // the job sends a summary instead of starting a run
+	if j.kind == kindDigest { // the job sends a summary instead of starting a run
 		handle = w.sendDigest
 	}
 	// The handler tracks an unreachable board in these two fields. The cursor carries them from process to process.
