@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -14,11 +16,76 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// When an upgrade is rolled back, the nodes record the bad package versions as blocked ("rejected" in Go names), and
-// later upgrades skip them. This file copies these blocks between clusters: if the test cluster has rolled back a
-// kernel, production must not install it. A cluster inherits from the clusters "ahead" of it, which are those of the
-// same or an earlier wave, or the cluster of the schedule that its after block names. blocked_versions_ahead.go selects
-// these clusters, and calls readBlockedVersions and then copyBlockedVersions.
+// When an upgrade is rolled back, the nodes record the bad package versions as blocked ("rejected" in Go names). If the test
+// cluster has rolled back a kernel, production must not install it. So before each run, and before the plan of a manual
+// Upgrade, a cluster inherits the blocks of the clusters "ahead" of it: those of the same or an earlier wave, or the cluster of
+// the schedule that its after block names.
+
+// inheritBlockedVersionsFromPredecessor copies the blocked versions from the cluster of the schedule in the after block.
+func (w *worker) inheritBlockedVersionsFromPredecessor(ctx context.Context) error {
+	for _, predecessor := range w.doc.Schedules {
+		if waitsForSoakOf(w.sch, predecessor.Schedule) && w.sch.Cluster != "" {
+			return w.inheritBlockedVersions(ctx, predecessor.Cluster)
+		}
+	}
+	return nil
+}
+
+// inheritBlockedVersionsFromWaves copies the blocked versions from the clusters of the same and earlier waves.
+func (w *worker) inheritBlockedVersionsFromWaves(ctx context.Context) error {
+	if w.sch.Wave == nil || w.memberIndex() < 0 {
+		return nil
+	}
+	r := w.readBoards(ctx, w.members)
+	return w.inheritBlockedVersions(ctx, clustersAhead(r, r[w.memberIndex()])...)
+}
+
+func (w *worker) inheritBlockedVersions(ctx context.Context, clusters ...string) error {
+	return w.copyBlockedVersions(ctx, w.readBlockedVersions(ctx, clusters), w.sch.Cluster, clusters)
+}
+
+// clustersAhead lists the other readable clusters of m's wave and of earlier waves.
+func clustersAhead(r schedule.Rollout, m schedule.Member) (clusters []string) {
+	for i, o := range r {
+		notLater := i < len(r.EarlierWaves(m)) || o.Wave == m.Wave
+		readable := o.ReadError == ""
+		if notLater && o.Cluster != m.Cluster && readable {
+			clusters = append(clusters, o.Cluster)
+		}
+	}
+	return clusters
+}
+
+// propagateBlockedVersions copies blocked versions to the selected clusters of a manual upgrade, before they are
+// planned. With readOnly, or if the copy fails, the plan may show versions that the run will skip, so it warns of them.
+func (u *Upgrade) propagateBlockedVersions(ctx context.Context, r schedule.Rollout, mode accessMode) {
+	readable := lists.Filter(r, func(m schedule.Member) bool { return m.ReadError == "" })
+	blocked := u.scheduler.readBlockedVersions(ctx, lists.Map(readable, func(m schedule.Member) string { return m.Cluster }))
+	for _, m := range readable {
+		if u.isUnselected(m.Cluster) {
+			continue
+		}
+		ahead := clustersAhead(r, m)
+		if mode == readWrite {
+			if err := u.scheduler.copyBlockedVersions(ctx, blocked, m.Cluster, ahead); err == nil {
+				continue
+			}
+		}
+		u.warnOfUncopiedBlocks(blocked, m.Cluster, ahead)
+	}
+}
+
+func (u *Upgrade) warnOfUncopiedBlocks(blocked blockedByCluster, cluster string, ahead []string) {
+	own := blocked[cluster]
+	newlyBlocked := lists.Filter(blocked.inherited(cluster, own, ahead), func(entry packages.Rejection) bool {
+		unblocked := entry.Allowed
+		return !unblocked && !own.Has(entry.Package, entry.Version)
+	})
+	if len(newlyBlocked) > 0 {
+		u.scheduler.controller.View.Warn(fmt.Sprintf("%s will skip the versions that are blocked on cluster %s: %s",
+			cluster, newlyBlocked[0].Cluster, humanize.Few(lists.Map(newlyBlocked, packages.Rejection.String), 10)))
+	}
+}
 
 // blockedByCluster holds the blocked package versions by cluster name.
 type blockedByCluster map[string]packages.Rejections

@@ -1,19 +1,39 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
+	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/suggest"
+	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/tryout"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/inventory"
+	"github.com/sourcegraph/conc/iter"
 )
+
+// `pxrun schedule check` finds problems before an unattended run does. It logs in to the hosts, uses the board, plans each
+// runbook, tries the site's gates and hooks, and reports whether an upgrade could start now.
 
 // Finding is one result of Check.
 type Finding struct {
@@ -133,4 +153,268 @@ func (s *Scheduler) checkNotifies() (all []Finding) {
 		all = append(all, Finding{CheckWarning, "notify", "nobody is notified if a run fails", `add a notify block, or add "failed" to the "on" list of an existing block`})
 	}
 	return all
+}
+
+// checker holds what the checks of all schedules share.
+type checker struct {
+	*Scheduler
+	// logins has a function for each host that logs in on its first call, and then repeats that result. sshd would lock
+	// this address out after a few refusals.
+	logins map[string]func() Finding
+	// explained lists by cluster the problems that already have a readiness finding, and need no second description.
+	explained map[string][]string
+}
+
+// appendClusterChecks checks each enabled schedule, and whether the clusters are ready for an upgrade. It appends the
+// findings, in that order, to the given ones.
+func (s *Scheduler) appendClusterChecks(ctx context.Context, all []Finding, enabled []schedule.Schedule) []Finding {
+	k := checker{Scheduler: s, logins: map[string]func() Finding{}}
+	for _, h := range s.doc.Site.Hosts {
+		k.logins[h.Name] = sync.OnceValue(func() Finding { return s.checkLogin(ctx, h) })
+	}
+	readiness, explained := s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, k.canLogInTo))
+	k.explained = explained
+	parallel := iter.Mapper[schedule.Schedule, []Finding]{MaxGoroutines: checkAtOnce}
+	found := parallel.Map(enabled, func(sch *schedule.Schedule) []Finding { return k.checkSchedule(ctx, *sch) })
+	for _, f := range slices.Concat(found...) {
+		if !slices.Contains(all, f) { // schedules share hosts and boards
+			all = append(all, f)
+		}
+	}
+	return append(all, readiness...)
+}
+
+// canLogInTo tries the cluster's nodes until one accepts the login.
+func (k checker) canLogInTo(cluster *inventory.Cluster) bool {
+	return slices.ContainsFunc(cluster.Nodes, func(node string) bool { return k.logins[node]().Status != CheckFailed })
+}
+
+// checkSchedule checks the hosts that a schedule needs, and plans its runbook.
+func (k checker) checkSchedule(ctx context.Context, sch schedule.Schedule) []Finding {
+	subject := "schedule " + sch.Name
+	all := k.checkCluster(ctx, sch.Cluster)
+	if sch.After != nil { // the schedule waits for another one, so it must also reach that one's cluster
+		if other, err := k.findSchedule(sch.After.Schedule); err == nil {
+			all = append(all, k.checkCluster(ctx, other.Cluster)...)
+		}
+	}
+	if Failed(all) {
+		return append(all, Finding{Status: CheckWarning, Subject: subject, Detail: "not planned, because of the failures above"})
+	}
+	quiet := *k.controller
+	quiet.View = quietView{k.controller.View}
+	plan, err := quiet.Plan(ctx, k.Request(sch), "", controller.NewInterrupts())
+	see := "see " + k.command("schedule plan", sch.Name)
+	if err != nil {
+		return append(all, Finding{CheckFailed, subject, transport.Explain(err), see})
+	}
+	for _, task := range plan.Tasks {
+		all = append(all, k.checkHosts(task.On)...)
+	}
+	all = append(all, k.checkGates(ctx, &quiet, sch)...)
+	next := sch.Next(k.controller.Now())
+	switch blocked := plan.Blocked(); {
+	case blocked != nil && plan.ExitCode(false) == engine.ExitRefused: // only a warning: the safety checks may pass when the run is due
+		return append(all, Finding{CheckWarning, subject,
+			"a run would be refused now: " + describeRefusals(plan, k.explained[sch.Cluster]), see})
+	case blocked != nil:
+		return append(all, Finding{CheckFailed, subject, blocked.Error(), see})
+	case next.IsZero():
+		return append(all, Finding{CheckWarning, subject, "the schedule never runs", "correct the cron expression"})
+	}
+	return append(all, passed(subject, fmt.Sprintf("%s can be planned; next run %s", sch.Runbook, sch.Stamp(next))))
+}
+
+// quietView shows nothing of a plan.
+type quietView struct{ controller.View }
+
+func (v quietView) Report(*journal.Run) event.Sink { return v }
+
+func (quietView) Plan(*engine.Plan) error { return nil }
+
+func (quietView) Problems(diag.List) error { return nil }
+
+func (quietView) Handle(context.Context, event.Event) error { return nil }
+
+func (quietView) Close() error { return nil }
+
+const loginWithin = 15 * time.Second
+
+func (s *Scheduler) checkLogin(ctx context.Context, h inventory.Host) Finding {
+	subject := "host " + h.Name
+	var r transport.Result
+	conn, err := s.net.Open(ctx, h)
+	if err == nil {
+		r, err = conn.Run(ctx, transport.Command{Script: "id -u", Timeout: loginWithin})
+		_ = conn.Close() // it has only read
+	}
+	uid := strings.TrimSpace(string(r.Stdout))
+	switch {
+	case s.isAcceptedOffline(h, err):
+		return passed(subject, "the host is unreachable, and is accepted as offline")
+	case err != nil:
+		return Finding{CheckFailed, subject, strings.TrimPrefix(err.Error(), h.Name+": "), loginFix(err)}
+	case uid != "0" && h.Cluster != "":
+		return Finding{CheckFailed, subject, "commands do not run as root", "log in as root, or add a become block to the ssh block"}
+	}
+	return passed(subject, "host key and login work; commands run with user ID "+uid)
+}
+
+func loginFix(err error) string {
+	e, ok := errors.AsType[*transport.UnreachableError](err)
+	switch {
+	case strings.Contains(err.Error(), syscall.EROFS.Error()):
+		return "the service cannot accept a new host key: connect to the host once manually as this user, or set host_key"
+	case ok && e.Phase == "authenticate":
+		return "a timer has no SSH agent and cannot ask for a passphrase. Give this user a key that the host accepts, or use --credential " +
+			secret.CredentialSSHKey + "=FILE, or another --user"
+	case ok && e.Hint != "":
+		return e.Hint
+	}
+	return "correct the host's ssh block; see docs/guides/ssh.md"
+}
+
+func (k checker) checkHosts(names []string) []Finding {
+	return iter.Mapper[string, Finding]{MaxGoroutines: checkAtOnce}.Map(names, func(name *string) Finding { return k.logins[*name]() })
+}
+
+// checkCluster checks the hosts that keep a board, and the board.
+func (k checker) checkCluster(ctx context.Context, cluster string) []Finding {
+	st := k.openBoard(cluster)
+	defer st.Close()
+	names := st.Hosts()
+	all := k.checkHosts(names)
+	if Failed(all) {
+		return all
+	}
+	subject := "state on " + cmp.Or(cluster, strings.Join(names, ", "))
+	if err := st.Check(ctx); err != nil {
+		return append(all, Finding{CheckFailed, subject, err.Error(),
+			"the shared schedule state requires quorum, free space and synchronized clocks; see " + k.command("status")})
+	}
+	return append(all, passed(subject, "can be read and written; the clocks agree"))
+}
+
+// checkGates tries the site's gates and hooks that a run of the schedule would meet.
+func (k checker) checkGates(ctx context.Context, c *controller.Controller, sch schedule.Schedule) []Finding {
+	results, err := c.TryGates(ctx, k.Request(sch))
+	if err != nil {
+		return []Finding{{CheckFailed, "gates and hooks of " + sch.Runbook, transport.Explain(err), "see " + k.command("schedule plan", sch.Name)}}
+	}
+	return gateFindings(results)
+}
+
+// gateFindings merges the hosts on which a gate or hook had the same result into one finding. It omits the readings of
+// gates that pass.
+func gateFindings(results []tryout.Result) []Finding {
+	var kinds []Finding
+	hosts := map[Finding][]string{}
+	for _, r := range results {
+		f := gateFinding(r)
+		kinds = lists.AppendNew(kinds, f)
+		if r.Host != "" {
+			hosts[f] = lists.AppendNew(hosts[f], r.Host)
+		}
+	}
+	findings := slices.Clone(kinds)
+	for i, f := range kinds {
+		if len(hosts[f]) > 0 {
+			findings[i].Subject += " on " + strings.Join(hosts[f], ", ")
+		}
+	}
+	return findings
+}
+
+func gateFinding(r tryout.Result) Finding {
+	subject := "hook " + r.Path
+	if r.Module == "gate" {
+		subject = "gate " + r.Path
+	}
+	switch r.Outcome {
+	case tryout.Pass:
+		return passed(subject, "passes")
+	case tryout.Retry:
+		return Finding{Status: CheckWarning, Subject: subject, Detail: "the gate is closed (its check fails), so a run would wait: " + r.Reading}
+	case tryout.Fail:
+		return Finding{Status: CheckWarning, Subject: subject, Detail: "does not pass now: " + r.Reading}
+	case tryout.Skipped:
+		return Finding{Status: CheckSkipped, Subject: subject, Detail: r.Reading}
+	default:
+		return Finding{Status: CheckFailed, Subject: subject, Detail: r.Reading}
+	}
+}
+
+// checkReadiness reports obstacles to an upgrade as warnings, never as failures: updates without a reboot may still
+// work, and an obstacle may be gone before the next run. explained lists the reported problems by cluster.
+func (s *Scheduler) checkReadiness(ctx context.Context, clusters []*inventory.Cluster) (found []Finding, explained map[string][]string) {
+	answers := wait.All(clusters, checkAtOnce, func(cluster *inventory.Cluster) []readiness.Readiness {
+		r := s.siteRequest
+		r.Cluster = cluster.Name
+		return s.controller.Readiness(ctx, s.net, s.doc, r)
+	})
+	status := map[string]string{readiness.Ready: CheckOK, readiness.Blocked: CheckWarning, readiness.Unknown: CheckSkipped}
+	explained = map[string][]string{}
+	for i, cluster := range clusters {
+		for _, a := range answers[i] {
+			text := suggest.Complete(a.Text(), controller.ClusterFlag(cluster.Name, len(s.doc.Site.Clusters)))
+			found = append(found, Finding{Status: status[a.State], Subject: "readiness of " + cluster.Name, Detail: text})
+			for _, w := range a.Warnings {
+				found = lists.AppendNew(found, Finding{CheckWarning, "readiness of " + cluster.Name, w.Saw, w.Fix})
+			}
+			explained[cluster.Name] = append(explained[cluster.Name], a.Names()...)
+		}
+	}
+	return found, explained
+}
+
+// describeRefusals lists each refusal of a blocked plan once. It only names the problems in explained, because
+// checkReadiness has described them.
+func describeRefusals(plan *engine.Plan, explained []string) string {
+	var lines []string
+	add := func(failure string, refused module.Refusals) {
+		if failure != "" && len(refused) == 0 {
+			lines = lists.AppendNew(lines, failure)
+		}
+		for _, r := range refused {
+			line := r.Error()
+			if slices.Contains(explained, r.Problem) {
+				line = r.Problem + " (see readiness)"
+			}
+			lines = lists.AppendNew(lines, line)
+		}
+	}
+	for _, t := range plan.Tasks {
+		for _, h := range t.Hosts {
+			failureStopsRun := !t.Continue
+			repeatsEarlierTask := h.Follows != ""
+			if failureStopsRun && !repeatsEarlierTask {
+				add(h.Error, h.Refused)
+			}
+		}
+	}
+	for _, b := range plan.Blocks {
+		add(b.Error, b.Refused)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// checkUnscheduled checks the clusters' readiness for a site that has no enabled schedule.
+func (s *Scheduler) checkUnscheduled(ctx context.Context) (found []Finding) {
+	if len(s.doc.Site.Clusters) == 0 {
+		return nil
+	}
+	quiet := *s.controller
+	quiet.View = quietView{s.controller.View}
+	opened, err := Open(ctx, &quiet, s.siteRequest)
+	if err == nil {
+		found, _ = opened.checkReadiness(ctx, opened.doc.Site.Clusters)
+		err = opened.Close()
+	}
+	if invalid, ok := errors.AsType[*controller.ProblemsError](err); ok {
+		err = invalid.List
+	}
+	if err != nil {
+		found = append(found, Finding{Status: CheckSkipped, Subject: "readiness", Detail: err.Error()})
+	}
+	return found
 }

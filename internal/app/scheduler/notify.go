@@ -2,15 +2,22 @@ package scheduler
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/runbooks"
 )
 
-// The scheduler reports in two ways. Notifications go through an outbox to the site's notify blocks. Pings go directly
-// to a monitoring service, which raises an alarm if they stop.
+// The scheduler reports in two ways. Notifications go through an outbox to the site's notify blocks, and an internal job
+// retries those that were not delivered. Pings go directly to a monitoring service when a run starts or ends. That service
+// raises an alarm for a failure, and also if the pings stop, so it notices a dead controller too.
 
 // postFunc puts a message into the outbox of a board, and reports whether it has any recipient. The recipients are the
 // notify blocks named in onlyTo, or else those that subscribe to the message's event.
@@ -104,4 +111,64 @@ func (w *worker) outboxItems(m notify.Message, onlyTo ...string) []outbox.Item {
 		to = notify.Approvers(w.outbox.Targets, onlyTo)
 	}
 	return w.outbox.Items(m, to)
+}
+
+func (s *Scheduler) isOutboxDue(j job) bool {
+	return s.controller.Outbox(s.doc, s.siteRequest, j.cluster, nil).Due()
+}
+
+func (w *worker) flushIfDue(ctx context.Context) {
+	if w.outbox.Due() {
+		w.outbox.Flush(ctx)
+	}
+}
+
+// Flush sends the messages of a site that are due, for a caller that does not tick. With none due it reads no secret and
+// connects to nothing.
+func Flush(ctx context.Context, c *controller.Controller, site controller.Request) error {
+	s, err := Load(ctx, c, site)
+	if err != nil {
+		return err
+	}
+	due := lists.Filter(s.boardJobs(kindOutbox), s.isOutboxDue)
+	if len(due) == 0 {
+		return nil
+	}
+	if s, err = OpenOrOffline(ctx, c, site); err != nil {
+		return err
+	}
+	for _, j := range due {
+		w := s.newWorker(j.schedule(), nil)
+		w.outbox.Flush(ctx)
+		w.board.Close()
+	}
+	return s.Close()
+}
+
+// ping signals the schedule's monitoring service, if it has one. A failed ping is not queued: a late ping would be
+// wrong, and the service raises an alarm for a missing ping.
+func (w *worker) ping(ctx context.Context, signal, text string) {
+	i := slices.IndexFunc(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name })
+	if i < 0 || w.doc.Schedules[i].Ping == nil {
+		return
+	}
+	if w.siteRequest.Lab {
+		text = "[lab] " + text
+	}
+	if err := w.controller.Ping(ctx, *w.doc.Schedules[i].Ping, signal, text); err != nil {
+		w.controller.View.Warn(fmt.Sprintf("schedule %s: its monitoring service was not notified of the %s: %v", w.sch.Name, signal, err))
+	}
+}
+
+// pingSignal returns the ping for an outcome. A skipped run counts as a success if nothing needs the user's attention.
+func (w *worker) pingSignal(outcome schedule.Outcome, posted []notify.Message, check stallCheck) string {
+	alerted := slices.ContainsFunc(posted, func(m notify.Message) bool { return m.Event == event.MomentAttention })
+	// A hold in the waves lasts until a person acts. It is notified only once, but fails the ping of every skipped run.
+	onHold := w.skippedByWave != nil && w.skippedByWave.Held()
+	stalled := check.problem != "" // too many runs in a row have not succeeded
+	needsAttention := alerted || onHold || stalled
+	if outcome.Succeeded() || (outcome.Status == event.Skipped && !needsAttention) {
+		return notify.PingSuccess
+	}
+	return notify.PingFailure
 }

@@ -1,14 +1,24 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -16,6 +26,15 @@ import (
 // and has one member for each cluster. Each update passes through all waves in one numbered round.
 //
 // No central store says how far a round has come. This file reads each cluster's own board, and lists the members in a Rollout.
+//
+// The board of test only says that its upgrade has succeeded. Three more questions decide whether prod may start:
+//
+//  1. Has it had an incident, such as a crashed guest? That blocks its own wave and all later waves.
+//  2. Is it healthy? If not, the later waves wait.
+//  3. Does it still have the packages that its upgrade installed, the "tested packages"? This concerns only the first wave,
+//     whose versions the other waves install.
+//
+// Health is judged by the exit code that `pxrun status` would give. The run of prod keeps checking the others for incidents.
 
 // Families lists the schedule blocks that upgrade in waves.
 func (s *Scheduler) Families() (names []string) {
@@ -99,4 +118,186 @@ func (s *Scheduler) readBegunRounds(ctx context.Context, r schedule.Rollout) {
 	for i, m := range r {
 		r[i].BegunRound = new(record.Began[m.Cluster])
 	}
+}
+
+// accessMode says whether a check of a cluster may store what it finds on that cluster.
+type accessMode int
+
+const (
+	readOnly  accessMode = iota // for plans and status views
+	readWrite                   // for runs, which store incidents and their acceptances
+)
+
+// examineClusters examines all clusters in parallel, and updates r. It returns the tested packages of the first wave, or nil
+// if any cluster of that wave has none.
+func (s *Scheduler) examineClusters(ctx context.Context, r schedule.Rollout, mode accessMode) (firstWave []firstWaveCluster) {
+	type examinedCluster struct {
+		member         schedule.Member
+		testedPackages map[string]packages.State
+	}
+	results := wait.All(r, maxConnections, func(m schedule.Member) examinedCluster {
+		w := s.newWorker(m.Schedule, nil)
+		defer w.board.Close()
+		tested := w.examineCluster(ctx, r, &m, mode)
+		return examinedCluster{m, tested}
+	})
+	for i, examined := range results {
+		r[i] = examined.member
+		if r.InFirstWave(examined.member) {
+			firstWave = append(firstWave, firstWaveCluster{cluster: examined.member.Cluster, nodes: examined.testedPackages})
+		}
+	}
+	if slices.ContainsFunc(firstWave, func(c firstWaveCluster) bool { return c.nodes == nil }) {
+		return nil
+	}
+	return firstWave
+}
+
+// examineCluster asks the three questions about m, the worker's cluster. It omits those whose answer could block no cluster.
+// It returns the packages by node if the third answer is yes, and otherwise nil.
+func (w *worker) examineCluster(ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode) map[string]packages.State {
+	waiting := clustersStillToFollow(r, *m)
+	if m.ReadError != "" || len(waiting) == 0 {
+		return nil
+	}
+	lastUpgrade, err := w.fillIncidents(ctx, r, m, mode)
+	if err != nil {
+		m.ReadError = oneLine(w.controller.Secrets.Redact(transport.Explain(err)))
+		m.BegunRound = nil // Its progress is unknown, so the cluster counts as one that may have the update.
+		return nil
+	}
+
+	isUpgraded := r.Stage(*m).Done()
+	laterWaveWaits := slices.ContainsFunc(waiting, func(other schedule.Member) bool { return other.Wave != m.Wave })
+	if !isUpgraded || !laterWaveWaits {
+		return nil
+	}
+	m.HealthProblem, m.Accept = w.checkHealth(ctx, m.Schedule)
+
+	if !r.InFirstWave(*m) {
+		return nil
+	}
+	lastSuccess := *m.Green
+	tested, whyNotTested, err := w.readSoakedPackages(ctx, lastSuccess, lastUpgrade)
+	if err != nil {
+		m.HealthProblem = cmp.Or(m.HealthProblem, "the packages of cluster "+m.Cluster+" cannot be read")
+		return nil
+	}
+	m.Stale = whyNotTested
+	return tested
+}
+
+// clustersStillToFollow lists the other clusters, in the wave of m or a later wave, that still need the upgrade.
+func clustersStillToFollow(r schedule.Rollout, m schedule.Member) []schedule.Member {
+	startOfWave := len(r.EarlierWaves(m))
+	return lists.Filter(r[startOfWave:], func(other schedule.Member) bool { return other.Cluster != m.Cluster && !r.Stage(other).Done() })
+}
+
+// fillIncidents stores in m the incidents that block other clusters. It returns the record of the cluster's last upgrade.
+func (w *worker) fillIncidents(ctx context.Context, r schedule.Rollout, m *schedule.Member, mode accessMode) (soak.Record, error) {
+	lastUpgrade, err := w.readSoakRecord(ctx, *m, mode)
+	if err != nil {
+		return lastUpgrade, err
+	}
+	var found []incident.Incident
+	if r.OthersLackUpdate(*m, lastUpgrade.Round) {
+		found = w.incidentsSinceUpgrade(ctx, *m, lastUpgrade, mode)
+	}
+	m.SoakRound = lastUpgrade.Round
+	accepted := w.incidentPolicy(m.Cluster, m.Schedule)
+	storeOnCluster := mode == readWrite
+	// The first list has the incidents since the upgrade, and the second those that have stopped an upgrade halfway.
+	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, lastUpgrade, found, accepted, storeOnCluster)
+	return lastUpgrade, err
+}
+
+// checkHealth returns the reason why a cluster is unhealthy, or "". The reason omits measured values, so it stays the same
+// while the problem lasts. accept lists the problems to accept, if that would end the hold.
+func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (reason string, accept []string) {
+	status := s.controller.ReadStatusVia(ctx, s.net, s.doc, s.Request(sch))
+	if status.Code() == engine.ExitDone {
+		return "", nil
+	}
+	// The schedule's runbook may tolerate more problems than the site does, so judge the report again with its policy.
+	status.Report = status.Report.WithPolicy(s.healthPolicy(ctx, sch))
+	status.Report.Findings = slices.DeleteFunc(status.Report.Findings, func(f pve.Finding) bool { return f.UpgradeSafe })
+	code := status.Code()
+	if code == engine.ExitDone {
+		return "", nil
+	}
+
+	names, acceptable := holdingProblems(status.Report.Findings)
+	reason = fmt.Sprintf("cluster %s is not healthy (%s)", sch.Cluster, cmp.Or(strings.Join(names, ", "), "no connection"))
+	hasTemporaryChanges := len(status.Left) > 0
+	acceptingEndsHold := len(names) > 0 && acceptable && !hasTemporaryChanges && code != engine.ExitUnreachable
+	if acceptingEndsHold {
+		return reason, names
+	}
+	if hasOnlyUnfinishedWork := code == engine.ExitLeft; hasOnlyUnfinishedWork {
+		return "cluster " + sch.Cluster + " has a node out of service, or temporary changes that were not reverted", nil
+	}
+	return reason, nil
+}
+
+// holdingProblems names the unaccepted problems that put later waves on hold. It omits a problem whose cause is also
+// listed. acceptable is true if the user may accept all of them.
+func holdingProblems(findings []pve.Finding) (names []string, acceptable bool) {
+	blocking := lists.Filter(findings, func(f pve.Finding) bool {
+		outOfService := f.Check == "service" || f.Check == "maintenance"
+		return f.Accepted == "" && (f.Severity == pve.Critical || outOfService)
+	})
+	all := lists.Map(blocking, func(f pve.Finding) string { return f.Name })
+	acceptable = true
+	for _, f := range blocking {
+		explains := func(cause checks.Problem) bool { return cause.Name() != f.Name && slices.Contains(all, cause.Name()) }
+		if !slices.ContainsFunc(f.Problem().Causes, explains) {
+			names = lists.AppendNew(names, f.Name)
+			acceptable = acceptable && f.Problem().Acceptable()
+		}
+	}
+	slices.Sort(names)
+	return names, acceptable
+}
+
+// otherClustersTimeout limits incidentsElsewhere, because a node stays drained meanwhile.
+const otherClustersTimeout = 2 * time.Minute
+
+// incidentsElsewhere returns the incidents of other clusters that block the worker's running upgrade.
+// It also blocks the package versions that other clusters have rolled back meanwhile, so that the remaining nodes skip them.
+func (w *worker) incidentsElsewhere(ctx context.Context) (found []incident.Incident, err error) {
+	ctx, cancel := context.WithTimeout(ctx, otherClustersTimeout)
+	defer cancel()
+	r := w.readBoards(ctx, w.members)
+	own := r[w.memberIndex()]
+	others := lists.Filter(r, func(m schedule.Member) bool { return m.Cluster != own.Cluster })
+	results := wait.All(others, maxConnections, func(other schedule.Member) incidentsOrError {
+		return w.readIncidentsOfOther(ctx, r, own, other)
+	})
+	blockErr := w.inheritBlockedVersions(ctx, clustersAhead(r, own)...)
+	errs := []error{blockErr}
+	for i, result := range results {
+		found = append(found, result.incidents...)
+		if result.err != nil {
+			errs = append(errs, fmt.Errorf("cluster %s: %w", others[i].Cluster, result.err))
+		}
+	}
+	return found, errors.Join(errs...)
+}
+
+type incidentsOrError struct {
+	incidents []incident.Incident
+	err       error
+}
+
+func (s *Scheduler) readIncidentsOfOther(ctx context.Context, r schedule.Rollout, own, other schedule.Member) incidentsOrError {
+	if other.ReadError != "" {
+		return incidentsOrError{err: errors.New(other.ReadError)}
+	}
+	if hasSameUpdate := other.Round.Number == own.Round.Number; !hasSameUpdate {
+		return incidentsOrError{}
+	}
+	w := s.newWorker(other.Schedule, nil)
+	defer w.board.Close()
+	_, err := w.fillIncidents(ctx, r, &other, readWrite)
+	return incidentsOrError{other.IncidentsBlocking(own), err}
 }
