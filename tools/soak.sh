@@ -98,7 +98,7 @@ all=$(parts | shuf) || failures+=("$go test -list . ./...")
 while read -r -u 3 package pattern; do
   ((begun < 3)) || left 83 || break # the drawn stories may have used their time
   begun=$((begun + 1))
-  # Upgrades in bubbles of time are too much for the race detector. The Makefile says why it gets one processor.
+  # Upgrades in bubbles of time are too much for the race detector. tuning.mk says why it gets one processor.
   if [[ $package != ./test/rolling && $package != ./test/night ]]; then
     run "$go" test -race -cpu 1 -vet=off -timeout 0 -parallel 4 "$package" -run "$pattern"
   fi

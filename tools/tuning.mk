@@ -1,0 +1,90 @@
+# The Makefile's settings: which packages each target covers, and how they are compiled and run.
+
+GO      ?= go
+VERSION ?=
+LDFLAGS := -s -w $(if $(VERSION),-X github.com/pxrun/pxrun/cli.Version=$(VERSION))
+# In a clone, the version comes from the tag or commit, whatever GOFLAGS says.
+STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo -buildvcs=true)
+FUZZTIME ?= 10s
+FOR ?=
+TESTFLAGS ?=
+PACKAGES ?=
+DIST := dist
+
+# having PATTERN,FILES: the packages whose tests have a line like that.
+having = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -l '$(1)' -- $(2)))))
+ALL = $(shell $(GO) list ./... | sed 's,^github.com/pxrun/pxrun,.,')
+# These play whole stories on the lab. Those in simulated time never wait, and cost less when few run at once.
+SIMULATED := ./test/rolling ./test/kinds ./test/night ./test/programs ./test/failures ./test/screens
+STORIES := $(SIMULATED) ./cli
+# One story for each main job, and what else `make test` wants of those packages.
+MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAGuestAreOnePlan \
+  TestAnUpgradeBesideAutoRebalance/static TestMajorUpgrade/cluster_of_two TestOneFiringIsOneRun \
+  TestEachClusterHasItsOwnNight TestARecoveryBringsBackAll TestADeadNodeIsReplacedOnly \
+  TestAPlannedStopAndStart TestServeSignsIn TestScripts/(drift|import|lua-run|status)$$ \
+  TestEveryKindHasACase TestEveryStateModuleIsDrawn TestReference OfTheManual
+MAIN := '$(subst $() ,|,$(MAIN_JOBS))'
+# The packages that have such a test. Linking one of the others would take seconds, and run nothing.
+MAIN_NAMES := $(foreach job,$(MAIN_JOBS),$(firstword $(subst /, ,$(job))))
+MAIN_STORIES = $(filter $(STORIES),$(call having,$(subst $() ,\|,$(MAIN_NAMES)),$(STORIES:%='%/*_test.go')))
+# Their tests on the lab are left to `make scenarios`.
+LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
+
+# The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
+# quarter less time when their garbage is collected less often. `make lint` has `go vet`.
+export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
+unexport PXRUN_LAB
+# The demo and the checks share one compilation without inlining, which saves a quarter of the time. Go's runtime and its
+# internal packages keep it, because tests spend their time there. `make build`, packages and releases are fully optimised.
+# Keep the patterns few: the go command compiles each one again for every dependency of every test.
+NO_INLINING := '-gcflags=all=-l -dwarf=false' -gcflags=runtime=-dwarf=false -gcflags=internal/...=-dwarf=false
+demo demo-night quick test stories simulations e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
+# The race detector needs its own compilation, and makes each call costly. There, the libraries and the lab keep their inlining.
+race: GOFLAGS += '-gcflags=work=-l -dwarf=false' -gcflags=./lab/...=-dwarf=false
+PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
+TEST  := test -vet=off $(TESTFLAGS)
+# Most tests wait for simulated nodes, so more of them run at once than there are processors.
+# Simulated time has its own limits, so the time-out is wide enough for a busy machine.
+PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
+WAITING := 2
+# `make test` mostly compiles, and compilers that share a processor need more time.
+test: WAITING := 1
+MANY   = -short -p $$(($(PROCESSORS) + $(WAITING))) -parallel 8 -timeout 1h
+# Packages run side by side, on one thread each: a second one costs a lab much processor time.
+# End-to-end tests and the soak use all processors.
+THREADS ?= $(if $(PACKAGES),$(PROCESSORS),1)
+# With few processors, whole packages keep them busy, and more threads for each compiler only add overhead.
+COMPILER_THREADS := $(shell echo $$((($(PROCESSORS) + 1) / 2)))
+CHECK = $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
+
+# Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
+CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
+  ./internal/app/journal ./internal/app/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
+# These have one goroutine, and take the detector minutes.
+SEQUENTIAL := TestScenarioRunaways|TestScenarioGeneratedPrograms|TestScenarioSyntaxThatNests|TestScenarioWhatIsCharged|TestWrongArguments
+# Ciphers and hashes share nothing, and are many times slower with the detector.
+ARITHMETIC := crypto/internal/fips140/edwards25519/field crypto/internal/fips140/mlkem golang.org/x/crypto/blowfish
+UNWATCHED := $(foreach packages,$(ARITHMETIC),'-gcflags=$(packages)=-race=false -dwarf=false')
+# Most of the scheduler and the controller runs only in stories.
+CONCURRENT_STORIES := TestOneFiringIsOneRun|TestLaterWavesInstallWhat|TestATakeoverDoesNotRepeat|TestAScheduledRunCanBe|TestAnUpgradeByHandGoesOn
+# Tests with the detector get one processor each (-cpu 1). Go 1.26 runs all timers of a synctest bubble in one context of the detector,
+# and crashes when two threads use it at once.
+RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
+
+# The linter looks at packages that have changed since the first release, and tells of the lines that have.
+RELEASED = $(shell awk '/new-from-rev:/ { print $$2 }' .golangci.yml)
+CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter=d $(RELEASED) -- '*.go' ':!bench'))))
+LINTER_VERSION := 2.12.2
+# It keeps more than a GiB, and below that limit spends half its time on collecting garbage.
+LINTING := CGO_ENABLED=0 GOGC=300 GOMEMLIMIT=5GiB
+# Above its default limit, git stops detecting moved files, and the linter takes their old lines for new ones.
+LINTING += GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=diff.renameLimit GIT_CONFIG_VALUE_0=0
+# Name an installed golangci-lint, and it is not compiled.
+LINTER ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(LINTER_VERSION)
+ACTIONLINT ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+
+# Scripts for nodes have no first line with #!, and no directives: their bytes are stored and compared. They are parts of longer
+# scripts, and share variables with the other parts. They split words and expand patterns on purpose.
+SCRIPTS   = $(shell git grep -l '^\#!' -- '*.sh' .ci/run tools/pack/debian)
+FRAGMENTS = $(filter-out $(SCRIPTS),$(shell git ls-files '*.sh'))
+EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2045,SC2046,SC2125,SC2254
