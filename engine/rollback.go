@@ -324,7 +324,7 @@ func (k *rollback) completeSummary(s *event.Summary, status event.Status, err er
 
 	// The command is suggested after any failure that leaves upgraded hosts, even without an automatic rollback.
 	report.Ahead = history.Ahead()
-	report.Flags = e.rollbackFlags()
+	report.Flags, report.Arguments = e.rollbackFlags()
 	suggestsCommand := isFailure(status) && len(report.Ahead) > 0
 	if k.hasOnlyCephFailed(k.run.b.hosts, slices.Concat(s.Refused, refusals(err))) {
 		report.Ahead = nil // the flags still serve a rollback that the user decides on
@@ -346,23 +346,18 @@ func (k *rollback) addRollbackSteps(s *event.Summary) {
 }
 
 // rollbackFlags returns the flags of the suggested command. They repeat the upgrade's cluster, accepted problems and arguments.
-func (e *Engine) rollbackFlags() (flags string) {
+func (e *Engine) rollbackFlags() (flags string, arguments []string) {
 	runbook := e.rollbacks.upgrade
 	if runbook.Cluster != nil && len(runbook.Site.Clusters) > 1 {
 		flags = " --cluster " + runbook.Cluster.Name
 	}
 	flags += remedy.Flags(permit.AcceptFlag, e.cfg.Invocation.Accept)
-	return flags + rollbackArgumentFlags(runbook)
-}
-
-// rollbackArgumentFlags returns the --arg flags, such as guest policies, that the loader has left in the upgrade's rolling block.
-func rollbackArgumentFlags(runbook *Runbook) string {
 	for _, block := range RollingBlocks(runbook.Steps) {
 		if block.RollbackFlags != "" {
-			return block.RollbackFlags
+			return flags + block.RollbackFlags, block.RollbackArguments
 		}
 	}
-	return ""
+	return flags, nil
 }
 
 // orphanedUndos selects, from all pending undos, those that a rolling block must run after it has rolled back the host.

@@ -72,6 +72,8 @@ type Rolling struct {
 	Rollback []Step
 	// RollbackFlags follow the command with which a person does that. Each begins with a space.
 	RollbackFlags string
+	// RollbackArguments are the values of those flags, as NAME=VALUE.
+	RollbackArguments []string
 }
 
 // Pause says before which hosts of a rolling block somebody must approve.

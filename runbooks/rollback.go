@@ -3,7 +3,6 @@ package runbooks
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/hashicorp/hcl/v2"
@@ -43,22 +42,21 @@ func (bu *builder) attachRollback(rolling *engine.Rolling, source *hcl.Block, co
 			usersRunbook.LabelRanges[0]))
 	}
 	args := bu.givenForRollback()
-	rolling.RollbackFlags += suggestedRollbackFlags(args)
+	addRollbackArguments(rolling, args)
 	if automatic {
 		bu.buildRollbackSteps(rolling, bu.rollbackTaskSyntax(args, source.DefRange))
 	}
 }
 
-// suggestedRollbackFlags formats the arguments for the suggested command, as " --arg NAME=VALUE …".
-func suggestedRollbackFlags(args map[string]cty.Value) string {
-	var flags strings.Builder
+// addRollbackArguments gives the block the arguments of the suggested command, as values and as flags.
+func addRollbackArguments(rolling *engine.Rolling, args map[string]cty.Value) {
 	for _, name := range slices.Sorted(maps.Keys(args)) {
 		text, err := ctyjson.SimpleJSONValue{Value: args[name]}.MarshalJSON() // This fails for a secret or unknown value.
 		if err == nil && stock.Advised.Includes(name) {
-			flags.WriteString(" --arg " + name + "=" + flagValue(string(text)))
+			rolling.RollbackArguments = append(rolling.RollbackArguments, name+"="+argumentValue(string(text)))
+			rolling.RollbackFlags += " --arg " + name + "=" + flagValue(string(text))
 		}
 	}
-	return flags.String()
 }
 
 // rollbackTaskSyntax makes up the HCL of a task that calls the rollback runbook, so that the rollback can be built like any

@@ -199,6 +199,7 @@ func (s Summary) redacted(redact func(string) string) Summary {
 func redactRollback(r rollbacks.Report, redact func(string) string) rollbacks.Report {
 	r.Cause, r.Problem, r.Flags = redact(r.Cause), redact(r.Problem), redact(r.Flags)
 	r.Override = redact(r.Override)
+	r.Arguments = redactAll(r.Arguments, redact)
 	return r
 }
 

@@ -3,11 +3,10 @@ package controller
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -37,20 +36,16 @@ func RollbackArguments(upgrade *journal.Record) []string {
 
 // suggestedArguments returns the --arg values of the rollback command in the upgrade's last summary.
 func suggestedArguments(upgrade *journal.Record) (arguments []string) {
-	flags := ""
 	for _, e := range upgrade.Events {
 		if done, ok := e.Body.(event.RunDone); ok && done.Summary.Rollback != nil {
-			flags = done.Summary.Rollback.Flags
+			arguments = slices.Clone(done.Summary.Rollback.Arguments)
+			if len(arguments) == 0 {
+				arguments = legacy.RollbackArguments(done.Summary.Rollback.Flags)
+			}
 		}
 	}
-	for _, found := range suggestedArgument.FindAllStringSubmatch(flags, -1) {
-		argument := found[1] + strings.ReplaceAll(found[2], `'\''`, "'") + found[3]
-		if upgrade.BeganHere() || !unsafeValue.MatchString(argument) { // a record from the nodes is not trusted
-			arguments = append(arguments, argument)
-		}
+	if !upgrade.BeganHere() { // a record from the nodes is not trusted
+		return slices.DeleteFunc(arguments, unsafeValue.MatchString)
 	}
 	return arguments
 }
-
-// suggestedArgument matches " --arg NAME=VALUE". Its groups are "NAME=", a shell-quoted value, and a bare value.
-var suggestedArgument = lazy.Compile(` --arg (\w+=)(?:'((?:'\\''|[^'])*)'|(\S+))`)

@@ -40,6 +40,9 @@ func TestRollbackArgumentsAreThoseOfTheAdvisedCommand(t *testing.T) {
 	run := &journal.Record{Events: []event.Event{{Body: event.RunDone{Summary: event.Summary{Rollback: advised}}}}}
 	run.Meta = journal.Meta{ID: "01A", Runbook: "own", Holder: "imported", Arguments: []string{"reserve=1"}}
 	require.Equal(t, []string{"run=01A", `guests={"it's":"leave"}`, "policy=shutdown"}, RollbackArguments(run))
+
+	advised.Arguments = []string{"policy=migrate", "tagged=/etc"}
+	require.Equal(t, []string{"run=01A", "policy=migrate"}, RollbackArguments(run))
 }
 
 func TestARunThatWasRolledBackIsNotResumed(t *testing.T) {

@@ -137,6 +137,8 @@ type Report struct {
 	Ahead []string `json:"ahead,omitempty"`
 	// Flags are what Command needs to find the cluster, and to treat its guests as the run did. Each begins with a space.
 	Flags string `json:"flags,omitempty"`
+	// Arguments are the values of the --arg flags among them, as NAME=VALUE.
+	Arguments []string `json:"arguments,omitempty"`
 }
 
 // Kind names the event.
