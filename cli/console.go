@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/app/demo"
+	"github.com/pxrun/pxrun/cli/internal/demo"
 	"github.com/spf13/cobra"
 )
 

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/background"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/spf13/cobra"

@@ -4,8 +4,8 @@ import (
 	"io"
 	"os"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"

@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/app/ansible"
+	"github.com/pxrun/pxrun/internal/app/newsite/ansible"
+	"github.com/pxrun/pxrun/internal/app/newsite/scaffold"
+	"github.com/pxrun/pxrun/internal/app/newsite/siteimport"
 	"github.com/pxrun/pxrun/internal/app/report"
-	"github.com/pxrun/pxrun/internal/app/scaffold"
-	"github.com/pxrun/pxrun/internal/app/siteimport"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/remote/transport"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/siteimport"
+	"github.com/pxrun/pxrun/internal/app/newsite/siteimport"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/runbooks"
 )

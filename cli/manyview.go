@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/diag"
 )

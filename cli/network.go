@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/labsite"
-	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/testbench"
 	"github.com/pxrun/pxrun/internal/base/secret"

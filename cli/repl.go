@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/pxrun/pxrun/cli/internal/lineedit"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/lineedit"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lua"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )

@@ -6,9 +6,9 @@ import (
 	"io"
 	"strings"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"

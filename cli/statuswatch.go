@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/output"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 )

@@ -3,7 +3,7 @@ package cli
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/app/output"
+	"github.com/pxrun/pxrun/cli/internal/output"
 )
 
 // commandsThatWait may wait for hosts or locks outside the report of a run. The other commands are local, are idle by

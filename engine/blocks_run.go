@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/internal/flow"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/flow"
 )
 
 // Each host takes its own path through a block. performBlock therefore visits every step of all three sections, and each task

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // The progress display shows how long a run will still take. If a rolling block has two hosts left, for example, that is the

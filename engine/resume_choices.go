@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // If a resume cannot determine whether finished work must run again (a doubt), the user chooses to continue or to start

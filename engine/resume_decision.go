@@ -6,9 +6,9 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
-	"github.com/pxrun/pxrun/internal/plan/identity"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/zclconf/go-cty/cty"
 )
 

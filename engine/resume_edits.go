@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/plan/identity"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // Suppose that a task has run the script setup.sh, and the user edits the task or the script before resuming. This file

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // The plan of a resumed run tells the user which earlier work is skipped, retried, started over or in doubt. This file

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/flow"
-	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/engine/internal/flow"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
 var chosenSkip = resume.Decision{Action: resume.Skip, Reason: resume.Chosen}

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pxrun/pxrun/internal/plan/identity"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // Consider three tasks: mount a disk, copy files to it, and unmount it. If a resume runs the copy again after the unmount, it

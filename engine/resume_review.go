@@ -6,8 +6,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/zclconf/go-cty/cty"
 )
 

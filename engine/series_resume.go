@@ -8,10 +8,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/identity"
-	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
 // An HCL runbook that a script calls resumes like an applied one. An unfinished call keeps its path, such as "job/backup-2",

@@ -3,7 +3,7 @@ package engine
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/stretchr/testify/assert"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
 // Environment is what a script may reach. What is nil it may not: the function says so.

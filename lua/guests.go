@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 

@@ -3,7 +3,7 @@ package lua
 import (
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 

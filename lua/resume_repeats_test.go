@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/stretchr/testify/require"
 )
 

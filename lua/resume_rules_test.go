@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/replay"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/stretchr/testify/require"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/pxrun/pxrun/internal/plan/preview"
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/lua/pattern"
 	lua "github.com/yuin/gopher-lua"
 )

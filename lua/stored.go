@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 

@@ -59,7 +59,7 @@ CHECK = $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \
-  ./internal/app/journal ./internal/app/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
+  ./internal/app/journal ./internal/app/controller/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
 # These have one goroutine, and take the detector minutes.
 SEQUENTIAL := TestScenarioRunaways|TestScenarioGeneratedPrograms|TestScenarioSyntaxThatNests|TestScenarioWhatIsCharged|TestWrongArguments
 # Ciphers and hashes share nothing, and are many times slower with the detector.

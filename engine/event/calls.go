@@ -1,7 +1,7 @@
 package event
 
 import (
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
 

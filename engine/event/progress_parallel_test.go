@@ -3,8 +3,8 @@ package event
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/progress"
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/stretchr/testify/assert"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/stretchr/testify/assert"
 )

@@ -3,7 +3,7 @@ package event
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/plan/replay"
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
 // Suppose that a hook of run A silences the monitoring and registers an undo, and that A then fails. Another run executes that

@@ -102,7 +102,7 @@ var rules = []struct {
 	{"internal/pve/object", []string{"engine/…", "internal/pve/api", "net/http"}, "objects are values, and make no calls"},
 	{"internal/pve/api", []string{"engine/…", "internal/pve/object"}, "a call knows no tasks and no kinds"},
 	{"modules/internal/reconcile", []string{"internal/pve/ha", "internal/pve/ceph", "internal/pve/storage"}, "the layer knows no kind"},
-	{"internal/app/siteimport", []string{"modules/…"}, "an import is given its modules"},
+	{"internal/app/newsite/siteimport", []string{"modules/…"}, "an import is given its modules"},
 	{"internal/app/drift", []string{"os", "modules/…", "runbooks", controller, "internal/pve/api"}, "drift is a pure function of plans and listings"},
 	{"internal/app/report", []string{"runbooks", "modules/…", "internal/app/journal"}, "reports read events"},
 	{"internal/app/journal", []string{"runbooks", "modules/…", "internal/pve/…"}, "the journal reads events"},
@@ -111,8 +111,10 @@ var rules = []struct {
 	{"internal/app/scheduler", []string{"internal/app/report"}, "schedules run through the controller"},
 	{"internal/app/labsite", []string{"lua/…", "internal/app/report"}, "labs are built from plain values, for any caller"},
 	{"internal/app/lsp", []string{"internal/app/report", "internal/remote/…"}, "the language server connects to nothing"},
-	{"internal/app/lineedit", []string{"internal/…", "engine/…", "lua/…", "runbooks"}, "the line editor knows only its terminal"},
-	{"internal/app/output", []string{controller, "internal/app/journal", "runbooks"}, "output knows reports and writers, not what a command does"},
+	{"engine/internal/…", []string{"engine", "engine/event"}, "the engine's own parts lie below it"},
+	{"cli/internal/…", []string{"cli", ssh, "github.com/spf13/…"}, "only cli itself knows flags, and how hosts are reached"},
+	{"cli/internal/lineedit", []string{"internal/…", "engine/…", "lua/…", "runbooks"}, "the line editor knows only its terminal"},
+	{"cli/internal/output", []string{controller, "internal/app/journal", "runbooks"}, "output knows reports and writers, not what a command does"},
 }
 
 func matches(pattern, path string) bool {

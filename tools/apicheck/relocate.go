@@ -9,7 +9,11 @@ import (
 )
 
 // renamed maps the former paths of internal packages with exposed types to their present paths.
-var renamed = map[string]string{"internal/plan/takeback": "internal/plan/rollbacks"}
+var renamed = map[string]string{
+	"internal/plan/takeback": "internal/plan/rollbacks",
+	"internal/plan/progress": "internal/plan/resume/progress",
+	"internal/plan/replay":   "internal/plan/resume/replay",
+}
 
 // relocate moves the folders internal/NAME of a release to internal/GROUP/NAME, where the tree now has them. Code
 // outside the module cannot name these paths, so a move breaks nothing, but apidiff would take the types for others.
@@ -34,6 +38,9 @@ func relocate(tree, now, module string) error {
 		paths = append(paths, from+`"`, to+`"`, from+"/", to+"/")
 	}
 	for from, to := range renamed {
+		if err := os.MkdirAll(filepath.Join(tree, filepath.Dir(to)), 0o700); err != nil {
+			return err
+		}
 		err := os.Rename(filepath.Join(tree, from), filepath.Join(tree, to))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/board"
-	"github.com/pxrun/pxrun/internal/app/records"
+	"github.com/pxrun/pxrun/internal/app/controller/records"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"

@@ -9,9 +9,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/board"
+	"github.com/pxrun/pxrun/internal/app/controller/records"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/outbox"
-	"github.com/pxrun/pxrun/internal/app/records"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/inventory"

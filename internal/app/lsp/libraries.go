@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/internal/app/editor"
+	"github.com/pxrun/pxrun/internal/app/lsp/editor"
 	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/runbooks"
 )

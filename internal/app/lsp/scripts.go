@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/pxrun/pxrun/internal/app/editor"
+	"github.com/pxrun/pxrun/internal/app/lsp/editor"
 	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/pxrun/pxrun/runbooks"
 )

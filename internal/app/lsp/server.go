@@ -12,7 +12,7 @@ import (
 	"github.com/creachadair/jrpc2"
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/app/controller"
-	"github.com/pxrun/pxrun/internal/app/editor"
+	"github.com/pxrun/pxrun/internal/app/lsp/editor"
 	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/pxrun/pxrun/internal/base/budget"
 	"github.com/pxrun/pxrun/internal/base/input"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // phaseLabels names the phases of a node's maintenance by their modules. Other tasks keep their own names.

@@ -14,8 +14,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
-	"github.com/pxrun/pxrun/internal/plan/progress"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/stretchr/testify/require"
 )
 

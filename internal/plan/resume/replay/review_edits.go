@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 )
 
 // A Lua runbook has failed, and before resuming it, the user edits a call that has already run. This file decides whether that

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/app/scaffold"
+	"github.com/pxrun/pxrun/internal/app/newsite/scaffold"
 	"github.com/stretchr/testify/require"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 )
 
 // A Lua script's task() call runs a command on pve1 and pve2, and fails on pve2. A resume retries the call, but normally skips

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/progress"
+	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
 
 // An identity is a short text in the journal that stands for a task's arguments. It has one of these forms:

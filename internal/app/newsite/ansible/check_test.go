@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/app/ansible"
+	"github.com/pxrun/pxrun/internal/app/newsite/ansible"
 	"github.com/stretchr/testify/require"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/identity"
+	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
