@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -71,26 +70,13 @@ func relationsOf(automatic, candidates string) Relations {
 	return r
 }
 
-var relationPattern = lazy.Compile(`([a-z0-9][a-z0-9+.-]+)(?::\w+)?(?:\s*\(([<=>]+)\s*([^)\s]+)\))?`)
-
 // matching returns the packages, of some with their versions, to which a field of a candidate applies.
 func (r Relations) matching(candidate, field string, versions map[string]string) []string {
 	var out []string
-	for _, m := range relationPattern.FindAllStringSubmatch(r.candidates[candidate][field], -1) {
-		name, operator, bound := m[1], m[2], m[3]
-		if have := versions[name]; have != "" && name != candidate && (operator == "" || field == "Provides" || satisfies(have, operator, bound)) {
-			out = append(out, name)
+	for _, other := range packages.ParseRelations(r.candidates[candidate][field]) {
+		if have := versions[other.Name]; have != "" && other.Name != candidate && (field == "Provides" || other.Allows(have)) {
+			out = append(out, other.Name)
 		}
 	}
 	return out
-}
-
-func satisfies(version, operator, bound string) bool {
-	switch {
-	case !packages.AtLeast(version, bound):
-		return strings.Contains(operator, "<")
-	case !packages.AtLeast(bound, version):
-		return strings.Contains(operator, ">")
-	}
-	return strings.Contains(operator, "=")
 }

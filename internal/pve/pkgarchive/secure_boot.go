@@ -8,6 +8,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // secureBootReason is due to SBAT: a new shim writes the oldest acceptable generation of each loader to the firmware.
@@ -52,9 +53,9 @@ func (w *planner) signedLoaders() (names []string) {
 		}
 	}
 	for i := 0; i < len(names); i++ { // the list grows
-		for _, need := range parseRelations(strings.ReplaceAll(w.installed[names[i]].Depends, "|", ","), ",") {
-			if need.operator == "=" && need.allows(w.installed[need.name].Version) {
-				add(need.name)
+		for _, need := range packages.ParseRelations(w.installed[names[i]].Depends) {
+			if need.Operator == "=" && need.Allows(w.installed[need.Name].Version) {
+				add(need.Name)
 			}
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
@@ -46,8 +45,6 @@ func reportNeeded(ctx context.Context, t module.Target, host string, s packages.
 	return nil
 }
 
-var relation = lazy.Compile(`^\s*([a-z0-9][a-z0-9+.-]+)(?::\w+)?(?: \(([<=>]+) ([^)]+)\))?`)
-
 // unmet reads apt's records of some versions. It returns the rejected versions that they need, and the other packages
 // that they need and that the host lacks.
 func unmet(records string, s packages.State) (rejected, missing []string) {
@@ -56,17 +53,21 @@ func unmet(records string, s packages.State) (rejected, missing []string) {
 	for line := range strings.Lines(records) {
 		field, list, _ := strings.Cut(line, ": ")
 		for one := range strings.SplitSeq(list, ",") {
-			m := relation.FindStringSubmatch(one)
-			if m == nil || !wantsNewer(field, after[m[1]], m[2], m[3]) {
+			choices := packages.ParseRelations(one)
+			if len(choices) == 0 {
+				continue
+			}
+			first := choices[0]
+			if !wantsNewer(field, after[first.Name], first.Operator, first.Version) {
 				continue
 			}
 			fitting := lists.Filter(open, func(r packages.Rejection) bool {
-				return r.Package == m[1] && packages.AtLeast(r.Version, m[3])
+				return r.Package == first.Name && packages.AtLeast(r.Version, first.Version)
 			})
 			if len(fitting) > 0 {
 				rejected = append(rejected, fitting[len(fitting)-1].String())
-			} else if after[m[1]] == "" {
-				missing = append(missing, m[1])
+			} else if after[first.Name] == "" {
+				missing = append(missing, first.Name)
 			}
 		}
 	}
