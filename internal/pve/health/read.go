@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/power"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -43,7 +44,7 @@ var nodeReads = []frame.Read{
 	SpaceRead,
 	journalRead,
 	read("h_failed", FailedUnitsCommand),
-	read("h_replication", `cat /var/lib/pve-manager/pve-replication-state.json`),
+	read("h_replication", "cat "+storage.ReplicationState),
 	read("h_cert", `openssl x509 -enddate -noout -in /etc/pve/local/pve-ssl.pem`),
 	read("h_tasks", `tail -n 30 /var/log/pve/tasks/index`),
 	read("h_watchdog", `sh -c 'cat /sys/class/watchdog/watchdog0/identity; ls /run/watchdog-mux.active'`),

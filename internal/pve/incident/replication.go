@@ -1,15 +1,15 @@
 package incident
 
 import (
-	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-const replicationScript = `f=/var/lib/pve-manager/pve-replication-state.json; [ ! -e $f ] || cat $f`
+const replicationScript = `f=` + storage.ReplicationState + `; [ ! -e $f ] || cat $f`
 
 // replica is the last try of a replication job.
 type replica struct {
@@ -23,29 +23,17 @@ type replica struct {
 func (r replica) trouble() string { return "replication:" + r.guest }
 
 func parseReplication(text string) (failed, succeeded []replica) {
-	var guests map[string]map[string]struct {
-		Failures int     `json:"fail_count"`
-		LastTry  int64   `json:"last_try"`
-		LastSync int64   `json:"last_sync"`
-		Seconds  float64 `json:"duration"`
-		Error    string  `json:"error"`
-		PID      int     `json:"pid"`
-	}
-	_ = json.Unmarshal([]byte(text), &guests) // a node without jobs has no file
-	for _, guest := range slices.Sorted(maps.Keys(guests)) {
-		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
-			if state := guests[guest][target]; state.Failures > 0 {
-				why, _, _ := strings.Cut(state.Error, "\n")
-				tried := time.Unix(state.LastTry, 0)
-				failed = append(failed, replica{
-					guest: guest, target: strings.TrimPrefix(target, "local/"), why: why, retrying: state.PID != 0,
-					tried: tried, ended: tried.Add(time.Duration(state.Seconds * float64(time.Second))),
-				})
-			} else {
-				succeeded = append(succeeded, replica{
-					guest: guest, target: strings.TrimPrefix(target, "local/"), tried: time.Unix(state.LastSync, 0),
-				})
-			}
+	jobs, _ := storage.ParseJobStates([]byte(text)) // a node without jobs has no file
+	for _, job := range jobs {
+		if job.Failures > 0 {
+			why, _, _ := strings.Cut(job.Error, "\n")
+			tried := time.Unix(job.LastTry, 0)
+			failed = append(failed, replica{
+				guest: job.Guest, target: job.Target, why: why, retrying: job.Running,
+				tried: tried, ended: tried.Add(time.Duration(job.Duration * float64(time.Second))),
+			})
+		} else {
+			succeeded = append(succeeded, replica{guest: job.Guest, target: job.Target, tried: time.Unix(job.LastSync, 0)})
 		}
 	}
 	return failed, succeeded

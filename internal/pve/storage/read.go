@@ -133,7 +133,7 @@ type Local struct {
 }
 
 var local = transport.Command{Timeout: probeTimeout, Script: frame.Script(
-	frame.Read{Name: "syncs", Seconds: readSeconds, Command: "cat /var/lib/pve-manager/pve-replication-state.json"},
+	frame.Read{Name: "syncs", Seconds: readSeconds, Command: "cat " + ReplicationState},
 	frame.Read{Name: "jobs", Seconds: readSeconds, Command: `sh -c 'for f in /var/lib/pve-manager/jobs/vzdump-*.json; do if [ -e "$f" ]; then echo "#$f"; cat "$f"; echo; fi; done'`},
 )}
 

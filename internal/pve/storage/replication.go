@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,34 +92,65 @@ type Sync struct {
 	Running           bool
 }
 
+// ReplicationState is the file in which a node keeps the state of its replication jobs.
+const ReplicationState = "/var/lib/pve-manager/pve-replication-state.json"
+
+// JobState is an entry of ReplicationState.
+type JobState struct {
+	Sync
+	Guest, Target string
+
+	pid, processStart string
+}
+
+// ParseJobStates reads ReplicationState, sorted by guest and target. With an error, it returns what it could read.
+func ParseJobStates(text []byte) (jobs []JobState, err error) {
+	var guests map[string]map[string]struct {
+		LastSync             json.Number `json:"last_sync"`
+		LastTry              json.Number `json:"last_try"`
+		FailCount            json.Number `json:"fail_count"`
+		Duration, PID, PTime json.Number
+		Error                string
+	}
+	err = json.Unmarshal(text, &guests)
+	for _, guest := range slices.Sorted(maps.Keys(guests)) {
+		for _, target := range slices.Sorted(maps.Keys(guests[guest])) {
+			s := guests[guest][target]
+			last := Sync{
+				LastSync: int64(perlNumber(s.LastSync)), LastTry: int64(perlNumber(s.LastTry)), Duration: perlNumber(s.Duration),
+				Failures: int(perlNumber(s.FailCount)), Error: s.Error, Running: perlNumber(s.PID) != 0,
+			}
+			jobs = append(jobs, JobState{last, guest, strings.TrimPrefix(target, "local/"), s.PID.String(), s.PTime.String()})
+		}
+	}
+	return jobs, err
+}
+
+// perlNumber is the value of a number that Perl may have written in quotes.
+func perlNumber(n json.Number) float64 {
+	value, _ := n.Float64() // a missing field is 0
+	return value
+}
+
 // ParseSyncs reads pve-replication-state.json: by guest and target.
 func ParseSyncs(text []byte) (map[int]map[string]Sync, error) {
 	out := map[int]map[string]Sync{}
 	if len(strings.TrimSpace(string(text))) == 0 {
 		return out, nil
 	}
-	var raw map[string]map[string]struct {
-		LastSync  float64         `json:"last_sync"`
-		LastTry   float64         `json:"last_try"`
-		Duration  float64         `json:"duration"`
-		FailCount float64         `json:"fail_count"`
-		Error     string          `json:"error"`
-		PID       json.RawMessage `json:"pid"`
-	}
-	if err := json.Unmarshal(text, &raw); err != nil {
+	jobs, err := ParseJobStates(text)
+	if err != nil {
 		return nil, fmt.Errorf("pve-replication-state.json: %w", err)
 	}
-	for guest, targets := range raw {
-		id, err := strconv.Atoi(guest)
+	for _, job := range jobs {
+		id, err := strconv.Atoi(job.Guest)
 		if err != nil {
 			continue
 		}
-		out[id] = map[string]Sync{}
-		for target, s := range targets {
-			out[id][strings.TrimPrefix(target, "local/")] = Sync{
-				LastSync: int64(s.LastSync), LastTry: int64(s.LastTry), Duration: s.Duration, Failures: int(s.FailCount), Error: s.Error, Running: len(s.PID) > 0,
-			}
+		if out[id] == nil {
+			out[id] = map[string]Sync{}
 		}
+		out[id][job.Target] = job.Sync
 	}
 	return out, nil
 }

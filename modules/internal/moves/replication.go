@@ -28,7 +28,7 @@ func Syncing(ctx context.Context, t module.Target, g guest.Guest) bool {
 		return false
 	}
 	jobs, err := storage.ParseSyncing(r.Stdout)
-	return err == nil && slices.ContainsFunc(jobs, func(j storage.Syncing) bool { return j.Guest == strconv.Itoa(g.ID) })
+	return err == nil && slices.ContainsFunc(jobs, func(j storage.JobState) bool { return j.Guest == strconv.Itoa(g.ID) })
 }
 
 // AwaitSync waits until no replication job of a guest runs.
