@@ -28,6 +28,7 @@ require (
 	golang.org/x/text v0.45.0 // indirect
 	golang.org/x/tools v0.54.0 // indirect
 	mvdan.cc/sh/v3 v3.14.1 // indirect
+	pault.ag/go/debian v0.21.4 // indirect
 )
 
 replace github.com/pxrun/pxrun => ../

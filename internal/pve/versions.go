@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	debian "pault.ag/go/debian/version"
 )
 
 // Major returns the major number of a version such as "9.1.4" or "9.1.4~rc1"; 0 if it has none.
@@ -39,57 +41,7 @@ func splitVersion(version string) [3]string {
 	return [3]string{epoch, rest, ""}
 }
 
-// comparePart compares numbers as numbers, and the text between them by weight.
+// comparePart returns -1, 0 or 1. It avoids debian.Parse, which rejects empty versions and those that start with a letter.
 func comparePart(a, b string) int {
-	for a != "" || b != "" {
-		var ta, tb string
-		ta, a = cutWhile(a, func(c byte) bool { return !isDigit(c) })
-		tb, b = cutWhile(b, func(c byte) bool { return !isDigit(c) })
-		if c := compareText(ta, tb); c != 0 {
-			return c
-		}
-		var na, nb string
-		na, a = cutWhile(a, isDigit)
-		nb, b = cutWhile(b, isDigit)
-		na, nb = strings.TrimLeft(na, "0"), strings.TrimLeft(nb, "0")
-		if c := cmp.Or(cmp.Compare(len(na), len(nb)), cmp.Compare(na, nb)); c != 0 {
-			return c
-		}
-	}
-	return 0
-}
-
-func isDigit(c byte) bool { return c >= '0' && c <= '9' }
-
-func cutWhile(s string, keep func(byte) bool) (head, tail string) {
-	i := 0
-	for i < len(s) && keep(s[i]) {
-		i++
-	}
-	return s[:i], s[i:]
-}
-
-func compareText(a, b string) int {
-	for i := range max(len(a), len(b)) {
-		if c := cmp.Compare(weight(a, i), weight(b, i)); c != 0 {
-			return c
-		}
-	}
-	return 0
-}
-
-// weight is the place of a character in Debian's order: ~, end of text, letters, everything else.
-func weight(s string, i int) int {
-	if i >= len(s) {
-		return 0
-	}
-	c := s[i]
-	switch {
-	case c == '~':
-		return -1
-	case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z':
-		return int(c)
-	default:
-		return int(c) + 256
-	}
+	return cmp.Compare(debian.Compare(debian.Version{Version: a}, debian.Version{Version: b}), 0)
 }
