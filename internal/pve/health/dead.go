@@ -56,7 +56,7 @@ type symptoms struct {
 	shares map[string]string
 	pools  []Pool
 	// reported is when pvestatd last found each storage active, and round the latest of these times.
-	reported map[string]int64
+	reported map[string]storage.Row
 	round    int64
 	// settled says that pvestatd has had the time to report every storage.
 	settled bool
@@ -67,11 +67,10 @@ type symptoms struct {
 func symptomsOf(n Node, loads rrd, settled bool) symptoms {
 	s := symptoms{
 		shares: deadShares(string(n.answers.Get(sharesRead.Name).Text)), pools: Local{node: n}.Pools(),
-		reported: map[string]int64{}, settled: settled && !loads.young[n.Hostname],
+		reported: loads.storages[n.Hostname], settled: settled && !loads.young[n.Hostname],
 	}
-	for id, nodes := range loads.storages {
-		s.reported[id] = nodes[n.Hostname].time
-		s.round = max(s.round, s.reported[id])
+	for _, row := range s.reported {
+		s.round = max(s.round, row.Time)
 	}
 	for _, l := range n.luns() {
 		if l.working == 0 && n.Time.Unix()-s.round > reportGap {
@@ -108,7 +107,7 @@ func (s symptoms) ofStorage(entry config.Section) string {
 		return ""
 	case s.stuckOnLUN && onLUN:
 		return "the storage reports no status, and a multipath device has no path"
-	case s.round-s.reported[entry.ID] > reportGap:
+	case s.round-s.reported[entry.ID].Time > reportGap:
 		return "the storage is not active"
 	}
 	return ""

@@ -2,9 +2,9 @@ package health
 
 import (
 	"strconv"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // rrd is what pvestatd of all nodes has told in the last five minutes (/etc/pve/.rrd, reference §2.2).
@@ -13,7 +13,7 @@ type rrd struct {
 	nodes    map[string]bool
 	young    map[string]bool // nodes that may not have reported yet
 	guests   map[string]rrdGuest
-	storages map[string]map[string]rrdStorage // by id, then node
+	storages map[string]map[string]storage.Row // by node, then id
 }
 
 type rrdGuest struct {
@@ -22,11 +22,9 @@ type rrdGuest struct {
 	memory       int64 // configured maximum, bytes
 }
 
-type rrdStorage struct{ time, total, used int64 }
-
 // readRRD reads the file of a node. Keys have other names on Proxmox VE 8.
 func readRRD(n Node) rrd {
-	r := rrd{nodes: map[string]bool{}, guests: map[string]rrdGuest{}, storages: map[string]map[string]rrdStorage{}}
+	r := rrd{nodes: map[string]bool{}, guests: map[string]rrdGuest{}}
 	text, err := n.text("h_rrd")
 	if err != nil {
 		return r
@@ -41,17 +39,6 @@ func readRRD(n Node) rrd {
 			r.guests[id] = rrdGuest{name: f[1], status: f[2], template: f[3] == "1", memory: memory}
 		}
 	}
-	for place, f := range pve.RRDStorages.Rows(text) {
-		node, storage, ok := strings.Cut(place, "/")
-		if !ok || len(f) < 3 {
-			continue
-		}
-		total, _ := strconv.ParseInt(f[1], 10, 64)
-		used, _ := strconv.ParseInt(f[2], 10, 64)
-		if r.storages[storage] == nil {
-			r.storages[storage] = map[string]rrdStorage{}
-		}
-		r.storages[storage][node] = rrdStorage{number(f[0]), total, used}
-	}
+	r.storages = storage.ParseRows([]byte(text))
 	return r
 }

@@ -96,7 +96,7 @@ func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeSta
 		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s), path: s.Values["path"]}
 		storage.nodes = s.List("nodes")
 		for _, m := range members {
-			told, fresh := loads.storages[s.ID][m.Hostname]
+			told, fresh := loads.storages[m.Hostname][s.ID]
 			online := r.Standalone || n.Members.Online(m.Hostname) // a single node has no list of members
 			if loads.awaited(m.Hostname) {
 				r.noteUnseen("", "storage", checkStorageFull)
@@ -109,15 +109,15 @@ func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeSta
 				storage.Missing = append(storage.Missing, m.Hostname)
 				continue
 			}
-			if use := (StorageUse{m.Hostname, told.total, told.used}); storage.Fullest.Total == 0 || use.Percent() > storage.Fullest.Percent() {
+			if use := (StorageUse{m.Hostname, told.Total, told.Used}); storage.Fullest.Total == 0 || use.Percent() > storage.Fullest.Percent() {
 				storage.Fullest = use
 			}
 			if !storage.Shared {
 				owner := lists.First(nodes, func(n Node) bool { return n.Host == m.Host })
-				r.fullStorage(s, StorageUse{m.Host, told.total, told.used}, Local{node: owner})
+				r.fullStorage(s, StorageUse{m.Host, told.Total, told.Used}, Local{node: owner})
 			}
-			if told.total > storage.Total {
-				storage.Total, storage.Used = told.total, told.used
+			if told.Total > storage.Total {
+				storage.Total, storage.Used = told.Total, told.Used
 			}
 		}
 		r.Storages = append(r.Storages, storage)

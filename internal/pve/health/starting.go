@@ -25,10 +25,5 @@ func (s Snapshot) justStarted() map[string]bool {
 
 // awaited reports whether the first report of a node's storages is still to come.
 func (r rrd) awaited(node string) bool {
-	for _, nodes := range r.storages {
-		if _, reported := nodes[node]; reported {
-			return false
-		}
-	}
-	return r.young[node]
+	return len(r.storages[node]) == 0 && r.young[node]
 }

@@ -88,7 +88,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	if r.State != Absent {
 		names := forecast.Packages{}
 		for _, name := range todo.names {
-			names[name] = cmp.Or(r.Versions[name], have.Candidate[name])
+			names[name] = cmp.Or(r.Versions[name], have.Policy[name].Candidate)
 		}
 		c.Intent = names
 		forecast.Add(&c, forecast.Installs)
@@ -153,7 +153,7 @@ func decide(have State, r Request) work {
 		case r.State == Absent:
 			continue
 		case !installed:
-			w.wanted[name] = orNewest(cmp.Or(r.Versions[name], have.Candidate[name]))
+			w.wanted[name] = orNewest(cmp.Or(r.Versions[name], have.Policy[name].Candidate))
 			if have.Unfinished[name] == "" {
 				w.unknown = append(w.unknown, name)
 			}
@@ -161,8 +161,8 @@ func decide(have State, r Request) work {
 			w.wanted[name], w.replaces = r.Versions[name], true
 		case r.State == Latest && stale:
 			w.wanted[name] = "the newest"
-		case r.State == Latest && have.Candidate[name] != "" && have.Candidate[name] != version:
-			w.wanted[name] = have.Candidate[name]
+		case r.State == Latest && have.Policy[name].Candidate != "" && have.Policy[name].Candidate != version:
+			w.wanted[name] = have.Policy[name].Candidate
 		default:
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -18,7 +19,7 @@ import (
 // State is what a host knows about packages.
 type State struct {
 	Installed map[string]string // name to version
-	Candidate map[string]string
+	Policy    map[string]packages.Policy
 	Residual  []string // removed, with their configuration left
 	// Unfinished are on the disk and not set up, with dpkg's word for it, such as "unpacked" or "half-configured".
 	Unfinished  map[string]string
@@ -78,11 +79,11 @@ func Read(ctx context.Context, t module.Target, host string, r Request) (State, 
 
 // ParseState reads what the script of Probe prints.
 func ParseState(out string) (State, error) {
-	s := State{Installed: map[string]string{}, Candidate: map[string]string{}, Unfinished: map[string]string{}}
+	s := State{Installed: map[string]string{}, Policy: packages.ParsePolicy(out), Unfinished: map[string]string{}}
 	if err := forms.AptState(out); err != nil {
 		return s, err
 	}
-	about, aged := "", false
+	aged := false
 	for line := range strings.Lines(out) {
 		f := strings.Fields(line)
 		switch {
@@ -101,10 +102,6 @@ func ParseState(out string) (State, error) {
 			s.Residual = append(s.Residual, f[2])
 		case f[0] == "dpkg" && len(f) >= 3 && f[1] != "not-installed":
 			s.Unfinished[f[2]] = f[1]
-		case !strings.HasPrefix(line, " ") && strings.HasSuffix(f[0], ":"):
-			about = strings.TrimSuffix(f[0], ":")
-		case f[0] == "Candidate:" && len(f) >= 2 && f[1] != "(none)":
-			s.Candidate[about] = f[1]
 		}
 	}
 	if !aged {
