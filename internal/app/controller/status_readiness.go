@@ -185,7 +185,7 @@ func (r *sharedReads) connectRecording(ctx context.Context, host string) (transp
 	if err != nil {
 		return nil, err
 	}
-	return recordingConn{conn, r, host}, nil
+	return transport.Trace(host, r.keepAnswer)(conn), nil
 }
 
 func (r *sharedReads) answer(host string, c transport.Command) (transport.Result, bool) {
@@ -194,53 +194,31 @@ func (r *sharedReads) answer(host string, c transport.Command) (transport.Result
 	return result, known
 }
 
-func (r *sharedReads) keepAnswer(host string, c transport.Command, result transport.Result) {
-	if len(c.Argv) == 0 && c.Stdin == nil {
-		r.answers.Store(sharedRead{host, c.Script}, result)
+func (r *sharedReads) keepAnswer(t transport.Traced) {
+	if t.Err == nil && len(t.Command.Argv) == 0 && t.Command.Stdin == nil {
+		r.answers.Store(sharedRead{t.Host, t.Command.Script}, t.Result)
 	}
 }
 
 // connectCached returns a connection that runs only the commands whose answers are not known yet.
 func (r *sharedReads) connectCached(ctx context.Context, host string) (transport.Conn, error) {
-	conn, err := r.dial(ctx, host)
+	conn, err := r.connectRecording(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	return cachedConn{recordingConn{conn, r, host}}, nil
+	return cachedConn{conn, r, host}, nil
 }
 
-type recordingConn struct {
+type cachedConn struct {
 	transport.Conn
 	reads *sharedReads
 	host  string
 }
 
 // Run implements transport.Conn.
-func (c recordingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
-	result, err := c.Conn.Run(ctx, command)
-	if err == nil {
-		c.reads.keepAnswer(c.host, command, result)
-	}
-	return result, err
-}
-
-// Batch implements transport.Conn.
-func (c recordingConn) Batch(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
-	results, err := c.Conn.Batch(ctx, commands)
-	if err == nil {
-		for i, result := range results {
-			c.reads.keepAnswer(c.host, commands[i], result)
-		}
-	}
-	return results, err
-}
-
-type cachedConn struct{ recordingConn }
-
-// Run implements transport.Conn.
 func (c cachedConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
 	if result, known := c.reads.answer(c.host, command); known {
 		return result, nil
 	}
-	return c.recordingConn.Run(ctx, command)
+	return c.Conn.Run(ctx, command)
 }
