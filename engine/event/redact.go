@@ -308,6 +308,7 @@ func redactUndo(u module.Undo, redact func(string) string) module.Undo {
 	u.Command.Argv = redactAll(u.Command.Argv, redact)
 	u.Command.Script = redact(u.Command.Script)
 	u.Command.EmptyIf = redact(u.Command.EmptyIf)
+	u.Command.Reads = nil
 	u.Command.Stdin = []byte(redact(string(u.Command.Stdin)))
 	u.Command.Request = redactRequest(u.Command.Request, redact)
 	if u.Origin != nil {

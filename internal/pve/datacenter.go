@@ -153,9 +153,9 @@ func MergeDatacenter(have Datacenter, scalars map[string]string, parts map[strin
 	return out
 }
 
-var datacenterProbe = transport.Command{Timeout: 30 * time.Second, Script: frame.Script(
+var datacenterProbe = frame.Command(30*time.Second,
 	frame.Read{Name: "datacenter", Seconds: readSeconds, Command: "cat /etc/pve/datacenter.cfg", Pmxcfs: true},
-)}
+)
 
 // ProbeDatacenter is the command that ReadDatacenter runs: the same text each time.
 func ProbeDatacenter() transport.Command { return datacenterProbe }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -42,8 +43,8 @@ type Leftover struct {
 	Keep string
 }
 
-// LeftoversScript reads, on one member, everything that may name a node: $1.
-var LeftoversScript = frame.Script(
+// LeftoversProbe reads, on one member, everything that may name a node: $1.
+var LeftoversProbe = frame.Command(45*time.Second,
 	frame.Read{Name: "folder", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'if [ -d "/etc/pve/nodes/$1" ]; then echo there; ls "/etc/pve/nodes/$1/qemu-server" "/etc/pve/nodes/$1/lxc" 2>/dev/null || :; fi' sh "$1"`},
 	frame.Read{Name: "files", Seconds: readSeconds, Pmxcfs: true, Command: `ls "/etc/pve/nodes/$1"`},
 	frame.Read{Name: "hostkey", Seconds: readSeconds, Pmxcfs: true, Command: `sh -c 'cat "/etc/pve/nodes/$1/ssh_known_hosts"' sh "$1"`},
@@ -59,7 +60,7 @@ var LeftoversScript = frame.Script(
 	frame.Read{Name: "now", Seconds: readSeconds, Command: `date +%s`},
 )
 
-// ParseLeftovers reads the output of LeftoversScript. addrs are the node's addresses, where they are known.
+// ParseLeftovers reads the output of LeftoversProbe. addrs are the node's addresses, where they are known.
 func ParseLeftovers(node string, addrs []string, result transport.Result) ([]Leftover, error) {
 	frames, err := frame.Split(result)
 	if err != nil {

@@ -99,7 +99,7 @@ func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) 
 
 // ReadMembership is ReadNode with only the MembershipReads.
 func ReadMembership(ctx context.Context, host string, conn transport.Conn, q CorosyncQuery) NodeState {
-	return readNodeWith(ctx, host, conn, transport.Command{Script: frame.Script(MembershipReads(q)...), Timeout: probeTimeout})
+	return readNodeWith(ctx, host, conn, frame.Command(probeTimeout, MembershipReads(q)...))
 }
 
 func readNodeWith(ctx context.Context, host string, conn transport.Conn, probe transport.Command) NodeState {

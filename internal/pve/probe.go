@@ -83,7 +83,9 @@ const HandoverNote = "/var/lib/pxrun/handover"
 // readSeconds bounds each read: any access to a wedged pmxcfs hangs for good.
 const readSeconds = 10
 
-func script(want func(read) bool) string { return frame.Script(framed(want)...) }
+func probeOf(want func(read) bool) transport.Command {
+	return frame.Command(probeTimeout, framed(want)...)
+}
 
 // NodeReads are the reads of a whole node state, whose answers NodeOf understands, for scripts that read more.
 func NodeReads() []frame.Read { return framed(func(read) bool { return true }) }
@@ -118,10 +120,10 @@ func framed(want func(read) bool) []frame.Read {
 }
 
 var (
-	fullScript  = script(func(read) bool { return true })
-	briefScript = frame.Script(polled(func(r read) bool { return r.brief })...)
-	keysScript  = script(func(r read) bool { return r.brief || r.name == "keys" })
-	factsScript = script(func(r read) bool { return r.facts })
+	fullProbe  = probeOf(func(read) bool { return true })
+	briefProbe = frame.Command(probeTimeout, polled(func(r read) bool { return r.brief })...)
+	keysProbe  = probeOf(func(r read) bool { return r.brief || r.name == "keys" })
+	factsProbe = probeOf(func(r read) bool { return r.facts })
 )
 
 // probeTimeout is longer than all reads of a healthy node ever take, and shorter than their limits together: a node
@@ -131,17 +133,16 @@ const probeTimeout = 45 * time.Second
 // ProbeNode is the command that ReadNode runs. It is the same text for the same options, so that a module can list it
 // as a probe.
 func ProbeNode(o Options) transport.Command {
-	text := fullScript
 	switch {
 	case o.Keys:
-		text = keysScript
+		return keysProbe
 	case o.Brief:
-		text = briefScript
+		return briefProbe
 	}
-	return transport.Command{Script: text, Timeout: probeTimeout}
+	return fullProbe
 }
 
 // FactsProbe is the command that Facts runs.
 func FactsProbe() transport.Command {
-	return transport.Command{Script: factsScript, Timeout: probeTimeout}
+	return factsProbe
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -58,11 +57,11 @@ func readSDNNode(ctx context.Context, t module.Target, node string) (sdnNode, er
 	if err != nil {
 		return n, err
 	}
-	answers, err := frame.Ask(ctx, conn, transport.Command{Timeout: time.Minute, Script: frame.Script(
+	answers, err := frame.Ask(ctx, conn, frame.Command(time.Minute,
 		frame.Read{Name: "sdn_links", Seconds: 15, Command: "ls /sys/class/net"},
 		frame.Read{Name: "sdn_setup", Seconds: 15, Command: "sh -c " + shellescape.Quote(sdnSetupScript)},
 		frame.Read{Name: "sdn_reload", Seconds: 15, Command: "sh -c " + shellescape.Quote(lastReloadScript)},
-	)})
+	))
 	if err != nil {
 		return n, fmt.Errorf("cannot read the SDN state of %s: %w", node, err)
 	}

@@ -25,7 +25,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
@@ -74,14 +73,14 @@ func cephRestart() module.Module {
 }
 
 // glanceProbe is all that a cluster without anything to restart is asked. It ends at once on a node without daemons.
-var glanceProbe = transport.Command{Timeout: time.Minute, Script: frame.Script(
+var glanceProbe = frame.Command(time.Minute,
 	frame.Read{Name: "ceph_notes", Seconds: 20, Command: "sh -c " + shellescape.Quote(ceph.IfDaemons+ceph.AskFunctions+
 		`echo daemons; [ ! -d "$1" ] || q config-key dump `+ceph.NotePrefix)},
 	frame.Read{
 		Name: oldcode.Read.Name, Seconds: oldcode.Read.Seconds,
 		Command: "sh -c " + shellescape.Quote(ceph.IfDaemons+oldcode.Read.Command),
 	},
-)}
+)
 
 // glance is what a node says, and what earlier tasks will do to it.
 type glance struct {

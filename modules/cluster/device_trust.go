@@ -28,8 +28,8 @@ type arbiterState struct {
 	MACs     string // one on each line
 }
 
-// arbiterScript reads the host of a QDevice in one round trip.
-var arbiterScript = frame.Script(
+// arbiterProbe reads the host of a QDevice in one round trip.
+var arbiterProbe = frame.Command(45*time.Second,
 	frame.Read{Name: "uid", Seconds: 5, Command: `id -u`},
 	frame.Read{Name: "package", Seconds: 10, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' corosync-qnetd`},
 	frame.Read{Name: "unit", Seconds: 10, Command: `systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState corosync-qnetd`},
@@ -39,7 +39,9 @@ var arbiterScript = frame.Script(
 )
 
 func readArbiter(ctx context.Context, t module.Target, host string) (arbiterState, error) {
-	r, err := members.Try(ctx, t, host, transport.Command{Script: arbiterScript, Env: map[string]string{"PATH": sbinPath}, Timeout: 45 * time.Second})
+	probe := arbiterProbe
+	probe.Env = map[string]string{"PATH": sbinPath}
+	r, err := members.Try(ctx, t, host, probe)
 	if err != nil {
 		return arbiterState{}, fmt.Errorf("%s: cannot inspect the QDevice host: %w", host, err)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // absentDrives prints the drives of the guests on nodes that are not online.
@@ -39,7 +38,7 @@ func shellRead(name, script string) frame.Read {
 }
 
 // inheritanceProbe reads what a joining node takes over from the cluster, and what it has for that.
-var inheritanceProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(
+var inheritanceProbe = frame.Command(90*time.Second,
 	frame.File("storages", "/etc/pve/storage.cfg"),
 	storage.KeysRead,
 	frame.File("ceph_conf", "/etc/pve/ceph.conf"),
@@ -48,7 +47,7 @@ var inheritanceProbe = transport.Command{Timeout: 90 * time.Second, Script: fram
 	shellRead("zfs", unlessMember+"command -v zfs >/dev/null || exit 0\nzfs list -H -t filesystem -o name"),
 	shellRead("lvm", unlessMember+"vgs --noheadings -o vg_name && lvs --noheadings --separator / -o vg_name,lv_name"),
 	shellRead("mounts", unlessMember+"cat /proc/mounts"),
-)}
+)
 
 func inheritanceProbes(t module.Target) (list []module.Probe) {
 	if t.Cluster() == nil || len(t.Cluster().Nodes) < 2 {

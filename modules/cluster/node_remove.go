@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/resilience"
@@ -97,7 +96,9 @@ func readRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) (node
 }
 
 func readLeftovers(ctx context.Context, t module.Target, from, node string, addrs []string) ([]pve.Leftover, error) {
-	r, err := members.Try(ctx, t, from, transport.Command{Script: pve.LeftoversScript, Argv: []string{node}, Timeout: 45 * time.Second})
+	probe := pve.LeftoversProbe
+	probe.Argv = []string{node}
+	r, err := members.Try(ctx, t, from, probe)
 	if err != nil {
 		return nil, fmt.Errorf("%s: cannot check for remaining references to %s: %w", from, node, err)
 	}

@@ -30,13 +30,13 @@ import (
 )
 
 // readyProbe reads what the nodes of a running cluster have room for, before anything is done to them.
-var readyProbe = transport.Command{Timeout: 90 * time.Second, Script: frame.Script(append(
+var readyProbe = frame.Command(90*time.Second, append(
 	health.LocalReads(),
 	major.UnfinishedRead,
 	health.StorageConfigRead,
 	health.SpaceRead,
 	frame.Read{Name: "templates", Seconds: 10, Command: `sh -c 'grep -l "^template: 1" /etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf 2>/dev/null; true'`, Pmxcfs: true},
-)...)}
+)...)
 
 // bootRoom is what has to be free at /boot for a kernel and its initrd, rootRoom at / for packages (reference §7.6).
 const (

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -56,8 +55,8 @@ func behind(own map[string]string, neighbours []map[string]string) (older, newer
 
 // checkVersions refuses the new machine of a node while it is older than the members, but for what is allowed.
 func checkVersions(ctx context.Context, t module.Target, node string, members, allowed []string) error {
-	probe := transport.Command{Timeout: removeTimeout, Script: frame.Script(
-		pve.PackagesRead(mustMatch...), frame.Read{Name: runningKernel, Seconds: 10, Command: "uname -r"})}
+	probe := frame.Command(removeTimeout,
+		pve.PackagesRead(mustMatch...), frame.Read{Name: runningKernel, Seconds: 10, Command: "uname -r"})
 	all, err := iter.MapErr(append([]string{node}, members...), func(host *string) (map[string]string, error) {
 		conn, err := t.Conn(ctx, *host)
 		if err != nil {

@@ -194,7 +194,7 @@ func (c *fakeConn) Close() error { return nil }
 func (c *fakeConn) answer(cmd transport.Command) (out, errText string, exit int) {
 	n, w, text := c.n, c.w, testkit.Text(cmd)
 	switch {
-	case cmd.Script == pve.LeftoversScript:
+	case cmd.Script == pve.LeftoversProbe.Script:
 		return w.left, "", 0
 	case strings.Contains(cmd.Script, "@@%s begin"):
 		return n.snapshot(cmd.Script), "", 0

@@ -24,11 +24,11 @@ import (
 var daemonScript string
 
 func nodeProbe() transport.Command {
-	return transport.Command{Script: frame.Script(
+	return frame.Command(0,
 		flows.LoginRead(),
 		frame.Read{Name: "daemon", Seconds: 10, Command: "systemctl is-active pve-firewall"},
 		frame.Read{Name: "failing", Seconds: 30, Command: "sh -c " + shellescape.Quote(daemonScript+"failing"), Pmxcfs: true},
-	)}
+	)
 }
 
 // node is what is known of the firewall's daemon on a node of the inventory.

@@ -75,10 +75,10 @@ const (
 
 // filesProbe reads a place's file exactly, and the lines of all files that match some patterns.
 func filesProbe(p place, patterns string) transport.Command {
-	return transport.Command{Script: frame.Script(
+	return frame.Command(0,
 		frame.Read{Name: "own", Seconds: 15, Command: "cat " + shellescape.Quote(p.path()), Pmxcfs: true},
 		flows.FilesRead(patterns),
-	)}
+	)
 }
 
 // patterns are the files on which a task of the place depends.

@@ -19,16 +19,13 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-var failoverProbe = transport.Command{
-	Timeout: 2 * frame.GuestSeconds * time.Second,
-	Script: frame.Script(append(guest.FailoverReads(),
-		frame.File("storages", "/etc/pve/storage.cfg"),
-		frame.Read{
-			Name: "guest_hardware", Seconds: frame.GuestSeconds, Pmxcfs: true,
-			Command: "sh -c " + shellescape.Quote(guest.HardwareScript+"; [ $? -le 2 ]"),
-		},
-	)...),
-}
+var failoverProbe = frame.Command(2*frame.GuestSeconds*time.Second, append(guest.FailoverReads(),
+	frame.File("storages", "/etc/pve/storage.cfg"),
+	frame.Read{
+		Name: "guest_hardware", Seconds: frame.GuestSeconds, Pmxcfs: true,
+		Command: "sh -c " + shellescape.Quote(guest.HardwareScript+"; [ $? -le 2 ]"),
+	},
+)...)
 
 // failoverReads are the reads of warnOfFailover.
 func failoverReads(t module.Target) []transport.Command {

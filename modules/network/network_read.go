@@ -24,7 +24,7 @@ const sourcedMark = "@@sourced "
 var linksCommand = transport.Command{Script: interfaces.LinksScript, Timeout: 10 * time.Second}
 
 func networkProbe() transport.Command {
-	return transport.Command{Timeout: 45 * time.Second, Script: frame.Script(
+	return frame.Command(45*time.Second,
 		frame.Read{Name: interfaces.Path, Seconds: 10, Command: "cat " + interfaces.Path},
 		frame.Read{Name: "pending", Seconds: 10, Command: "test -e " + interfaces.Path + ".new"},
 		frame.Read{Name: "interfaces.d", Seconds: 10, Command: sourcedRead},
@@ -32,7 +32,7 @@ func networkProbe() transport.Command {
 		frame.Read{Name: hostsPath, Seconds: 10, Command: "cat " + hostsPath},
 		frame.Read{Name: "ifreload", Seconds: 10, Command: "sh -c 'command -v ifreload'"},
 		frame.Read{Name: "ceph", Seconds: 10, Command: "cat /etc/pve/ceph.conf", Pmxcfs: true},
-	)}
+	)
 }
 
 // nodeNetwork is what a node says of its network.

@@ -70,7 +70,7 @@ func timeSync() module.Module {
 		ExplicitFacts: true,
 	}, module.Funcs[timeSyncArgs, timeSyncOut]{
 		Probes: func(t module.Target, _ timeSyncArgs) []module.Probe {
-			return []module.Probe{{Host: t.Host().Name, Command: timeProbe()}}
+			return []module.Probe{{Host: t.Host().Name, Command: timeProbe}}
 		},
 		Plan: planTime,
 		Read: func(ctx context.Context, t module.Target, _ timeSyncArgs) (timeSyncOut, error) {
@@ -93,7 +93,7 @@ func timeSync() module.Module {
 // ownSources is the file of the servers that this module adds. Debian's chrony.conf reads that folder.
 const ownSources = "/etc/chrony/sources.d/pxrun.sources"
 
-var timeScript = frame.Script(
+var timeProbe = frame.Command(45*time.Second,
 	frame.Read{Name: "package", Seconds: 10, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' chrony`},
 	frame.Read{Name: "unit", Seconds: 10, Command: `systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState chrony`},
 	frame.Read{Name: "own", Seconds: 5, Command: `cat ` + ownSources},
@@ -101,10 +101,6 @@ var timeScript = frame.Script(
 	frame.Read{Name: "tracking", Seconds: 10, Command: `chronyc -c tracking`},
 	frame.Read{Name: "sources", Seconds: 10, Command: `chronyc -c -N sources`},
 )
-
-func timeProbe() transport.Command {
-	return transport.Command{Script: timeScript, Timeout: 45 * time.Second}
-}
 
 // timeSource is a server that chrony asks.
 type timeSource struct {
@@ -124,7 +120,7 @@ type timeState struct {
 }
 
 func readTime(ctx context.Context, t module.Target) (timeState, error) {
-	r, err := members.Try(ctx, t, t.Host().Name, timeProbe())
+	r, err := members.Try(ctx, t, t.Host().Name, timeProbe)
 	if err != nil {
 		return timeState{}, fmt.Errorf("%s: cannot inspect the clock: %w", t.Host().Name, err)
 	}

@@ -163,7 +163,7 @@ func kernelProbe(want kernel.Want) transport.Command {
 		}
 	}
 	slices.Sort(modules)
-	return transport.Command{Script: frame.Script(kernel.Read(slices.Compact(modules)...)), Timeout: time.Minute}
+	return frame.Command(time.Minute, kernel.Read(slices.Compact(modules)...))
 }
 
 func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (kernel.State, error) {

@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -201,7 +200,7 @@ func (p imagePlace) look(ctx context.Context, t module.Target) (imageCopy, error
 	if err != nil {
 		return imageCopy{}, err
 	}
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: time.Minute})
+	answers, err := frame.Ask(ctx, conn, frame.Command(time.Minute, reads...))
 	if err != nil {
 		return imageCopy{}, err
 	}

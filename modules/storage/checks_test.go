@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/inventory"
@@ -122,7 +121,7 @@ func TestAPoolTakesEachDiskOnce(t *testing.T) {
 func TestUnreadDisksAreNotTakenForEmpty(t *testing.T) {
 	const none = `{"blockdevices":[]}`
 	sound := canned.All(canned.Read("disks", none), canned.Read(deviceRead.Name, none), canned.Read("osds", "{}"))
-	probe := transport.Command{Script: frame.Script(deviceRead)}
+	probe := frame.Command(0, deviceRead)
 	for want, fact := range map[string]canned.Fact{"": nil, "Input/output error": canned.Unread(deviceRead.Name)} {
 		_, err := readDisks(t.Context(), canned.New(t, sound, fact).Target, "test", probe)
 		testkit.Refused(t, err, want)

@@ -41,7 +41,7 @@ type nodeDisks struct {
 
 // diskProbe makes the command for deviceRead and further reads.
 func diskProbe(reads ...frame.Read) transport.Command {
-	return transport.Command{Timeout: 2 * time.Minute, Script: frame.Script(append([]frame.Read{deviceRead}, reads...)...)}
+	return frame.Command(2*time.Minute, append([]frame.Read{deviceRead}, reads...)...)
 }
 
 func diskProbes(t module.Target, probe transport.Command) []module.Probe {

@@ -145,7 +145,7 @@ func newAptRepository() module.Module {
 }
 
 func (a aptRepositoryArgs) reads() []transport.Command {
-	return []transport.Command{repositoryProbe(), textProbe(a.keyring()), {Script: "command -v gpg"}}
+	return []transport.Command{repositoryProbe, textProbe(a.keyring()), {Script: "command -v gpg"}}
 }
 
 func planAptRepository(ctx context.Context, t module.Target, a aptRepositoryArgs) ([]module.Change, error) {

@@ -15,9 +15,9 @@ import (
 
 // readFiles reads the text files that match patterns of the shell.
 func readFiles(ctx context.Context, conn transport.Conn, patterns string) (pve.SourceFiles, error) {
-	answers, err := frame.Ask(ctx, conn, transport.Command{Timeout: probeLimit, Script: frame.Script(frame.Read{
+	answers, err := frame.Ask(ctx, conn, frame.Command(probeLimit, frame.Read{
 		Name: "files", Seconds: 10, Command: `sh -c 'for f in ` + patterns + `; do [ ! -s "$f" ] || grep -H "" "$f" || exit; done'`,
-	})})
+	}))
 	if err == nil && answers.Get("files").RC != 0 {
 		err = fmt.Errorf("cannot read %s: %s", patterns, oneLine(string(answers.Get("files").Text)))
 	}

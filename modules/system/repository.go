@@ -93,8 +93,8 @@ var (
 	}
 )
 
-// repositoryScript reads apt's sources and what decides about them, in one round trip.
-var repositoryScript = frame.Script(
+// repositoryProbe reads apt's sources and what decides about them, in one round trip.
+var repositoryProbe = frame.Command(45*time.Second,
 	frame.Read{Name: "os", Seconds: 5, Command: `cat /etc/os-release`},
 	sourceFilesRead,
 	machineRead,
@@ -103,10 +103,6 @@ var repositoryScript = frame.Script(
 	frame.Read{Name: "subscription", Seconds: 20, Command: `sh -c 'if [ -e /etc/subscription ]; then pvesubscription get; else echo "status: notfound"; fi'`},
 	frame.Read{Name: "stale", Seconds: 10, Command: `sh -c 'l=$(stat -c %Y /var/lib/apt/lists || echo 0); c=$(stat -c %Y /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null | sort -n | tail -n 1); if [ "${c:-0}" -gt "$l" ]; then echo yes; else echo no; fi'`},
 )
-
-func repositoryProbe() transport.Command {
-	return transport.Command{Script: repositoryScript, Timeout: 45 * time.Second}
-}
 
 // repositoryState is what a host says about its repositories.
 type repositoryState struct {
@@ -120,7 +116,7 @@ type repositoryState struct {
 }
 
 func readRepositories(ctx context.Context, t module.Target) (repositoryState, error) {
-	r, err := run(ctx, t, repositoryProbe())
+	r, err := run(ctx, t, repositoryProbe)
 	if err != nil {
 		return repositoryState{}, fmt.Errorf("cannot inspect the repositories: %w", err)
 	}

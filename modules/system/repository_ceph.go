@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // followsCeph reports whether the task leaves the release of Ceph to the cluster.
@@ -28,13 +27,13 @@ type cephNode struct {
 	usesCeph bool
 }
 
-var cephNodeProbe = transport.Command{Timeout: 45 * time.Second, Script: frame.Script(
+var cephNodeProbe = frame.Command(45*time.Second,
 	sourceFilesRead, machineRead, productsRead,
 	frame.Read{
 		Name: "use", Seconds: 5, Pmxcfs: true,
 		Command: `grep -qsE '^(rbd|cephfs):|fsid' /etc/pve/storage.cfg /etc/pve/ceph.conf`,
 	},
-)}
+)
 
 // clusterOfHost lists the nodes of the host's cluster, or else the host alone.
 func clusterOfHost(t module.Target) []string {
@@ -45,7 +44,7 @@ func clusterOfHost(t module.Target) []string {
 }
 
 func repositoryProbes(t module.Target, a repositoryArgs) []module.Probe {
-	probes := probesOf(t, repositoryProbe())
+	probes := probesOf(t, repositoryProbe)
 	if a.followsCeph() {
 		for _, node := range clusterOfHost(t) {
 			probes = append(probes, module.Probe{Host: node, Command: cephNodeProbe})

@@ -215,11 +215,9 @@ func readNextBoot(ctx context.Context, conn transport.Conn, node string) (n next
 }
 
 var nextBootProbe = sync.OnceValue(func() transport.Command {
-	return transport.Command{
-		Script: "[ -e " + ledgerFile + " ] || exit 0\n" +
-			frame.Script(slices.Concat(packages.QuickBootReads(), boot.DriverReads(), []frame.Read{rollbackRead})...),
-		Timeout: 4 * time.Minute,
-	}
+	probe := frame.Command(4*time.Minute, slices.Concat(packages.QuickBootReads(), boot.DriverReads(), []frame.Read{rollbackRead})...)
+	probe.Script = "[ -e " + ledgerFile + " ] || exit 0\n" + probe.Script
+	return probe
 })
 
 // rollbackRead prints "begun" if a rollback has begun to install packages since the node was drained. It compares the

@@ -25,7 +25,7 @@ const baselineSeconds = 20
 func withBaseline(script string) string {
 	return `first=; [ -e ` + ledgerFile + ` ] || { first=1; rm -f ` + baselineFile + `; }
 ` + script + ` || exit
-[ -z "$first" ] || ` + frame.Store(gates.BaselineScript, baselineFile, baselineSeconds)
+[ -z "$first" ] || ` + frame.Store(gates.BaselineReads, baselineFile, baselineSeconds)
 }
 
 // baselineRead prints the baseline. It fails if the node is not drained.
@@ -39,7 +39,7 @@ func storedBaseline(answers frame.Answers) gates.Baseline {
 // Unfinished returns what a package installation has left incomplete on a drained node. It omits what was already
 // incomplete in the baseline, and returns nothing for a node without a baseline.
 func Unfinished(ctx context.Context, conn transport.Conn) (major.Unfinished, error) {
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(major.UnfinishedRead, baselineRead), Timeout: time.Minute})
+	answers, err := frame.Ask(ctx, conn, frame.Command(time.Minute, major.UnfinishedRead, baselineRead))
 	if err != nil || answers.Get(baselineRead.Name).RC != 0 {
 		return major.Unfinished{}, err
 	}

@@ -67,8 +67,8 @@ func readCode(ctx context.Context, t module.Target, host string) (n nodeCode) {
 	if err != nil {
 		return nodeCode{err: err}
 	}
-	script := frame.Script(append(packages.QuickBootReads(), oldcode.Read)...)
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: oldcode.Probe.Timeout})
+	probe := frame.Command(oldcode.Probe.Timeout, append(packages.QuickBootReads(), oldcode.Read)...)
+	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return nodeCode{err: err}
 	}

@@ -55,7 +55,7 @@ func TestOnlyProblemsFromBeforeTheDrainAreCalledOld(t *testing.T) {
 		applyDrain(t, tgt, "")
 		require.True(t, mayBeDrained(t.Context(), tgt, "pve2"))
 		tgt.Lab.Machine("pve2").LogResult("late.service", "exit-code")
-		result, err := tgt.Conns["pve2"].Run(t.Context(), transport.Command{Script: gates.BaselineScript})
+		result, err := tgt.Conns["pve2"].Run(t.Context(), transport.Command{Script: frame.Unbuffered(gates.BaselineReads...)})
 		require.NoError(t, err)
 		found := gates.ParseBaseline(frame.Stored(frame.Answer{Text: result.Stdout}))
 		require.Len(t, found.Names("pve2"), 2)

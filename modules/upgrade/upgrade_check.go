@@ -162,7 +162,7 @@ func warnOfOldProblems(ctx context.Context, t module.Target, host string, found 
 		return
 	}
 	if mayBeDrained(ctx, t, host) {
-		result, _ := members.Try(ctx, t, host, transport.Command{Script: frame.Script(baselineRead)})
+		result, _ := members.Try(ctx, t, host, frame.Command(0, baselineRead))
 		answers, _ := frame.Split(result) // without a readable baseline, no problem counts as old
 		found = found.Within(storedBaseline(answers))
 	}

@@ -100,7 +100,7 @@ func (w *world) recordScripts(host string) func() []frame.Answers {
 		defer log.mu.Unlock()
 		for _, result := range log.results {
 			unpacking := frame.Packing(host, &recordedResult{next: result})
-			answers, err := frame.Ask(w.t.Context(), unpacking, transport.Command{Script: frame.Script()})
+			answers, err := frame.Ask(w.t.Context(), unpacking, frame.Command(0))
 			if err == nil { // other commands are not scripts of reads
 				scripts = append(scripts, answers)
 			}

@@ -21,7 +21,7 @@ func TestTheLogMasksACredentialThatIsFoundLater(t *testing.T) {
 	log := readings.Log(slog.New(slog.NewTextHandler(file, &slog.HandlerOptions{Level: slog.LevelDebug})), &secrets, &file.Found)
 	answer := func(read frame.Read, text string) {
 		log(transport.Traced{
-			Command: transport.Command{Script: frame.Script(read)},
+			Command: frame.Command(0, read),
 			Result:  frame.Join(map[string]frame.Answer{read.Name: {Text: []byte(text)}}),
 		})
 	}

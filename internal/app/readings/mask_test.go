@@ -91,7 +91,7 @@ func TestTheLogHasEachAnswerOfACheckOnce(t *testing.T) {
 	var text strings.Builder
 	log := readings.Log(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})), &secret.Redactor{}, &secret.Redactor{})
 	traced := transport.Traced{
-		Command: transport.Command{Script: frame.Script(frame.File("ha_rules", "/a"), frame.File("own", "/b"))},
+		Command: frame.Command(0, frame.File("ha_rules", "/a"), frame.File("own", "/b")),
 		Result:  frame.Join(map[string]frame.Answer{"ha_rules": {Text: []byte("one\nunknown")}, "own": {Text: []byte("c0ffee")}}),
 	}
 	log(traced)

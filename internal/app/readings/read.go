@@ -63,7 +63,7 @@ func split(t transport.Traced) map[Question]Answer {
 	if t.Err != nil {
 		base.Error = t.Err.Error()
 	}
-	commands := frame.Commands(t.Command.Script)
+	commands := frame.Commands(t.Command)
 	if commands == nil {
 		q := QuestionOf(t.Command)
 		base.Exit = t.Result.Exit

@@ -58,7 +58,7 @@ var tuning = lazy.Compile(`(?m)^\s*(token|token_retransmits\w+|consensus|join|ne
 
 // texts runs reads, of which each must succeed or find no file.
 func texts(ctx context.Context, conn transport.Conn, reads []frame.Read) (map[string]string, error) {
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 3 * time.Minute})
+	answers, err := frame.Ask(ctx, conn, frame.Command(3*time.Minute, reads...))
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func excerptProbe() transport.Command {
 			Command: "sh -c " + shellescape.Quote("grep -asHoE "+shellescape.Quote(e.pattern)+" "+e.files+"; true"),
 		})
 	}
-	return transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute}
+	return frame.Command(2*time.Minute, reads...)
 }
 
 func parseExcerpts(text func(read string) string) map[string]string {

@@ -48,8 +48,8 @@ var progressReads = []frame.Read{
 var monitoredRead = frame.Read{Name: "monitored", Seconds: fileSeconds, Command: "ls " + health.UpdateFile, Pmxcfs: true}
 
 func readProgress(ctx context.Context, conn transport.Conn) (p Progress, _ error) {
-	script := frame.Script(slices.Concat(progressReads, []frame.Read{monitoredRead})...)
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
+	probe := frame.Command(2*time.Minute, slices.Concat(progressReads, []frame.Read{monitoredRead})...)
+	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return p, err
 	}

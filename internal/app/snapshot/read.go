@@ -53,7 +53,7 @@ var sharedProbe = func() transport.Command {
 		}
 		reads = append(reads, frame.Read{Name: name, Seconds: fileSeconds, Command: command, Pmxcfs: true})
 	}
-	return transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute}
+	return frame.Command(2*time.Minute, reads...)
 }()
 
 // reader gathers a snapshot.

@@ -84,10 +84,10 @@ dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
 }
 
 // Probe is the command whose output Read takes.
-var Probe = transport.Command{Timeout: 8 * time.Minute, Script: frame.Script(slices.Concat(
+var Probe = frame.Command(8*time.Minute, slices.Concat(
 	required, []frame.Read{cephRead, bridgesRead}, packages.ESPReads(),
 	packages.QuickBootReads(),
-)...)}
+)...)
 
 // Ask runs Probe and reads its output.
 func Ask(ctx context.Context, conn transport.Conn) (State, error) {

@@ -61,7 +61,7 @@ const (
 )
 
 // A node's reads. ceph-volume starts an interpreter, so it is asked only where logical volumes and running OSDs do not agree.
-var nodeProbe = transport.Command{Timeout: nodeTimeout, Script: frame.Script(
+var nodeProbe = frame.Command(nodeTimeout,
 	frame.Read{Name: "packages", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' ceph ceph-common ceph-mon ceph-mgr ceph-osd ceph-mds ceph-volume`},
 	frame.Read{Name: "here", Seconds: readSeconds, Command: `sh -c 'for f in /usr/bin/ceph-mon ` + InstallFlag + `; do if [ -e "$f" ]; then echo "$f"; fi; done; if [ -L /etc/ceph/ceph.conf ]; then echo "link $(readlink /etc/ceph/ceph.conf)"; elif [ -e /etc/ceph/ceph.conf ]; then echo "link file"; fi'`},
 	frame.Read{Name: "installing", Seconds: readSeconds, Command: `pgrep -f '[p]veceph install'`},
@@ -73,7 +73,7 @@ var nodeProbe = transport.Command{Timeout: nodeTimeout, Script: frame.Script(
 	frame.Read{Name: "links", Seconds: readSeconds, Command: `sh -c 'for l in /dev/disk/by-id/*; do if [ -L "$l" ]; then echo "$l $(readlink -f "$l")"; fi; done'`},
 	frame.Read{Name: "osds", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do for v in block block.db block.wal; do if [ -L "$d/$v" ]; then echo "${d##*/ceph-} $v $(readlink "$d/$v") $(readlink -f "$d/$v")"; fi; done; done'`},
 	frame.Read{Name: "volumes", Seconds: 3 * readSeconds, Command: `sh -c 'v=$(lsblk -rno NAME | grep -e -osd--block-- | sort -u | wc -l); o=0; for b in /var/lib/ceph/osd/ceph-*/block; do if [ -L "$b" ]; then o=$((o+1)); fi; done; if [ "$v" -ne "$o" ] && command -v ceph-volume >/dev/null; then ceph-volume lvm list --format json 2>/dev/null; fi'`},
-)}
+)
 
 // ProbeNode is the command that ReadNode runs: the same text each time.
 func ProbeNode() transport.Command { return nodeProbe }

@@ -29,12 +29,12 @@ func unlessInstalled(name, script string) frame.Read {
 
 // ProbeSupply is the command whose answers ParseSupply reads.
 func ProbeSupply() transport.Command {
-	return transport.Command{Timeout: 90 * time.Second, Script: frame.Script(
+	return frame.Command(90*time.Second,
 		unlessInstalled("subscription", `if [ -e /etc/subscription ]; then pvesubscription get | grep ^status:
 elif ! grep -qs enterprise.proxmox.com /etc/apt/auth.conf /etc/apt/auth.conf.d/*.conf; then echo status: notfound; fi`),
 		unlessInstalled("sources", `d=/etc/apt/sources.list; grep -sH "" "$d" "$d".d/*.list "$d".d/*.sources; true`),
 		unlessInstalled("candidate", "LC_ALL=C apt-cache policy ceph-mon"),
-	)}
+	)
 }
 
 // ParseSupply reads the answers to ProbeSupply.

@@ -53,8 +53,8 @@ func ReadFacts(ctx context.Context, node string, connect func(context.Context, s
 	if err != nil {
 		return Facts{Node: node, Silent: true}
 	}
-	script := frame.Script(RecordRead, JobsRead, StateRead, major.UnfinishedRead)
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: time.Minute})
+	probe := frame.Command(time.Minute, RecordRead, JobsRead, StateRead, major.UnfinishedRead)
+	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return Facts{Node: node, Silent: true}
 	}

@@ -28,14 +28,14 @@ const listPresent = `list_present() { for FILE in "$@"; do if [ -e "$FILE" ] || 
 
 var plainFileRead = lazy.Compile(`^\w+ cat /[\w./-]+$`)
 
-func (r listedRead) isPlainFile() bool {
-	return r.condition == "" && strings.HasPrefix(r.Command, "cat ") && plainFileRead.MatchString(r.Name+" "+r.Command)
+func (r Read) isPlainFile() bool {
+	return r.condition() == "" && strings.HasPrefix(r.Command, "cat ") && plainFileRead.MatchString(r.Name+" "+r.Command)
 }
 
 // bundleFiles replaces the plain files among the reads of a worker with one bundle. The bundle takes the place of the first
 // file of pmxcfs, or else of the first file.
-func bundleFiles(reads []listedRead) []listedRead {
-	var files, others []listedRead
+func bundleFiles(reads []Read) (remaining, files []Read) {
+	var others []Read
 	place, hasPmxcfs := 0, false
 	for _, r := range reads {
 		if !r.isPlainFile() {
@@ -48,13 +48,13 @@ func bundleFiles(reads []listedRead) []listedRead {
 		files = append(files, r)
 	}
 	if len(files) < 2 {
-		return reads
+		return reads, nil
 	}
-	return slices.Insert(others, place, listedRead{Read: Read{Name: bundlePrefix + files[0].Name}, bundled: files})
+	return slices.Insert(others, place, Read{Name: bundlePrefix + files[0].Name}), files
 }
 
 // inlineBundle returns the shell function that prints a bundle.
-func inlineBundle(files []listedRead) inlined {
+func inlineBundle(files []Read) inlined {
 	var arguments, replaceable strings.Builder
 	for _, r := range files {
 		path := strings.TrimPrefix(r.Command, "cat ")

@@ -36,8 +36,9 @@ func TestBundledFilesKeepTheirBytesAndErrors(t *testing.T) {
 }
 
 func TestFilesShareOneCatEvenInsideALargerScript(t *testing.T) {
-	script := "true | {\n" + frame.Script(fileReads("/proc/self/stat", "/missing", "/proc/self/stat")...) + "}\n"
-	got, err := frame.Ask(t.Context(), frame.Packing("pve1", testkit.NewLocal(t)), transport.Command{Script: script})
+	probe := frame.Command(0, fileReads("/proc/self/stat", "/missing", "/proc/self/stat")...)
+	probe.Script = "true | {\n" + probe.Script + "}\n"
+	got, err := frame.Ask(t.Context(), frame.Packing("pve1", testkit.NewLocal(t)), probe)
 	require.NoError(t, err)
 	pid := func(name string) string { return strings.Fields(string(got.Text(name)))[0] }
 	require.Equal(t, pid("file0"), pid("file2"))

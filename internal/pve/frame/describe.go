@@ -4,9 +4,9 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Commands returns the command of each read of a script, by name. It is nil for a script that is not from this package.
-func Commands(script string) map[string]string {
-	l, ok := parseListing(script)
+// Commands returns the command of each read of c, by name. It is nil if c is not from this package.
+func Commands(c transport.Command) map[string]string {
+	l, ok := listingOf(c)
 	if !ok {
 		return nil
 	}

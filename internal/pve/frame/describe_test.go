@@ -19,9 +19,10 @@ func TestCommandsFindsEveryReadOfAScript(t *testing.T) {
 	for _, r := range reads {
 		want[r.Name] = r.Command
 	}
-	require.Equal(t, want, frame.Commands(frame.Script(reads...)))
-	require.Equal(t, want, frame.Commands(frame.Unless(frame.Script(reads...), reads[2], `[ "$a" = b ]`)))
-	require.Equal(t, want, frame.Commands(frame.Unbuffered(reads...)))
-	require.Equal(t, want, frame.Commands("ls | {\n"+frame.Script(reads...)+"} 3<&0\n"))
-	require.Nil(t, frame.Commands("c other 5 true\n"))
+	c := frame.Command(0, reads...)
+	require.Equal(t, want, frame.Commands(c))
+	c.Script = "ls | {\n" + c.Script + "} 3<&0\n"
+	require.Equal(t, want, frame.Commands(c))
+	c.Script = "c other 5 true\n"
+	require.Nil(t, frame.Commands(c), "the reads of a replaced script do not count")
 }

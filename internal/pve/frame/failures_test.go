@@ -24,8 +24,8 @@ func (d *dkmsOutputs) Run(context.Context, transport.Command) (transport.Result,
 func TestASecondReadHidesNoError(t *testing.T) {
 	const listed = "a/1: added\n"
 	conn := frame.Rereading(&dkmsOutputs{texts: []string{"Error! Bad conf file.\n" + listed, listed}})
-	script := frame.Script(frame.Read{Name: "boot_dkms", Seconds: 10, Command: "dkms status"})
-	answers, err := frame.Ask(t.Context(), conn, transport.Command{Script: script})
+	probe := frame.Command(0, frame.Read{Name: "boot_dkms", Seconds: 10, Command: "dkms status"})
+	answers, err := frame.Ask(t.Context(), conn, probe)
 	require.NoError(t, err)
 	require.True(t, answers.NotUnderstood().Has("boot_dkms"))
 }

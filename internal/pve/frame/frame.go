@@ -16,8 +16,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Read is one line of a script: a name without spaces, a time limit in seconds and the command as the shell reads it. Every
@@ -59,15 +61,17 @@ func Grep(options, patterns string) string {
 	return "sh -c " + shellescape.Quote(Glob(patterns)+"[ $# = 0 ] || grep -aH "+options+` /dev/null "$@" || [ $? = 1 ] || exit 2`)
 }
 
-// Script makes the script of some reads. Its text is the same for the same reads, so that a module can list it as a probe. The
+// Command returns the command that makes some reads. Its script is the same for the same reads, so that a module can list it as a probe. The
 // first read may be a wait. The others may be made in another order (see Packing).
-// A larger script that contains this one must end with its exit status.
+// A caller may put text around the command's Script, which must then end with this script's exit status.
 //
 // sed buffers the many small writes, each of which would be a packet. Unlike a command substitution it ends at the last marker, even if
 // a read that could not be killed holds the pipe open. What such a read prints later cannot reach the next command of the shell.
-func Script(reads ...Read) string { return script(reads, buffer) }
+func Command(timeout time.Duration, reads ...Read) transport.Command {
+	return withReads(transport.Command{Timeout: timeout}, reads)
+}
 
-// Unbuffered is like Script, for a script that may be killed: the answers up to then have been printed.
+// Unbuffered returns a script of some reads that may be killed: the answers up to then have been printed.
 func Unbuffered(reads ...Read) string { return script(reads, "") }
 
 func script(reads []Read, filter string) string {
@@ -159,9 +163,13 @@ const frameTail = `printf '@@%s end\n' "$N"
 
 // line is how a script makes a read that does not touch pmxcfs.
 func (r Read) line() string {
-	line := fmt.Sprintf("c %s %d %s\n", r.Name, r.Seconds, r.Command)
-	if r.EmptyIf == "" {
-		return line
+	return fmt.Sprintf("%sc %s %d %s\n", r.condition(), r.Name, r.Seconds, r.Command)
+}
+
+// condition returns the text "TEST || " that EmptyIf puts before a read.
+func (r Read) condition() string {
+	if r.EmptyIf == "" || r.Pmxcfs {
+		return ""
 	}
-	return r.EmptyIf + ` && printf '@@%s ` + r.Name + `\n\n@@%s rc 0\n' "$N" "$N" || ` + line
+	return r.EmptyIf + ` && printf '@@%s ` + r.Name + `\n\n@@%s rc 0\n' "$N" "$N" || `
 }

@@ -27,7 +27,7 @@ func run(t *testing.T, args []string, reads ...frame.Read) map[string]frame.Answ
 		m := machine.New(machine.Options{Name: "pve1"})
 		defer m.Close()
 		var out bytes.Buffer
-		m.Shell(t.Context(), frame.Script(reads...), machine.Proc{Argv: append([]string{"sh"}, args...), Stdout: &out, Stderr: &out})
+		m.Shell(t.Context(), frame.Command(0, reads...).Script, machine.Proc{Argv: append([]string{"sh"}, args...), Stdout: &out, Stderr: &out})
 		var err error
 		answers, err = split(out.Bytes())
 		require.NoError(t, err, "%s", out.String())
@@ -145,10 +145,10 @@ func TestAReadThatLingersDoesNotHoldUpARealShell(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	sh := exec.CommandContext(ctx, "sh")
-	sh.Stdin = strings.NewReader(frame.Script(
+	sh.Stdin = strings.NewReader(frame.Command(0,
 		frame.Read{Name: "lingers", Seconds: 60, Command: `sh -c 'cat <&3 &'`},
 		frame.Read{Name: "binary", Seconds: 60, Command: `printf 'a\000\377'`},
-	))
+	).Script)
 	sh.ExtraFiles, sh.WaitDelay = []*os.File{waitsFor}, time.Minute
 	out, err := sh.Output()
 	require.NoError(t, err)

@@ -88,16 +88,17 @@ func (l listing) pack() string {
 }
 
 // packGroup returns the statements that make some reads with the same time limit. later are the reads of the next groups.
-func (l listing) packGroup(reads, later []listedRead) string {
+func (l listing) packGroup(reads, later []Read) string {
 	launch := l.execIfLast(later)
 	first := reads[0]
 	if len(reads) == 1 && !first.Pmxcfs && launch == "" {
-		return first.condition + first.line()
+		return first.line()
 	}
+	var bundled []Read
 	if !l.unbundled {
-		reads = bundleFiles(reads)
+		reads, bundled = bundleFiles(reads)
 	}
-	worker := fmt.Sprintf("w %d %s \"$@\"\n", first.Seconds, shellescape.Quote(workerScript(reads)))
+	worker := fmt.Sprintf("w %d %s \"$@\"\n", first.Seconds, shellescape.Quote(workerScript(reads, bundled)))
 	if skipped, ok := allSkipped(reads); ok {
 		worker = skipped + " || " + worker
 	}
@@ -107,7 +108,7 @@ func (l listing) packGroup(reads, later []listedRead) string {
 // execIfLast returns the statement that lets the next worker replace the script's shell if no later read needs that shell.
 // Such a worker leaves its late reads to another round trip. That would repeat any commands around the reads, so a script
 // with such commands keeps its shell.
-func (l listing) execIfLast(later []listedRead) string {
+func (l listing) execIfLast(later []Read) string {
 	skipped, ok := allSkipped(later)
 	if !ok || !l.hasOnlyReads() {
 		return ""
@@ -116,13 +117,13 @@ func (l listing) execIfLast(later []listedRead) string {
 }
 
 // allSkipped returns a shell test that holds if none of the reads has to be made. ok is false if one is always made.
-func allSkipped(reads []listedRead) (test string, ok bool) {
+func allSkipped(reads []Read) (test string, ok bool) {
 	tests := []string{"true"}
 	for _, r := range reads {
-		if r.condition == "" {
+		if r.condition() == "" {
 			return "", false
 		}
-		tests = append(tests, "{ "+r.condition+"false; }")
+		tests = append(tests, "{ "+r.condition()+"false; }")
 	}
 	return strings.Join(tests, " && "), true
 }
@@ -131,19 +132,19 @@ func allSkipped(reads []listedRead) (test string, ok bool) {
 //
 // Reads of pmxcfs stay last, because the later ones are given up after one has hung. Only their first group moves up, if it
 // can share the first worker.
-func (l listing) sortedByLimit() []listedRead {
-	firstPmxcfs := slices.IndexFunc(l.reads, func(r listedRead) bool { return r.Pmxcfs })
-	rank := func(r listedRead) int {
-		first := slices.IndexFunc(l.reads, func(o listedRead) bool { return o.Seconds == r.Seconds && o.Pmxcfs == r.Pmxcfs })
+func (l listing) sortedByLimit() []Read {
+	firstPmxcfs := slices.IndexFunc(l.reads, func(r Read) bool { return r.Pmxcfs })
+	rank := func(r Read) int {
+		first := slices.IndexFunc(l.reads, func(o Read) bool { return o.Seconds == r.Seconds && o.Pmxcfs == r.Pmxcfs })
 		if first == firstPmxcfs && r.Seconds == l.reads[0].Seconds {
 			return 0
 		}
 		return first
 	}
-	return slices.SortedStableFunc(slices.Values(l.reads), func(a, b listedRead) int { return rank(a) - rank(b) })
+	return slices.SortedStableFunc(slices.Values(l.reads), func(a, b Read) int { return rank(a) - rank(b) })
 }
 
-func workerScript(reads []listedRead) string {
+func workerScript(reads, bundled []Read) string {
 	var b strings.Builder
 	b.WriteString(workerHead)
 	for i, r := range reads {
@@ -152,10 +153,10 @@ func workerScript(reads []listedRead) string {
 			tries = 3
 		}
 		inlined := inlinedCommands.get(r.Command, inline)
-		if r.bundled != nil {
-			inlined = inlineBundle(r.bundled)
+		if strings.HasPrefix(r.Name, bundlePrefix) {
+			inlined = inlineBundle(bundled)
 		}
-		fmt.Fprintf(&b, "%s%sR %d %s %d %s\n", inlined.definition, r.condition, firstReadStatus+i, r.Name, tries, inlined.call)
+		fmt.Fprintf(&b, "%s%sR %d %s %d %s\n", inlined.definition, r.condition(), firstReadStatus+i, r.Name, tries, inlined.call)
 	}
 	fmt.Fprintln(&b, "exit", finishedStatus)
 	return b.String()

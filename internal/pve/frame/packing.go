@@ -20,21 +20,17 @@ type packing struct {
 }
 
 func canPack(c transport.Command) bool {
-	return !c.Mutates && c.Output == nil && strings.Contains(c.Script, bufferedTail)
+	_, hasReads := listingOf(c)
+	return hasReads && !c.Mutates && c.Output == nil
 }
 
 // packWithout packs a command, and leaves out the reads that have an answer.
 func packWithout(c transport.Command, known map[string]Answer) transport.Command {
-	pack := func(script string) string {
-		if l, ok := parseListing(script); ok {
-			return l.without(known).pack()
-		}
-		return script
-	}
+	l, _ := listingOf(c)
 	if len(known) == 0 {
-		c.Script = packedScripts.get(c.Script, pack)
+		c.Script = packedScripts.get(c.Script, func(string) string { return l.pack() })
 	} else {
-		c.Script = pack(c.Script)
+		c.Script = l.without(known).pack()
 	}
 	return c
 }
@@ -89,7 +85,7 @@ func (p packing) completeResult(ctx context.Context, c transport.Command, r tran
 			break
 		}
 		answers, _ := parse(r.Stdout) // a read without a complete answer is made again
-		l, _ := parseListing(c.Script)
+		l, _ := listingOf(c)
 		l.giveUpPmxcfs(answers)
 		l.unbundled = state == filesLeft
 		var err error
@@ -173,7 +169,7 @@ func missingEnd(marker string, exit int) []byte {
 
 // giveUpPmxcfs marks the remaining reads of pmxcfs as hung if one of them has hung: each would wait for its whole limit.
 func (l listing) giveUpPmxcfs(answers map[string]Answer) {
-	if !slices.ContainsFunc(l.reads, func(r listedRead) bool { return r.Pmxcfs && answers[r.Name].Hung() }) {
+	if !slices.ContainsFunc(l.reads, func(r Read) bool { return r.Pmxcfs && answers[r.Name].Hung() }) {
 		return
 	}
 	for _, r := range l.without(answers).reads {

@@ -45,7 +45,7 @@ func shellRead(name, script string) frame.Read {
 
 func askAll(ctx context.Context, t *testing.T, conn transport.Conn, reads ...frame.Read) map[string]frame.Answer {
 	t.Helper()
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: time.Hour})
+	answers, err := frame.Ask(ctx, conn, frame.Command(time.Hour, reads...))
 	require.NoError(t, err)
 	return maps.Collect(answers.All())
 }
@@ -174,8 +174,9 @@ func TestTheConnectionLearnsOfEveryKilledRead(t *testing.T) {
 
 func TestSlowReadsDoNotRepeatTheCommandsAroundThem(t *testing.T) {
 	onMachine(t, func(t *testing.T, conn transport.Conn) {
-		script := "echo ran >>/tmp/runs\n" + frame.Script(shellRead("slow", "sleep 8"), shellRead("runs", "cat /tmp/runs"))
-		got, err := frame.Ask(t.Context(), frame.Packing("pve1", conn), transport.Command{Script: script})
+		probe := frame.Command(0, shellRead("slow", "sleep 8"), shellRead("runs", "cat /tmp/runs"))
+		probe.Script = "echo ran >>/tmp/runs\n" + probe.Script
+		got, err := frame.Ask(t.Context(), frame.Packing("pve1", conn), probe)
 		require.NoError(t, err)
 		require.Equal(t, answer("ran\n", 0), got.Get("runs"))
 	})

@@ -43,7 +43,7 @@ func (p *phase) recall(host string, c transport.Command) map[string]Answer {
 	if p == nil || len(c.Argv) > 0 {
 		return nil
 	}
-	l, _ := parseListing(c.Script)
+	l, _ := listingOf(c)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.asked[question{host, c.Script}] {
@@ -62,7 +62,7 @@ func (p *phase) keepAnswers(host string, c transport.Command, result transport.R
 	if p == nil || len(c.Argv) > 0 {
 		return
 	}
-	l, _ := parseListing(c.Script)
+	l, _ := listingOf(c)
 	answers, _ := parse(result.Stdout) // the caller reports the error
 	p.mu.Lock()
 	defer p.mu.Unlock()

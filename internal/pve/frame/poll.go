@@ -2,7 +2,6 @@ package frame
 
 import (
 	"context"
-	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -51,21 +50,20 @@ func (p *Poll) WrapAll(connect connector) connector {
 }
 
 // recall returns the remembered answers to a script's reads, and the reads that must be made.
-func (p *Poll) recall(host, script string) (known map[string]Answer, due []Read) {
+func (p *Poll) recall(host string, c transport.Command) (known map[string]Answer, due []Read) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.isAwaited == nil {
 		return nil, nil
 	}
 	known = map[string]Answer{}
-	l, _ := parseListing(script) // any other command has no reads, and runs as it is
+	l, _ := listingOf(c) // any other command has no reads, and runs as it is
 	for _, r := range l.reads {
 		if answer, found := p.answers[hostRead{host, r.Name}]; found && !p.isAwaited(host, r.Name) {
 			known[r.Name] = answer
 			continue
 		}
-		r.EmptyIf, _, _ = strings.Cut(r.condition, " && printf '@@")
-		due = append(due, r.Read)
+		due = append(due, r)
 	}
 	return known, due
 }
@@ -93,7 +91,7 @@ type pollingConn struct {
 
 // Run implements transport.Conn.
 func (c pollingConn) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
-	known, due := c.poll.recall(c.host, command.Script)
+	known, due := c.poll.recall(c.host, command)
 	if len(known) == 0 {
 		result, err := c.Conn.Run(ctx, command)
 		if err == nil {
@@ -104,7 +102,6 @@ func (c pollingConn) Run(ctx context.Context, command transport.Command) (transp
 	if len(due) == 0 {
 		return Join(known), nil
 	}
-	command.Script = Script(due...)
-	result, err := c.Conn.Run(ctx, command)
+	result, err := c.Conn.Run(ctx, withReads(command, due))
 	return With(result, known), err
 }

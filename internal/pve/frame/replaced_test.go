@@ -16,7 +16,7 @@ func TestAFileThatIsBeingReplacedIsReadAgain(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "status.tmp.7"), []byte("new\n"), 0o600))
 		// The replacement ends during the first pause.
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "sleep"), []byte("#!/bin/sh\nmv status.tmp.7 status\n"), 0o700))
-		script := frame.Script(pmxcfs("absent", "cat absent"), pmxcfs("pending", "cat status.tmp.7"), pmxcfs("status", command))
+		script := frame.Command(0, pmxcfs("absent", "cat absent"), pmxcfs("pending", "cat status.tmp.7"), pmxcfs("status", command)).Script
 		shell := exec.CommandContext(t.Context(), "sh", "-c", "PATH=$PWD:$PATH\n"+script)
 		shell.Dir = dir
 		out, err := shell.Output()

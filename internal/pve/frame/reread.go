@@ -3,7 +3,6 @@ package frame
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -47,7 +46,7 @@ func (r rereading) Batch(ctx context.Context, cs []transport.Command) ([]transpo
 
 // removeWarnings replaces the answers that only their standard error has made unread.
 func (r rereading) removeWarnings(ctx context.Context, c transport.Command, result transport.Result) transport.Result {
-	if c.Output != nil || !strings.Contains(c.Script, bufferedTail) {
+	if !canPack(c) {
 		return result
 	}
 	first, err := parse(result.Stdout)
@@ -85,22 +84,16 @@ func findUnread(script forms.Script, answers map[string]Answer) (unknown forms.L
 
 // repeatReads makes some reads of a command again, without standard error. If that fails, it returns no answers.
 func (r rereading) repeatReads(ctx context.Context, c transport.Command, unknown forms.List) map[string]Answer {
-	title, _, _ := strings.Cut(frameHead, "\n")
-	_, script, _ := strings.Cut(c.Script, title) // the script may be part of a larger one
-	script, _, _ = strings.Cut(script, bufferedTail)
-	l, ok := parseListing(title + script + bufferedTail)
-	if !ok {
-		return nil
-	}
+	l, _ := listingOf(c)
 	var reads []Read
 	for _, listed := range l.reads {
 		if unknown.Has(listed.Name) {
 			listed.Command = withoutStderr + listed.Command
-			reads = append(reads, listed.Read)
+			listed.EmptyIf = ""
+			reads = append(reads, listed)
 		}
 	}
-	c.Script = l.prelude + strings.TrimPrefix(Script(reads...), title+"\n")
-	result, err := r.Conn.Run(transport.Afresh(ctx), c)
+	result, err := r.Conn.Run(transport.Afresh(ctx), withReads(c, reads))
 	if err != nil || result.Dropped > 0 {
 		return nil
 	}

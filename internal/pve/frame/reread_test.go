@@ -11,7 +11,7 @@ import (
 )
 
 func failedUnitsProbe(script string) transport.Command {
-	return transport.Command{Script: frame.Script(frame.Read{Name: "h_failed", Seconds: 60, Command: "sh -c '" + script + "'"})}
+	return frame.Command(0, frame.Read{Name: "h_failed", Seconds: 60, Command: "sh -c '" + script + "'"})
 }
 
 func TestOnlyStandardErrorIsIgnored(t *testing.T) {

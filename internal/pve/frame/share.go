@@ -5,23 +5,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Without takes a read out of a script that Script has made, and reports whether it was there. Reads of pmxcfs stay.
-func Without(script string, r Read) (rest string, had bool) {
-	before, after, had := strings.Cut(script, "\n"+r.line())
-	if !had || !strings.HasPrefix(script, frameHead) {
-		return script, false
+// Without takes a read out of a command that only makes reads, and reports whether it was there. Reads of pmxcfs stay.
+func Without(c transport.Command, r Read) (rest transport.Command, had bool) {
+	l, _ := listingOf(c)
+	i := slices.IndexFunc(l.reads, func(own Read) bool { return own.Name == r.Name && !own.Pmxcfs && own.line() == r.line() })
+	if i < 0 || !l.hasOnlyReads() {
+		return c, false
 	}
-	return before + "\n" + after, true
-}
-
-// Unless makes a script skip a read when a shell condition holds. The variables of the condition must be exported, and in upper case.
-func Unless(script string, r Read, condition string) string {
-	return strings.Replace(script, "\n"+r.line(), "\n"+condition+" || "+r.line(), 1)
+	return withReads(c, slices.Concat(l.reads[:i], l.reads[i+1:])), true
 }
 
 // With adds answers to the output of a script, as if it had made those reads.
@@ -50,9 +45,9 @@ func Batch(ctx context.Context, conn transport.Conn, cs []transport.Command, sha
 	first, borrowed := map[string]int{}, make([][]string, len(cs))
 	for i := range cs {
 		for _, r := range shared {
-			rest, had := Without(cs[i].Script, r)
+			rest, had := Without(cs[i], r)
 			if _, made := first[r.Name]; had && made {
-				cs[i].Script, borrowed[i] = rest, append(borrowed[i], r.Name)
+				cs[i], borrowed[i] = rest, append(borrowed[i], r.Name)
 			} else if had {
 				first[r.Name] = i
 			}

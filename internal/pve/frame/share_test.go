@@ -18,7 +18,7 @@ func TestABatchMakesASharedReadOnce(t *testing.T) {
 	namesake := frame.Read{Name: "count", Seconds: 10, Command: "echo other"}
 	own := frame.Read{Name: "own", Seconds: 10, Command: "echo own"}
 	results, err := frame.Batch(t.Context(), testkit.NewLocal(t), []transport.Command{
-		{Script: frame.Script(namesake)}, {Script: frame.Script(shared)}, {Script: frame.Script(own, shared)},
+		frame.Command(0, namesake), frame.Command(0, shared), frame.Command(0, own, shared),
 	}, []frame.Read{shared})
 	require.NoError(t, err)
 	once := frame.Answer{Text: []byte("1\n"), RC: 3}

@@ -13,7 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Ask runs a command whose script is made by Script, and returns its answers.
+// Ask runs a command that Command has made, and returns its answers.
 func Ask(ctx context.Context, conn transport.Conn, c transport.Command) (Answers, error) {
 	r, err := conn.Run(ctx, c)
 	if err != nil {

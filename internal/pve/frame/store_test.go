@@ -11,8 +11,8 @@ import (
 func TestAHungReadHidesNoOtherStoredAnswer(t *testing.T) {
 	for command, hangs := range map[string]bool{"true": false, "sleep 1000": true} {
 		onMachine(t, func(t *testing.T, conn transport.Conn) {
-			script := frame.Unbuffered(shellRead("a", "echo text"), shellRead("b", command), shellRead("c", "echo text"))
-			r, err := conn.Run(t.Context(), transport.Command{Script: frame.Store(script, "/tmp/stored", 20) + "\ncat /tmp/stored"})
+			reads := []frame.Read{shellRead("a", "echo text"), shellRead("b", command), shellRead("c", "echo text")}
+			r, err := conn.Run(t.Context(), transport.Command{Script: frame.Store(reads, "/tmp/stored", 20) + "\ncat /tmp/stored"})
 			require.NoError(t, err)
 			answers := frame.Stored(frame.Answer{Text: r.Stdout})
 			require.Equal(t, hangs, answers.Get("b").Hung())

@@ -49,7 +49,7 @@ func IsTool(name string) bool { return Named(name).runner == tools }
 // It also returns the node's time.
 func Probe(ctx context.Context, conn transport.Conn, names []string) (map[string]Result, time.Time, error) {
 	ask := func(reads []frame.Read) (frame.Answers, error) {
-		return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute})
+		return frame.Ask(ctx, conn, frame.Command(2*time.Minute, reads...))
 	}
 	var ofTools frame.Answers
 	var toolsErr error

@@ -53,7 +53,7 @@ func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (
 		frame.Read{Name: "config", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(configs)},
 		frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
 	)
-	answers, err := frame.Ask(ctx, conn, transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)})
+	answers, err := frame.Ask(ctx, conn, frame.Command(probeTimeout, reads...))
 	if err != nil {
 		return Detail{}, fmt.Errorf("%s: %w", node, err)
 	}

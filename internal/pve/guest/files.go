@@ -93,7 +93,7 @@ func readFiles(ctx context.Context, conn transport.Conn, files []string) (map[st
 		}
 		reads[i] = frame.Read{Name: strconv.Itoa(i), Seconds: readSeconds, Command: shellescape.QuoteCommand(argv)}
 	}
-	answers, err := frame.Ask(ctx, conn, transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)})
+	answers, err := frame.Ask(ctx, conn, frame.Command(probeTimeout, reads...))
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ var nodeProbe = nodeProbeWith(listRunning)
 
 func nodeProbeWith(running string) transport.Command {
 	first := frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(running)}
-	return transport.Command{Timeout: probeTimeout, Script: frame.Script(append([]frame.Read{first}, nodeReads...)...)}
+	return frame.Command(probeTimeout, append([]frame.Read{first}, nodeReads...)...)
 }
 
 var nodeReads = []frame.Read{

@@ -49,7 +49,7 @@ var mappingsRead = frame.Read{
 		`if [ -e "$f" ] || reappears "$f"; then cat "$f" 2>/dev/null || { reappears "$f" && cat "$f" 2>/dev/null; }; fi; echo; done'`,
 }
 
-var probe = transport.Command{Timeout: siteTimeout, Script: frame.Script(reads...)}
+var probe = frame.Command(siteTimeout, reads...)
 
 // Probe is the command that Read runs: the same text each time.
 func Probe() transport.Command { return probe }

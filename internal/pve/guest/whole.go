@@ -50,14 +50,14 @@ func WholeProbe(ids ...int) transport.Command {
 		files += fmt.Sprintf(" /etc/pve/nodes/*/qemu-server/%[1]s.conf /etc/pve/nodes/*/lxc/%[1]s.conf", name)
 	}
 	left := []string{"configs", "ha_time", "ha_commands", "ha_lrm", "ha_guests", "ha_rrd"}
-	return transport.Command{Timeout: siteTimeout, Script: frame.Script(append(
+	return frame.Command(siteTimeout, append(
 		slices.DeleteFunc(slices.Clone(reads), func(r frame.Read) bool { return slices.Contains(left, r.Name) }),
 		frame.Read{Name: "listed", Seconds: readSeconds, Pmxcfs: true, Command: `grep -oE '"` + pattern + `":' /etc/pve/.vmlist`},
 		frame.Read{
 			Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true,
 			Command: `sh -c 'head -v -n 100000` + files + ` 2>/dev/null; echo; echo "==> end"'`,
 		},
-	)...)}
+	)...)
 }
 
 // splitConfigs takes the output of head apart, byte for byte: a config's digest is that of its file. An empty file counts as

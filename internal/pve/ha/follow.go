@@ -34,7 +34,7 @@ func (f *Follower) Read(ctx context.Context, from string, conn transport.Conn, n
 	if f.state != nil && len(f.state.Unread) == 0 && time.Since(f.read) < followMaxAge {
 		known = f.digest
 	}
-	r, err := conn.Run(ctx, transport.Command{Script: followScript, Argv: []string{node, known}, Timeout: probeTimeout})
+	r, err := conn.Run(ctx, transport.Command{Script: followScript, Reads: probe.Reads, Argv: []string{node, known}, Timeout: probeTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the HA state from %s: %w", from, err)
 	}

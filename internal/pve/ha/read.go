@@ -65,7 +65,7 @@ func ReadsBesideNode() []frame.Read {
 	return slices.DeleteFunc(Reads(), func(r frame.Read) bool { return r.Name == "ha_time" || r.Name == "ha_quorate" })
 }
 
-var probe = transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)}
+var probe = frame.Command(probeTimeout, reads...)
 
 // Probe is the command that Read runs: the same text each time.
 func Probe() transport.Command { return probe }

@@ -71,7 +71,7 @@ func (l *BackupLists) complete(ctx context.Context, s Snapshot, connect Connecto
 			ask[s.Nodes[i].Host] = append(ask[s.Nodes[i].Host], st.ID)
 		}
 	}
-	probe := transport.Command{Timeout: probeTimeout, Script: frame.Script(listsRead)}
+	probe := frame.Command(probeTimeout, listsRead)
 	for _, n := range iter.Map(slices.Collect(maps.Keys(ask)), func(host *string) Node {
 		return readNode(ctx, *host, withLists(probe, shellescape.QuoteCommand(ask[*host])), connect)
 	}) {

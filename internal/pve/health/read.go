@@ -76,7 +76,7 @@ func probeWith(shared bool, more ...frame.Read) transport.Command {
 }
 
 func probeOf(reads []frame.Read) transport.Command {
-	return transport.Command{Timeout: probeTimeout, Script: frame.Script(reads...)}
+	return frame.Command(probeTimeout, reads...)
 }
 
 func readsWith(shared bool, more []frame.Read) []frame.Read {

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // Scope says which functions a reading tries.
@@ -161,8 +160,8 @@ func (n *node) tryAfter(ctx context.Context, connect health.Connector, mark Node
 	var answers frame.Answers
 	conn, err := connect(ctx, n.host)
 	if err == nil {
-		script := frame.Script(append([]frame.Read{pause}, function.Reads(names...)...)...)
-		answers, err = frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
+		probe := frame.Command(2*time.Minute, append([]frame.Read{pause}, function.Reads(names...)...)...)
+		answers, err = frame.Ask(ctx, conn, probe)
 	}
 	if err != nil {
 		n.silent = "cannot test the node's API and tools: " + err.Error()

@@ -69,7 +69,7 @@ func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host str
 // readFaults reads only what the rules for logged faults need. Unlike Look, it waits for no storage and no guest agent.
 // A log that cannot be read shows no fault; the next full reading reports that log.
 func readFaults(ctx context.Context, conn transport.Conn, host string, since Baseline) (node, error) {
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(faultReads(host, since)...), Timeout: 2 * time.Minute})
+	answers, err := frame.Ask(ctx, conn, frame.Command(2*time.Minute, faultReads(host, since)...))
 	if err != nil {
 		return node{}, err
 	}

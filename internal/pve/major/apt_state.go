@@ -57,7 +57,7 @@ func AptProbe() transport.Command {
 		}
 		reads = append(reads, r)
 	}
-	return transport.Command{Script: frame.Script(reads...), Timeout: 15 * time.Minute}
+	return frame.Command(15*time.Minute, reads...)
 }
 
 // ParseAptState reads the output of AptProbe.

@@ -40,7 +40,7 @@ func RelationsProbe(s packages.Simulation, options []string) transport.Command {
 		keep := slices.Concat([]string{"apt-get"}, packages.Simulate(options...), []string{"install"}, vital)
 		reads = append(reads, frame.Read{Name: "keep", Seconds: 240, Command: shellescape.QuoteCommand(keep)})
 	}
-	return transport.Command{Script: frame.Script(reads...), Timeout: 15 * time.Minute}
+	return frame.Command(15*time.Minute, reads...)
 }
 
 // ParseRelations reads the output of RelationsProbe.

@@ -57,7 +57,7 @@ cat /proc/version 2>/dev/null
 var stageReads = append(packages.Select("os", "files", "installed", "interrupted", "jobs"), kernelBuildRead)
 
 // StageProbe is the command whose output ParseStage takes. It runs neither apt nor Perl.
-var StageProbe = transport.Command{Script: frame.Script(stageReads...), Timeout: 2 * time.Minute}
+var StageProbe = frame.Command(2*time.Minute, stageReads...)
 
 // ParseStage reads the output of StageProbe.
 func ParseStage(result transport.Result) (Stage, error) {

@@ -17,7 +17,7 @@ func TestStoredStaging(t *testing.T) {
 		"/var/cache/pxrun-major/switched":      "libc6 2.36-9\n",
 		"/var/backups/pxrun-bookworm/lvm.conf": "devices {}\n",
 	})
-	answers, err := frame.Ask(t.Context(), host, transport.Command{Script: frame.Script(stagingReads...)})
+	answers, err := frame.Ask(t.Context(), host, frame.Command(0, stagingReads...))
 	require.NoError(t, err)
 	sources := Sources{Files: map[string]string{"/etc/apt/sources.list": "deb http://example.com trixie main\n"}}
 	require.Contains(t, strings.Fields(string(answers.Text("staging"))), sources.Digest())

@@ -27,7 +27,7 @@ var packageSurveyReads = append(packages.Select("files", "installed", "interrupt
 // Packages examines what would make apt fail on a node of 8, or succeed with a bad result.
 var Packages = Survey{
 	Subject: "packages",
-	Command: transport.Command{Script: frame.Script(packageSurveyReads...), Timeout: 5 * time.Minute},
+	Command: frame.Command(5*time.Minute, packageSurveyReads...),
 	Judge: func(stdout []byte) ([]Finding, error) {
 		answers, err := frame.Split(transport.Result{Stdout: stdout})
 		if err != nil {

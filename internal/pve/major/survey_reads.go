@@ -53,7 +53,7 @@ func (rs surveyReads) survey(subject string, judge func(nodeTexts) ([]Finding, e
 	for _, r := range rs {
 		limit += time.Duration(r.Seconds) * time.Second
 	}
-	return Survey{Subject: subject, Command: transport.Command{Script: frame.Script(rs...), Timeout: limit}, Judge: func(stdout []byte) ([]Finding, error) {
+	return Survey{Subject: subject, Command: frame.Command(limit, rs...), Judge: func(stdout []byte) ([]Finding, error) {
 		texts, err := rs.parse(transport.Result{Stdout: stdout})
 		if err != nil {
 			return nil, err

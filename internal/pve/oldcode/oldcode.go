@@ -37,7 +37,7 @@ units=$(printf '%s\n' "$groups" | sed -n 's|.*/\([^/]*\.service\).*|\1|p' | sort
 var Read = frame.Read{Name: "old_code", Seconds: 20, Command: "sh -c " + shellescape.Quote(script)}
 
 // Probe is Read as a command of its own.
-var Probe = transport.Command{Timeout: time.Minute, Script: frame.Script(Read)}
+var Probe = frame.Command(time.Minute, Read)
 
 // Process is a service or a VM with replaced code.
 type Process struct {

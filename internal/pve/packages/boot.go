@@ -105,7 +105,7 @@ func kernelReads() []frame.Read {
 
 // BootProbe is the one command whose output ReadBoot takes.
 func BootProbe() transport.Command {
-	return transport.Command{Script: frame.Script(BootReads()...), Timeout: 100 * time.Second}
+	return frame.Command(100*time.Second, BootReads()...)
 }
 
 // ReadBoot reads the output of BootProbe.

@@ -53,7 +53,7 @@ func (m *Memo) Used() Solutions {
 
 // seal ties a solution to its inputs and to this program, and shows any damage.
 func (m *Memo) seal(inputs string, s solution) string {
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %v", m.Version, probeScript(), inputs, s.Texts, s.Archives)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %v", m.Version, Probe().Script, inputs, s.Texts, s.Archives)))
 }
 
 // recall returns the solution of this plan or of the last one, if it can be trusted.
@@ -141,7 +141,7 @@ type memoized struct {
 	last *atomic.Pointer[recent]
 }
 
-func isProbe(c transport.Command) bool { return c.Script == probeScript() }
+func isProbe(c transport.Command) bool { return c.Script == Probe().Script }
 
 func mutates(c transport.Command) bool { return c.Mutates }
 
@@ -191,7 +191,7 @@ func (c memoized) Batch(ctx context.Context, cs []transport.Command) ([]transpor
 	solving.Go(func() { s, unsolved = m.solution(ctx, c.Conn, inputs) })
 	others := slices.Clone(cs)
 	for _, r := range aptReads() {
-		others[at].Script, _ = frame.Without(others[at].Script, r)
+		others[at], _ = frame.Without(others[at], r)
 	}
 	results, err := c.batchShared(ctx, m, others)
 	solving.Wait()
@@ -225,7 +225,8 @@ func (c memoized) batchInRun(
 	}
 	probe := stepwiseProbe{conn: c.Conn, last: cmp.Or(c.last.Load(), &recent{})}
 	cs = slices.Clone(cs)
-	cs[at].Script = probe.last.firstStep()
+	step := probe.last.firstStep()
+	cs[at].Script, cs[at].Reads = step.Script, step.Reads
 	results, batchErr := send(cs)
 	if len(results) <= at {
 		return results, batchErr

@@ -112,7 +112,7 @@ func (h aptRoot) plan(m *Memo, solverRuns int, why string) (next Solutions, seen
 	own, err := frame.Split(r)
 	require.NoError(h.t, err)
 	require.True(h.t, own.Has("audit"), "the other reads are made")
-	alone, err := h.Run(h.t.Context(), transport.Command{Script: frame.Script(append(solutionReads(), Select("uris")...)...)})
+	alone, err := h.Run(h.t.Context(), frame.Command(0, append(solutionReads(), Select("uris")...)...))
 	require.NoError(h.t, err)
 	h.solverRuns()
 	require.Equal(h.t, outlook(h.t, alone), outlook(h.t, r), why)

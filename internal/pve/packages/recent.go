@@ -29,13 +29,13 @@ type recent struct {
 	lacksFingerprint bool
 }
 
-// firstStep returns the script that is sent in place of Probe.
-func (last *recent) firstStep() string {
+// firstStep returns the command that is sent in place of Probe.
+func (last *recent) firstStep() transport.Command {
 	reads := slices.DeleteFunc(Reads(), func(r frame.Read) bool {
 		_, reusable := last.answers[r.Name]
 		return reusable || (needsSolver(r) && !last.lacksFingerprint)
 	})
-	return frame.Script(slices.Insert(reads, 0, fingerprintRead)...)
+	return frame.Command(Probe().Timeout, slices.Insert(reads, 0, fingerprintRead)...)
 }
 
 // stepwiseProbe collects the answers to one Probe.
@@ -80,7 +80,7 @@ func (p *stepwiseProbe) addReads(ctx context.Context, reads []frame.Read) error 
 }
 
 func (p *stepwiseProbe) askHost(ctx context.Context, reads ...frame.Read) (frame.Answers, error) {
-	result, err := p.conn.Run(ctx, transport.Command{Script: frame.Script(reads...), Timeout: Probe().Timeout})
+	result, err := p.conn.Run(ctx, frame.Command(Probe().Timeout, reads...))
 	if err != nil {
 		return frame.Answers{}, err
 	}

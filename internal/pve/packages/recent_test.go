@@ -40,7 +40,7 @@ func TestScenarioARunAsksAptAgainWhenItsInputsChange(t *testing.T) {
 		r, err := conn.Run(t.Context(), Probe())
 		require.NoError(t, err)
 		require.Equal(t, change.solverRuns, h.solverRuns(), change.why)
-		alone, err := h.Run(t.Context(), transport.Command{Script: frame.Script(aptReads()...)})
+		alone, err := h.Run(t.Context(), frame.Command(0, aptReads()...))
 		require.NoError(t, err)
 		h.solverRuns()
 		require.Equal(t, outlook(t, alone), outlook(t, r), change.why)

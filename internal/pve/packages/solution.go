@@ -64,8 +64,8 @@ var listing = frame.Read{Name: "simulation", Seconds: 240, Command: "apt-get -y 
 // solve works the upgrade out once, for both the simulation and the archives.
 func solve(ctx context.Context, conn transport.Conn, inputs string) (solution, error) {
 	s := solution{Texts: map[string]string{}}
-	reads := frame.Script(append(Select("policy", "origins", "held"), listing)...)
-	r, err := conn.Batch(ctx, []transport.Command{{Script: reads, Timeout: 7 * time.Minute}, inputsCommand})
+	reads := frame.Command(7*time.Minute, append(Select("policy", "origins", "held"), listing)...)
+	r, err := conn.Batch(ctx, []transport.Command{reads, inputsCommand})
 	if err != nil {
 		return s, err
 	}

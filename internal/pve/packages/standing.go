@@ -25,7 +25,7 @@ func standingReads() []frame.Read {
 
 // UpgradeBlockersProbe reads what can refuse every upgrade of a node. It does not start apt.
 func UpgradeBlockersProbe() transport.Command {
-	return transport.Command{Script: frame.Script(standingReads()...), Timeout: 3 * time.Minute}
+	return frame.Command(3*time.Minute, standingReads()...)
 }
 
 // ReadStanding reads the output of UpgradeBlockersProbe. The state serves only StandingObjections, SpaceForKernel and Unsubscribed.

@@ -179,11 +179,7 @@ func Reads() []frame.Read {
 }
 
 // Probe is the one command whose output Read takes.
-func Probe() transport.Command {
-	return transport.Command{Script: probeScript(), Timeout: 10 * time.Minute}
-}
-
-var probeScript = sync.OnceValue(func() string { return frame.Script(Reads()...) })
+var Probe = sync.OnceValue(func() transport.Command { return frame.Command(10*time.Minute, Reads()...) })
 
 // Read reads the output of Probe.
 func Read(result transport.Result) (State, error) {

@@ -12,7 +12,7 @@ import (
 // VersionsProbe reads only what a comparison of installed versions needs. It does not start apt.
 func VersionsProbe() transport.Command {
 	reads := append(Select("installed", "rejected", "rejected_shared"), selectionsRead)
-	return transport.Command{Script: frame.Script(reads...), Timeout: 3 * time.Minute}
+	return frame.Command(3*time.Minute, reads...)
 }
 
 // ReadVersions parses the output of VersionsProbe. It sets only Versions, Held and Boot.Rejected.

@@ -135,7 +135,7 @@ func reads() []frame.Read {
 
 // Probe reads the records and the packages. Read takes its output.
 func Probe() transport.Command {
-	return transport.Command{Script: frame.Script(reads()...), Timeout: 2 * time.Minute}
+	return frame.Command(2*time.Minute, reads()...)
 }
 
 // FullProbe also reads apt's marks, ZFS and Secure Boot, as PlanArchive's command and Plan need them.
@@ -144,7 +144,7 @@ func FullProbe() transport.Command {
 	const withoutLists = " -o Dir::State::Lists=/nonexistent -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache="
 	marks := frame.Read{Name: "auto", Seconds: 30, Command: "apt-mark showauto" + withoutLists}
 	all := slices.Concat(reads(), zfsReads, []frame.Read{marks, secureBootRead})
-	return transport.Command{Script: frame.Script(all...), Timeout: 5 * time.Minute}
+	return frame.Command(5*time.Minute, all...)
 }
 
 // Read takes the output of Probe or FullProbe.

@@ -30,8 +30,8 @@ type Node struct {
 // Read reads a node without starting apt.
 func Read(ctx context.Context, conn transport.Conn) (*Node, error) {
 	reads := packages.QuickBootReads()
-	script := frame.Script(append(reads, packages.Select("installed", "rejected_pins")...)...)
-	files, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
+	probe := frame.Command(2*time.Minute, append(reads, packages.Select("installed", "rejected_pins")...)...)
+	files, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the blocked versions: %w", err)
 	}

@@ -43,7 +43,7 @@ type Site struct {
 	frame.Unread
 }
 
-var probe = transport.Command{Timeout: probeTimeout + frame.GuestSeconds*time.Second, Script: frame.Script(
+var probe = frame.Command(probeTimeout+frame.GuestSeconds*time.Second,
 	frame.Read{Name: "time", Seconds: readSeconds, Command: "date +%s"},
 	frame.File("storages", "/etc/pve/storage.cfg"),
 	frame.Read{Name: "changed", Seconds: readSeconds, Command: "stat -c %Y /etc/pve/storage.cfg", Pmxcfs: true},
@@ -57,7 +57,7 @@ var probe = transport.Command{Timeout: probeTimeout + frame.GuestSeconds*time.Se
 		`-E '^ *(`+diskkey.All+`|vmstate)[0-9]*:'`,
 		"/etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf",
 	)},
-)}
+)
 
 // Probe is the command that Read runs: the same text each time.
 func Probe() transport.Command { return probe }
@@ -132,10 +132,10 @@ type Local struct {
 	frame.Unread
 }
 
-var local = transport.Command{Timeout: probeTimeout, Script: frame.Script(
+var local = frame.Command(probeTimeout,
 	frame.Read{Name: "syncs", Seconds: readSeconds, Command: "cat " + ReplicationState},
 	frame.Read{Name: "jobs", Seconds: readSeconds, Command: `sh -c 'for f in /var/lib/pve-manager/jobs/vzdump-*.json; do if [ -e "$f" ]; then echo "#$f"; cat "$f"; echo; fi; done'`},
-)}
+)
 
 // ReadLocal reads what a node alone knows, in one round trip.
 func ReadLocal(ctx context.Context, node string, conn transport.Conn) (*Local, error) {

@@ -72,6 +72,8 @@ type Command struct {
 	Keep int `json:"-"`
 	// Request, if set, is the API request that Argv stands for. A connection that can send it does not run Argv.
 	Request *Request `json:"-"`
+	// Reads, if set, lists the reads that Script makes. Only package frame sets and interprets it.
+	Reads any `json:"-"`
 }
 
 // ReceiptFile lists the commands that have succeeded. It is written only while the lease's file exists, and is removed with that file.

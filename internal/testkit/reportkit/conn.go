@@ -84,7 +84,7 @@ func joinLines(lines []string) []byte { return []byte(strings.Join(lines, "\n"))
 
 // Run implements transport.Conn.
 func (c conn) Run(_ context.Context, command transport.Command) (transport.Result, error) {
-	reads := frame.Commands(command.Script)
+	reads := frame.Commands(command)
 	if reads == nil {
 		a := c.answer(readings.QuestionOf(command))
 		if a.Error != "" {

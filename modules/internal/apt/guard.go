@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // changed are all packages that apt would touch, by name.
@@ -30,8 +29,8 @@ func (r Request) guard(ctx context.Context, t module.Target, host, gate string, 
 	if err != nil {
 		return err
 	}
-	script := frame.Script(append(packages.QuickBootReads(), packages.Select("held")...)...)
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: script, Timeout: 2 * time.Minute})
+	probe := frame.Command(2*time.Minute, append(packages.QuickBootReads(), packages.Select("held")...)...)
+	answers, err := frame.Ask(ctx, conn, probe)
 	if err != nil {
 		return fmt.Errorf("cannot inspect the kernels: %w", err)
 	}

@@ -69,7 +69,7 @@ func LoginOf(answers frame.Answers) *fw.Login {
 }
 
 func probe() transport.Command {
-	return transport.Command{Script: frame.Script(LoginRead(), FilesRead(ClusterFile+" "+NodeFile("*")+" "+Settings))}
+	return frame.Command(0, LoginRead(), FilesRead(ClusterFile+" "+NodeFile("*")+" "+Settings))
 }
 
 // Probes are the reads that a Gate makes on some hosts; without hosts, on the cluster's first node.

@@ -27,14 +27,14 @@ type Baseline struct {
 	unfinished major.Unfinished
 }
 
-// BaselineScript prints what ParseBaseline reads.
-var BaselineScript = frame.Unbuffered(slices.Concat(
+// BaselineReads are the reads whose answers ParseBaseline takes.
+var BaselineReads = slices.Concat(
 	systemReads(),
 	health.LocalReads(),
 	[]frame.Read{inactiveStoragesRead(), clearedRead},
 	slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name != "links" }),
 	[]frame.Read{{Name: "osds", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do if [ -d "$d" ]; then exec ceph osd dump -f json 2>/dev/null; fi; done'`}},
-)...)
+)
 
 // The IDs of systemd's messages that a unit has failed, and that it has started.
 const (
@@ -47,13 +47,13 @@ var clearedRead = frame.Read{Name: "cleared", Seconds: 3, Command: `sh -c '` +
 	`log() { journalctl -q --no-pager -b 0 -o cat "$@" ` + unitFailedID + ` 2>/dev/null | sed -n "s/: Failed with result .*//p"; }; ` +
 	`log | sort -u | while read -r unit; do log -n 1 "UNIT=$unit" ` + unitStartedID + `; done'`}
 
-// PreviewProbe is the cheap part of BaselineScript, for plans.
+// PreviewProbe is the cheap part of BaselineReads, for plans.
 var PreviewProbe = probe(slices.DeleteFunc(systemReads(), func(r frame.Read) bool { return r == major.UnfinishedRead }))
 
 // optionalServices are those without which a node still votes and runs guests. Whether HA needs its daemons is for the gate HA.
 var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux"}
 
-// ParseBaseline reads the answers to BaselineScript or PreviewProbe.
+// ParseBaseline reads the answers to BaselineReads or PreviewProbe.
 func ParseBaseline(answers frame.Answers) Baseline {
 	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"))}}
 	_, b.items[WellNetwork], _ = interfacesOf(answers.Text("well_network"))

@@ -18,7 +18,7 @@ func TestTheBaselineHasClearedFailuresButNoRepairedOnes(t *testing.T) {
 		m.LogResult("repaired.service", "exit-code")
 		m.LogStarted("repaired.service", "")
 		var out bytes.Buffer
-		m.Shell(t.Context(), BaselineScript, machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
+		m.Shell(t.Context(), frame.Unbuffered(BaselineReads...), machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
 		before := ParseBaseline(frame.Stored(frame.Answer{Text: out.Bytes()}))
 		require.Equal(t, []string{"cleared.service"}, before.items[WellUnits])
 	})

@@ -17,7 +17,8 @@ func TestABaselineThatIsCutOffKeepsItsEarlierReads(t *testing.T) {
 		defer m.Close()
 		const hungCeph = `mkdir -p /var/lib/ceph/osd/ceph-0; printf '#!/bin/sh\nsleep 1000\n' >/usr/bin/ceph; chmod +x /usr/bin/ceph; `
 		var out bytes.Buffer
-		m.Shell(t.Context(), hungCeph+"timeout 3 sh -c "+shellescape.Quote(BaselineScript), machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
+		script := hungCeph + "timeout 3 sh -c " + shellescape.Quote(frame.Unbuffered(BaselineReads...))
+		m.Shell(t.Context(), script, machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
 		answers := frame.Stored(frame.Answer{Text: out.Bytes()})
 		require.False(t, answers.Has("osds"))
 		require.True(t, answers.Has("well_failed"))

@@ -43,7 +43,7 @@ func TestTheBaselineAsksPvesmUnlessAllStoragesWereJustActive(t *testing.T) {
 				require.NoError(t, m.FS.WriteFile("/usr/bin/pvesm", []byte("#!/bin/sh\necho nas nfs inactive 0 0 0 0%\n"), 0o755))
 
 				var out bytes.Buffer
-				m.Shell(t.Context(), BaselineScript, machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
+				m.Shell(t.Context(), frame.Unbuffered(BaselineReads...), machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
 				before := ParseBaseline(frame.Stored(frame.Answer{Text: out.Bytes()}))
 				require.Equal(t, c.asks, before.had(WellStorages, "nas"))
 			})

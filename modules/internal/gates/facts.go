@@ -93,7 +93,7 @@ var (
 )
 
 func probe(reads ...[]frame.Read) transport.Command {
-	return transport.Command{Script: frame.Script(slices.Concat(reads...)...), Timeout: probeTimeout}
+	return frame.Command(probeTimeout, slices.Concat(reads...)...)
 }
 
 // witnesses are how many of the others are asked for what all have alike.

@@ -23,10 +23,10 @@ var lossTimes = lazy.Compile(`totem\.(?:token|consensus) \(u32\) = (\d+)`)
 
 // FencingProbe is what Fencing reads on every cluster.
 func FencingProbe() transport.Command {
-	return transport.Command{Timeout: 30 * time.Second, Script: frame.Script(
+	return frame.Command(30*time.Second,
 		frame.Read{Name: "totem", Seconds: 10, Command: "corosync-cmapctl runtime.config.totem"},
 		frame.Read{Name: "quorum", Seconds: 10, Command: "corosync-quorumtool -siH"},
-	)}
+	)
 }
 
 // Fencing is for plans. It refuses a change that may cut a node off from corosync, if the HA watchdog could fire before the

@@ -62,7 +62,7 @@ func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort)
 	for _, osd := range osds {
 		reads = append(reads, frame.Read{Name: "osd_" + osd.String(), Seconds: 2, Command: fmt.Sprintf("nc -z -w 1 %s %d", osd.Addr(), osd.Port())})
 	}
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
+	answers, err := frame.Ask(ctx, conn, frame.Command(30*time.Second, reads...))
 	if err != nil {
 		return health{}, err
 	}

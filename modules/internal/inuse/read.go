@@ -67,7 +67,7 @@ func read(ctx context.Context, t module.Target, host, name string, reads []frame
 		return nil, err
 	}
 	var h *Host
-	answers, err := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: 2 * time.Minute})
+	answers, err := frame.Ask(ctx, conn, frame.Command(2*time.Minute, reads...))
 	if err == nil {
 		h, err = parse(answers)
 	}

@@ -54,7 +54,7 @@ func (g *Guard) factsProbe() transport.Command {
 	read := func(name, command string) frame.Read {
 		return frame.Read{Name: name, Seconds: 10, Command: command, Pmxcfs: strings.Contains(command, "/etc/pve/")}
 	}
-	return transport.Command{Timeout: 45 * time.Second, Script: frame.Script(
+	return frame.Command(45*time.Second,
 		read("uid", "id -u"),
 		read("systemd", "test -d /run/systemd/system"),
 		read("socket", "systemctl is-active ssh.socket"),
@@ -66,7 +66,7 @@ func (g *Guard) factsProbe() transport.Command {
 		read("links", "sh -c "+shellescape.Quote(interfaces.LinksScript)),
 		read("members", "cat /etc/pve/.members"),
 		read("datacenter", "cat /etc/pve/datacenter.cfg"),
-	)}
+	)
 }
 
 // decisiveReads are those of factsProbe whose time-out would look like a "no" or an empty list.

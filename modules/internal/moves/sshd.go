@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
@@ -72,7 +71,7 @@ func askSSHD(ctx context.Context, t module.Target, node string, from []string) *
 		return nil //nolint:nilerr // a refusal is the result here, not a failure
 	}
 	read := sshd.MigrationRead(from...)
-	answers, _ := frame.Ask(ctx, conn, transport.Command{Script: frame.Script(read), Timeout: time.Minute})
+	answers, _ := frame.Ask(ctx, conn, frame.Command(time.Minute, read))
 	why, look := sshd.AgainstMigration(string(answers.Text(read.Name)))
 	if why == "" {
 		return nil

@@ -74,7 +74,7 @@ func otherLines(ctx context.Context, n existing.Node, first bool) (notes []strin
 			reads = append(reads, frame.Read{Name: f.path, Seconds: 10, Command: "cat " + f.path, Pmxcfs: shared})
 		}
 	}
-	answers, err := frame.Ask(ctx, n.Conn, transport.Command{Script: frame.Script(reads...), Timeout: 30 * time.Second})
+	answers, err := frame.Ask(ctx, n.Conn, frame.Command(30*time.Second, reads...))
 	if err != nil {
 		return []string{fmt.Sprintf("reading the files of %s failed, so this list of omitted settings may be incomplete: %v", n.Name, err)}
 	}
@@ -117,7 +117,7 @@ func readRest(ctx context.Context, conn transport.Conn) (frame.Answers, error) {
 		reads = append(reads, frame.Read{Name: name, Seconds: 10, Command: "cat /etc/pve/" + name, Pmxcfs: true})
 	}
 	const limit = (30 + frame.GuestSeconds) * time.Second
-	return frame.Ask(ctx, conn, transport.Command{Script: frame.Script(reads...), Timeout: limit})
+	return frame.Ask(ctx, conn, frame.Command(limit, reads...))
 }
 
 // rest notes the configuration that no task stands for.
