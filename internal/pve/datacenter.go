@@ -154,7 +154,7 @@ func MergeDatacenter(have Datacenter, scalars map[string]string, parts map[strin
 }
 
 var datacenterProbe = frame.Command(30*time.Second,
-	frame.Read{Name: "datacenter", Seconds: readSeconds, Command: "cat /etc/pve/datacenter.cfg", Pmxcfs: true},
+	DatacenterFile.Read("datacenter"),
 )
 
 // ProbeDatacenter is the command that ReadDatacenter runs: the same text each time.

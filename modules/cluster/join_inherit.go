@@ -39,9 +39,9 @@ func shellRead(name, script string) frame.Read {
 
 // inheritanceProbe reads what a joining node takes over from the cluster, and what it has for that.
 var inheritanceProbe = frame.Command(90*time.Second,
-	frame.File("storages", "/etc/pve/storage.cfg"),
+	pve.StorageFile.Read("storages"),
 	storage.KeysRead,
-	frame.File("ceph_conf", "/etc/pve/ceph.conf"),
+	pve.CephFile.Read("ceph_conf"),
 	frame.Read{Name: "drives", Seconds: 10, Command: "sh -c " + shellescape.Quote(absentDrives), Pmxcfs: true},
 	shellRead("daemons", cephDaemons),
 	shellRead("zfs", unlessMember+"command -v zfs >/dev/null || exit 0\nzfs list -H -t filesystem -o name"),

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -20,7 +21,7 @@ import (
 )
 
 var failoverProbe = frame.Command(2*frame.GuestSeconds*time.Second, append(guest.FailoverReads(),
-	frame.File("storages", "/etc/pve/storage.cfg"),
+	pve.StorageFile.Read("storages"),
 	frame.Read{
 		Name: "guest_hardware", Seconds: frame.GuestSeconds, Pmxcfs: true,
 		Command: "sh -c " + shellescape.Quote(guest.HardwareScript+"; [ $? -le 2 ]"),

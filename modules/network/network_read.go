@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -31,7 +32,7 @@ func networkProbe() transport.Command {
 		frame.Read{Name: "links", Seconds: 10, Command: "sh -c '" + interfaces.LinksScript + "'"},
 		frame.Read{Name: hostsPath, Seconds: 10, Command: "cat " + hostsPath},
 		frame.Read{Name: "ifreload", Seconds: 10, Command: "sh -c 'command -v ifreload'"},
-		frame.Read{Name: "ceph", Seconds: 10, Command: "cat /etc/pve/ceph.conf", Pmxcfs: true},
+		pve.CephFile.Read("ceph"),
 	)
 }
 

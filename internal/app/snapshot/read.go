@@ -41,9 +41,9 @@ var files = map[string]string{
 // the node.
 var sharedProbe = func() transport.Command {
 	reads := []frame.Read{
-		{Name: "members", Seconds: fileSeconds, Command: "cat /etc/pve/.members", Pmxcfs: true},
-		{Name: "manager", Seconds: fileSeconds, Command: "cat /etc/pve/ha/manager_status", Pmxcfs: true},
-		{Name: "rrd", Seconds: fileSeconds, Command: "cat /etc/pve/.rrd", Pmxcfs: true},
+		pve.MembersFile.Read("members"),
+		pve.HAManagerFile.Read("manager"),
+		pve.RRDFile.Read("rrd"),
 		{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: guest.ConfigsCommand(guestKeys)},
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -54,9 +55,9 @@ const (
 // interpreter, so all are asked at once: each stands in a pipe behind the one before it, keeps its own answer until it has passed
 // that one's on, and the answers come in order without a file. An answer is one line; its status stands beside its name.
 var clusterProbe = frame.Command(clusterTimeout,
-	frame.Read{Name: "conf", Seconds: readSeconds, Command: "cat /etc/pve/ceph.conf", Pmxcfs: true},
+	pve.CephFile.Read("conf"),
 	frame.Read{Name: "keyring", Seconds: readSeconds, Command: ifPresent("ls", "/etc/pve/priv/ceph.client.admin.keyring"), Pmxcfs: true},
-	frame.Read{Name: "storages", Seconds: readSeconds, Command: "cat /etc/pve/storage.cfg", Pmxcfs: true},
+	pve.StorageFile.Read("storages"),
 	frame.Read{Name: "firewall", Seconds: readSeconds, Command: ifPresent(`grep -isE "^ *enable: *[1-9]"`, "/etc/pve/firewall/cluster.fw"), Pmxcfs: true},
 	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c '` + IfAble + askStore + askAtOnce + `
 : | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls |

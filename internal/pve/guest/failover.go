@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -24,7 +25,7 @@ grep -aHsE '^\[|^(lock|lxc\.mount\.entry|` +
 
 // FailoverReads are what ParseFailover needs besides storage.cfg and HardwareScript.
 func FailoverReads() []frame.Read {
-	return []frame.Read{frame.File("replication", "/etc/pve/replication.cfg"), mappingsRead}
+	return []frame.Read{pve.ReplicationFile.Read("replication"), mappingsRead}
 }
 
 // Failover holds what decides whether a guest can start on another node after its own has failed.

@@ -33,11 +33,11 @@ const (
 
 // reads are beside those of the HA manager, which bring the resources, the manager's status, .vmlist and .rrd.
 var reads = append(ha.Reads(),
-	frame.File("members", "/etc/pve/.members"),
-	frame.File("storages", "/etc/pve/storage.cfg"),
-	frame.File("datacenter", "/etc/pve/datacenter.cfg"),
-	frame.File("replication", "/etc/pve/replication.cfg"),
-	frame.File("users", "/etc/pve/user.cfg"),
+	pve.MembersFile.Read("members"),
+	pve.StorageFile.Read("storages"),
+	pve.DatacenterFile.Read("datacenter"),
+	pve.ReplicationFile.Read("replication"),
+	pve.UsersFile.Read("users"),
 	mappingsRead,
 	frame.Read{Name: "policy_owners", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c '" + PolicyOwnersScript + "'"},
 	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand(cloudAddressKeys)},

@@ -48,13 +48,13 @@ var reads = []frame.Read{
 	frame.Read{Name: "ha_time", Seconds: readSeconds, Command: "date +%s"},
 	frame.Read{Name: "ha_quorate", Seconds: readSeconds, Command: "stat -c %a /etc/pve/local", Pmxcfs: true},
 	frame.File("ha_resources", "/etc/pve/ha/resources.cfg"),
-	frame.File("ha_groups", "/etc/pve/ha/groups.cfg"),
-	frame.File("ha_rules", "/etc/pve/ha/rules.cfg"),
-	frame.File("ha_manager", "/etc/pve/ha/manager_status"),
+	pve.HAGroupsFile.Read("ha_groups"),
+	pve.HARulesFile.Read("ha_rules"),
+	pve.HAManagerFile.Read("ha_manager"),
 	frame.File("ha_commands", "/etc/pve/ha/crm_commands"),
 	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: lrmCommand},
-	frame.File("ha_guests", "/etc/pve/.vmlist"),
-	frame.File("ha_rrd", "/etc/pve/.rrd"),
+	pve.GuestsFile.Read("ha_guests"),
+	pve.RRDFile.Read("ha_rrd"),
 }
 
 // Reads are the reads whose answers Of understands, for scripts that read more.

@@ -23,7 +23,7 @@ var (
 	backupLogsRead = read("u_backups", `sh -c '[ -d /var/log/vzdump ] || exit 0; cd /var/log/vzdump || exit 2; set -- *-*.log; [ -e "$1" ] || exit 0; `+
 		`stat -c "%n:%Y" -- "$@" || exit 2; exec grep -aHoE "INFO: Finished Backup of VM|ERROR: Backup of VM" -- "$@"'`)
 	backupJobReads = []frame.Read{
-		read("u_jobs", `cat /etc/pve/jobs.cfg`),
+		pve.JobsFile.Read("u_jobs"),
 		read("u_cron", `cat /etc/pve/vzdump.cron`),
 		read("u_pools", `grep ^pool: /etc/pve/user.cfg`),
 	}

@@ -57,7 +57,7 @@ var nodeReads = []frame.Read{
 
 // sharedReads are what every quorate node has alike. They are asked of two nodes, so that one may be away.
 var sharedReads = []frame.Read{
-	read("h_rrd", `cat /etc/pve/.rrd`),
+	pve.RRDFile.Read("h_rrd"),
 	StorageConfigRead,
 	read("h_storage_time", `stat -c %Y /etc/pve/storage.cfg`),
 	guestsRead,

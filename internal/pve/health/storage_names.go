@@ -11,7 +11,7 @@ import (
 )
 
 // StorageConfigRead lets Local name a share as its storage, wherever it is mounted.
-var StorageConfigRead = read("h_storage", `cat /etc/pve/storage.cfg`)
+var StorageConfigRead = pve.StorageFile.Read("h_storage")
 
 // shareProblem names a share as its storage, or else by its mount point.
 func (l Local) shareProblem(at string) checks.Problem {
