@@ -23,6 +23,7 @@ linters:
     - nilerr
     - nilnesserr
     - noctx
+    - nolintlint
     - staticcheck
     - testifylint
     - unused

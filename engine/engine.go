@@ -57,7 +57,7 @@ func New(cfg Config) *Engine {
 	}
 	if cfg.Past != nil {
 		e.terms, e.rollbacks.history = cfg.Past.Terms.Clone(), cfg.Past.Rollback
-		e.questions.Store(int32(e.terms.Questions)) //nolint:gosec // one for each host at most
+		e.questions.Store(int32(e.terms.Questions))
 	}
 	e.links = &links{e: e, byHost: map[string]*link{}, dials: make(chan struct{}, cfg.Dials)}
 	return e

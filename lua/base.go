@@ -207,7 +207,7 @@ func (s *session) openMath(shared []entry) *lua.LTable {
 		return 1
 	}
 	seed := func(l *lua.LState) int {
-		s.seedRandom(l, uint64(checkInt(l, 1))) //nolint:gosec // any number will do
+		s.seedRandom(l, uint64(checkInt(l, 1)))
 		return 0
 	}
 	return s.functions(shared, map[string]lua.LGFunction{"random": random, "randomseed": seed})

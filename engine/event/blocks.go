@@ -17,4 +17,4 @@ func (e Event) sequenceCount() int {
 	return 1
 }
 
-func (e Event) lastSeq() uint64 { return e.Seq + uint64(e.sequenceCount()) - 1 } //nolint:gosec // count is positive
+func (e Event) lastSeq() uint64 { return e.Seq + uint64(e.sequenceCount()) - 1 }

@@ -105,11 +105,11 @@ func checkDirectories(node *cluster.Node, entries []string) error {
 	for _, entry := range entries {
 		p := entryProperties(entry)
 		if seen[p["node"]] {
-			return fmt.Errorf("Node '%s' is specified 2 times.", p["node"]) //nolint:revive,staticcheck // Proxmox's words
+			return fmt.Errorf("Node '%s' is specified 2 times.", p["node"]) // Proxmox's words
 		}
 		seen[p["node"]] = true
 		if info, err := node.Machine().FS.Stat(p["path"]); p["node"] == node.Name() && (err != nil || !info.Mode.IsDir()) {
-			return fmt.Errorf("Path %s does not exist", p["path"]) //nolint:staticcheck // Proxmox's words
+			return fmt.Errorf("Path %s does not exist", p["path"]) // Proxmox's words
 		}
 	}
 	return nil

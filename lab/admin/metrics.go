@@ -86,7 +86,7 @@ func testMetricServer(node *cluster.Node, s pvetool.Section) error {
 	disable, set := v["disable"]
 	switch enabled := !set || disable == "0"; {
 	case s.Type == "opentelemetry": // tested even if it is disabled
-		return fmt.Errorf("Connection test failed: 500 Can't connect to %s:%s (Connection refused)", v["server"], v["port"]) //nolint:staticcheck // Proxmox's words
+		return fmt.Errorf("Connection test failed: 500 Can't connect to %s:%s (Connection refused)", v["server"], v["port"]) // Proxmox's words
 	case enabled && v["proto"] == "tcp":
 		return fmt.Errorf("couldn't create carbon socket [%s]:%s - Connection refused", v["server"], v["port"])
 	case enabled && strings.HasPrefix(v["influxdbproto"], "http"):

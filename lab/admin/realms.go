@@ -56,7 +56,7 @@ func realms(node *cluster.Node) pvetool.Collection {
 				}
 			}
 			if r.Options.Is("check-connection") && !answers(node, e.New.Values["server1"]) {
-				return errors.New("Connection refused") //nolint:staticcheck // Proxmox's words
+				return errors.New("Connection refused") // Proxmox's words
 			}
 			return nil
 		},

@@ -135,7 +135,7 @@ func (m *Model) node(name string) (*Node, error) {
 	if n := m.nodes[name]; n != nil {
 		return n, nil
 	}
-	return nil, fmt.Errorf("Ceph has a daemon on %q, which is not a node of the lab", name) //nolint:staticcheck // a name
+	return nil, fmt.Errorf("Ceph has a daemon on %q, which is not a node of the lab", name)
 }
 
 // formMons writes the files of the cluster and starts its monitors.

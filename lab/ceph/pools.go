@@ -186,7 +186,7 @@ func (c *Cluster) setUnconfirmed(name, key, value string) error {
 	p := c.pool(name)
 	toOneCopy := p != nil && key == "size" && value == "1" && p.size != 1
 	if toOneCopy {
-		return errors.New("EPERM: configuring pool size as 1 is disabled by default.") //nolint:revive,staticcheck // Ceph's words
+		return errors.New("EPERM: configuring pool size as 1 is disabled by default.") // Ceph's words
 	}
 	secondUse := p != nil && key == "application" && p.app != "" && p.app != value
 	if secondUse {

@@ -108,7 +108,7 @@ func (n node) register(ctx context.Context, r pvetool.Request) (any, error) {
 			err = errors.New("urn:ietf:params:acme:error:externalAccountRequired")
 		}
 		if err != nil {
-			return fmt.Errorf("Registration failed: %w", err) //nolint:staticcheck // Proxmox's words
+			return fmt.Errorf("Registration failed: %w", err) // Proxmox's words
 		}
 		return a.save(v, name, given["contact"])
 	})

@@ -24,7 +24,7 @@ type authority struct {
 func authorityAt(directory string) (authority, error) {
 	u, err := url.Parse(directory)
 	if err != nil || u.Scheme != "https" || strings.HasSuffix(u.Hostname(), ".invalid") {
-		return authority{}, fmt.Errorf("Error: GET to %s\nCan't connect (Name or service not known)", directory) //nolint:staticcheck // Proxmox's words
+		return authority{}, fmt.Errorf("Error: GET to %s\nCan't connect (Name or service not known)", directory) // Proxmox's words
 	}
 	switch host, terms := u.Hostname(), "https://"+u.Host+"/terms"; {
 	case strings.HasSuffix(host, ".letsencrypt.org"):

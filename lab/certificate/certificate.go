@@ -75,7 +75,6 @@ func (n node) upload(ctx context.Context, r pvetool.Request) (any, error) {
 	return pvetool.Object{"filename": "pveproxy-ssl.pem"}, n.restartIfAsked(ctx, r)
 }
 
-//nolint:revive,staticcheck // Proxmox's words
 func (n node) store(v *vfs.View, chain, key []byte, force bool) error {
 	if !force && read(v, n.file("pveproxy-ssl.pem")) != nil {
 		return errors.New("Custom certificate file exists but force flag is not set.")

@@ -47,14 +47,13 @@ func domainsOf(v *vfs.View, config map[string]string) (map[string]*pvetool.Secti
 		}
 		i := slices.IndexFunc(known, func(s pvetool.Section) bool { return s.ID == id })
 		if i < 0 {
-			return nil, fmt.Errorf("plugin '%s' for domain '%s' not found!", id, name) //nolint:revive,staticcheck // Proxmox's words
+			return nil, fmt.Errorf("plugin '%s' for domain '%s' not found!", id, name) // Proxmox's words
 		}
 		domains[name] = &known[i]
 	}
 	return domains, err
 }
 
-//nolint:revive,staticcheck // Proxmox's words
 func (n node) order(ctx context.Context, r pvetool.Request) (any, error) {
 	v := r.Proc.View()
 	if !r.Options.Is("force") && read(v, n.file("pveproxy-ssl.pem")) != nil {
@@ -102,7 +101,7 @@ func (n node) validate(ctx context.Context, name string, plugin *pvetool.Section
 	if plugin != nil {
 		seconds, _ = strconv.Atoi(cmp.Or(plugin.Values["validation-delay"], "30")) // checked when it was set
 	} else if n.Machine().Listening(80) {
-		return errors.New("Failed to initialize HTTP daemon") //nolint:staticcheck // Proxmox's words
+		return errors.New("Failed to initialize HTTP daemon") // Proxmox's words
 	}
 	if err := n.Machine().Sleep(ctx, time.Duration(seconds+5)*time.Second); err != nil {
 		return err

@@ -118,7 +118,7 @@ func (d *Disks) CreateVolume(deviceName, group, name string, size int64, tags ma
 	err := d.change(func() error {
 		b, _ := d.find(deviceName)
 		if b == nil {
-			return fmt.Errorf("Device /dev/%s not found.", deviceName) //nolint:revive,staticcheck // LVM's words
+			return fmt.Errorf("Device /dev/%s not found.", deviceName) // LVM's words
 		}
 		if b.group == "" {
 			if err := d.createGroup(group, b); err != nil {

@@ -247,7 +247,7 @@ func (d *Disks) vgcreate(_ context.Context, p *machine.Proc) int {
 		if b, _ := d.find(name); b != nil {
 			return d.createGroup(rest[0], b)
 		}
-		return fmt.Errorf("No device found for %s.", rest[1]) //nolint:revive,staticcheck // LVM's words
+		return fmt.Errorf("No device found for %s.", rest[1]) // LVM's words
 	})
 	if err != nil {
 		return complain(p, "%v", err)

@@ -55,7 +55,7 @@ func (h *Host) agentAnswers(id int, conf *Config) error {
 	h.w.mu.Unlock()
 	switch {
 	case !agentEnabled(conf.Values["agent"]):
-		return errors.New("No QEMU guest agent configured") //nolint:revive,staticcheck // Proxmox's words
+		return errors.New("No QEMU guest agent configured") // Proxmox's words
 	case !h.runs(id):
 		return fmt.Errorf("VM %d is not running", id)
 	case silent, h.w.inside(id) == nil && (fromSpec || h.w.isBlank(id) || !h.booted(id)):

@@ -102,6 +102,5 @@ func (a *actor) readStopped(ctx context.Context, k *kind, id int, read func() er
 	return read()
 }
 
-//nolint:revive,staticcheck // Proxmox's words
 var errStopOfService = errors.New("Cannot execute a backup with stop mode on a HA managed and enabled Service. " +
 	"Use snapshot mode or disable the Service.")

@@ -54,9 +54,9 @@ func (c *call) destroyable() (*Config, error) {
 	case c.k == ct && locked(ct, conf) != nil:
 		return nil, locked(ct, conf)
 	case !c.o.Is("purge") && c.fileMatches("/etc/pve/ha/resources.cfg", c.resourcePattern()):
-		return nil, fmt.Errorf("unable to remove %s %d - used in HA resources and purge parameter not set.", c.k.noun, c.id) //nolint:revive,staticcheck // Proxmox's words
+		return nil, fmt.Errorf("unable to remove %s %d - used in HA resources and purge parameter not set.", c.k.noun, c.id) // Proxmox's words
 	case !c.o.Is("purge") && c.fileMatches("/etc/pve/replication.cfg", c.replicationPattern()):
-		return nil, fmt.Errorf("There is a replication job for guest '%d' - Please remove that first.", c.id) //nolint:revive,staticcheck // Proxmox's words
+		return nil, fmt.Errorf("There is a replication job for guest '%d' - Please remove that first.", c.id) // Proxmox's words
 	case c.runs(c.id) && c.k == vm:
 		return nil, &statusError{fmt.Sprintf("VM %d is running - destroy failed", c.id), 25}
 	case c.runs(c.id) && !c.o.Is("force"):

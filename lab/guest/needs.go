@@ -49,7 +49,7 @@ func (a *actor) provides(k *kind, id int, c *Config, incoming bool) error {
 		return errors.New("NUMA needs to be enabled for memory hotplug")
 	}
 	if k == vm && c.Values["amd-sev"] != "" {
-		return errors.New("Your CPU does not support AMD SEV.") //nolint:revive,staticcheck // Proxmox's words
+		return errors.New("Your CPU does not support AMD SEV.") // Proxmox's words
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.Values)) {
 		for value := range strings.SplitSeq(c.Values[key], "\n") {

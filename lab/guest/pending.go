@@ -104,7 +104,7 @@ func (e *editor) settle(ctx context.Context, c *call, selected func(key string) 
 // plugCard says why a running guest does not take a network card. Only a system in a VM lets go of the old one.
 func (e *editor) plugCard(key, old, value string) error {
 	if e.k == vm && old != "" && !sameCard(old, value) && e.w.isBlank(e.id) {
-		return fmt.Errorf("error on hot-unplugging device '%s' - still busy in guest?", key) //nolint:revive,staticcheck // Proxmox's words
+		return fmt.Errorf("error on hot-unplugging device '%s' - still busy in guest?", key) // Proxmox's words
 	}
 	if bridge := pvecfg.Properties(value)["bridge"]; bridge != "" && !e.hasBridge(bridge) {
 		return fmt.Errorf("bridge '%s' does not exist", bridge)

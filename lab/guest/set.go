@@ -81,7 +81,7 @@ func (c *call) update() (*update, error) {
 func (u *update) check(conf *Config) error {
 	if digest := u.o.Values["digest"]; digest != "" && digest != conf.digest() {
 		if u.k == ct {
-			return errors.New("detected modified configuration - file changed by other user? Try again.") //nolint:revive,staticcheck // Proxmox's words
+			return errors.New("detected modified configuration - file changed by other user? Try again.") // Proxmox's words
 		}
 		return errors.New("checksum mismatch (file change by other user?)")
 	}

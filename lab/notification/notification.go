@@ -203,7 +203,7 @@ func test(node *cluster.Node, r pvetool.Request) error {
 		server = u.Hostname()
 	}
 	if m := node.World().Find(server); strings.HasSuffix(server, ".invalid") || m != nil && !m.Up() {
-		return fmt.Errorf("Could not test target: could not notify via endpoint(s): %s: no answer", s.ID) //nolint:staticcheck // Proxmox's words
+		return fmt.Errorf("Could not test target: could not notify via endpoint(s): %s: no answer", s.ID) // Proxmox's words
 	}
 	node.Machine().Log(machine.Entry{Ident: "pvedaemon", Priority: 6, Text: "notified via target `" + s.ID + "`"})
 	return nil

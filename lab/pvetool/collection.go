@@ -163,7 +163,7 @@ func (c Collection) update(old Section, given Options) (Section, error) {
 		case option.Fixed:
 			return s, fmt.Errorf("unable to delete fixed option '%s'", name)
 		case set:
-			return s, fmt.Errorf("cannot set and delete property '%s' at the same time!", name) //nolint:revive,staticcheck // Proxmox's words
+			return s, fmt.Errorf("cannot set and delete property '%s' at the same time!", name) // Proxmox's words
 		}
 		delete(s.Values, name)
 	}

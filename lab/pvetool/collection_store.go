@@ -24,7 +24,7 @@ type ClusterFS struct {
 }
 
 // ErrModified refuses a write with an outdated digest.
-var ErrModified = errors.New("detected modified configuration - file changed by other user? Try again.") //nolint:revive,staticcheck // Proxmox's words
+var ErrModified = errors.New("detected modified configuration - file changed by other user? Try again.") // Proxmox's words
 
 // Digest is the digest of a config file.
 func Digest(text string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(text))) } //nolint:gosec // as above

@@ -248,7 +248,7 @@ func pendingValues(was, now map[string]string) pvetool.Object {
 func checkVNet(_ context.Context, r pvetool.Request, e *pvetool.Edit) error {
 	zones, err := configured(r.Proc.View(), "zones")
 	if err == nil && e.Verb != "delete" && zones[e.New.Values["zone"]] == nil {
-		return errors.New("cannot lookup undefined type!") //nolint:revive,staticcheck // Proxmox's words
+		return errors.New("cannot lookup undefined type!") // Proxmox's words
 	}
 	return err
 }

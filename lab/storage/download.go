@@ -118,7 +118,7 @@ func (n *Node) startDownload(ctx context.Context, r pvetool.Request, kind string
 	name = unsafeInName.ReplaceAllString(path.Base(name), "_")
 	switch {
 	case s.Values["path"] == "":
-		return nil, fmt.Errorf("can't upload to storage type '%s', not a file based storage!", s.Type) //nolint:revive,staticcheck // Proxmox's words
+		return nil, fmt.Errorf("can't upload to storage type '%s', not a file based storage!", s.Type) // Proxmox's words
 	case !pvecfg.Holds(s, content):
 		return nil, fmt.Errorf("storage '%s' is not configured for content-type '%s'", s.ID, content)
 	case !n.named(content, name) || strings.HasSuffix(name, ".ovf"):

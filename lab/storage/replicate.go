@@ -348,7 +348,6 @@ func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 			sparse: s.Values["sparse"] == "1", snapshot: snapshot,
 		}
 		if !n.send(sent, target) {
-			//nolint:staticcheck,revive // Proxmox's words
 			return fmt.Errorf("No common base snapshot on volume(s) %s:%s", d.storage, d.name)
 		}
 	}

@@ -42,7 +42,7 @@ func inspect(path string) (secretFile, error) {
 	case info.Size() > 4096:
 		return secretFile{}, fmt.Errorf("%s is too large to be a secret file", path)
 	}
-	text, err := os.ReadFile(path) //nolint:gosec // the task names it
+	text, err := os.ReadFile(path)
 	return secretFile{secret.New(strings.TrimSpace(string(text))), info.Mode().Perm()}, err
 }
 

@@ -116,7 +116,7 @@ func (o *imageOrigin) readSource(t module.Target, f imageFile) error {
 	if err != nil {
 		return err
 	}
-	defer file.Close() //nolint:errcheck // only read
+	defer file.Close()
 	sum := sha256.New()
 	if _, err := io.Copy(sum, file); err != nil {
 		return err

@@ -172,7 +172,7 @@ func (a fileArgs) check(ctx context.Context, t module.Target, want content) erro
 	if err != nil {
 		return err
 	}
-	defer from.Close() //nolint:errcheck // only read
+	defer from.Close()
 	text, err := io.ReadAll(from)
 	if err != nil {
 		return err

@@ -147,7 +147,7 @@ func (c content) whole() []byte {
 	if err != nil {
 		return nil
 	}
-	defer from.Close() //nolint:errcheck // only read
+	defer from.Close()
 	if text, err := io.ReadAll(from); err == nil && isText(text) {
 		return text
 	}

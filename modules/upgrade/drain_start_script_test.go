@@ -22,7 +22,7 @@ esac
 		"stopped": "started", "prelaunch": "started", "running": "", "paused": "", "io-error": "",
 	} {
 		qm := filepath.Join(t.TempDir(), "qm")
-		require.NoError(t, os.WriteFile(qm, []byte(program), 0o700)) //nolint:gosec // it is run
+		require.NoError(t, os.WriteFile(qm, []byte(program), 0o700))
 		require.NoError(t, os.WriteFile(qm+".status", []byte("status: "+status+"\n"), 0o600))
 		c := transport.Command{Script: startScript, Argv: []string{qm, "100", "vm:100", "", drainrecord.StoredStays, "none"}}
 		r, err := testkit.NewLocal(t).Run(t.Context(), c)

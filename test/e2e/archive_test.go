@@ -37,7 +37,7 @@ func controlField(stanza, name string) string {
 func localApt(t *testing.T, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
-	c := exec.CommandContext(t.Context(), "apt-get", args...) //nolint:gosec // the test's own arguments
+	c := exec.CommandContext(t.Context(), "apt-get", args...)
 	c.Stderr = &stderr
 	out, err := c.Output()
 	require.NoError(t, err, stderr.String())

@@ -65,7 +65,7 @@ func TestScenarioDrawnSitesGrow(t *testing.T) {
 		draws = 2
 	}
 	for n := range draws {
-		seed := *firstSeed + uint64(n) //nolint:gosec // a count is not negative
+		seed := *firstSeed + uint64(n)
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			b := backendOf(seed)

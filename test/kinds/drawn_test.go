@@ -437,11 +437,11 @@ func TestDrawnSites(t *testing.T) {
 	ended := false
 	defer func() {
 		if !ended { // an assertion has stopped a draw
-			t.Logf("Again: go test ./test/kinds -run TestDrawnSites -seed %d -draws 1", *firstSeed+uint64(draws)) //nolint:gosec // a count
+			t.Logf("Again: go test ./test/kinds -run TestDrawnSites -seed %d -draws 1", *firstSeed+uint64(draws))
 		}
 	}()
 	for ; time.Since(began) < *drawFor || *drawFor == 0 && draws < *drawCount; draws++ {
-		seed := *firstSeed + uint64(draws) //nolint:gosec // a count is not negative
+		seed := *firstSeed + uint64(draws)
 		b := backendOf(seed)
 		var rounds []round
 		var fault *broken

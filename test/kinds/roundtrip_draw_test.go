@@ -41,7 +41,7 @@ func (g clickedGuest) tool() string   { return map[string]string{"vm": "qm", "ct
 func newClicker(s *site, seed uint64) *clicker {
 	c := &clicker{
 		declaresGuests: seed%2 == 0,
-		site:           s, drawer: &drawer{Rand: rand.New(rand.NewPCG(seed, 0))}, everything: seed == 1, //nolint:gosec // a draw
+		site:           s, drawer: &drawer{Rand: rand.New(rand.NewPCG(seed, 0))}, everything: seed == 1,
 		nodes: []string{"pve1", "pve2", "pve3"}, storages: []string{"local-lvm", "nas"}, bridges: []string{"vmbr0"},
 	}
 	if !c.everything && c.oneIn(3) {

@@ -143,7 +143,7 @@ func (m *speedSite) objects(b *testing.B) {
 func (m *speedSite) bare(calls [][]string) float64 {
 	login := strings.Fields(m.ssh(`perl -MPVE::AccessControl -e 'PVE::Cluster::cfs_update(); print join " ",
 		PVE::AccessControl::assemble_ticket(q(root@pam)), PVE::AccessControl::assemble_csrf_prevention_token(q(root@pam))'`))
-	client := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableCompression: true} //nolint:gosec // a disposable cluster
+	client := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableCompression: true}
 	defer client.CloseIdleConnections()
 	methods := map[string]string{"get": http.MethodGet, "create": http.MethodPost, "set": http.MethodPut}
 	began := time.Now()

@@ -103,7 +103,7 @@ var derivations = []string{
 func TestScenarioNothingMadeOfASecretIsWritten(t *testing.T) {
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("PXRUN_TEST_SEED"), "1"), 10, 64)
 	require.NoError(t, err)
-	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // must be repeatable
+	random := rand.New(rand.NewPCG(seed, 0))
 	values := make([]string, 5)
 	for i := range values {
 		const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789&<+/!"
@@ -175,7 +175,7 @@ runbook "leak" {
 
 func TestScenarioAPasswordAfterTheDashesIsNotRecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const password = "open sesame, I say" //nolint:gosec // made up
+		const password = "open sesame, I say"
 		h := newLeakHunt(t, "")
 		h.w.write("set.lua", `print(args.password)
 hosts()[1]:run("true")

@@ -138,7 +138,7 @@ func skipPartsOutsideLimit(parts []*Part, site *inventory.Site, limit []string) 
 	if err != nil {
 		// Guests that are selected by tag are not in the inventory yet, and the limit may name one of them.
 		if slices.ContainsFunc(site.Groups, func(g inventory.Group) bool { return g.Tag != "" }) {
-			return nil //nolint:nilerr // each part checks the limit once it has selected its guests
+			return nil // each part checks the limit once it has selected its guests
 		}
 		return err
 	}

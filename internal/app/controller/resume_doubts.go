@@ -169,7 +169,7 @@ func (s *session) planAnswer(ctx context.Context) error {
 	}
 	s.answer.Incomplete = blocked != nil || len(plan.Incomplete) > 0
 	s.listWork(plan)
-	return nil
+	return nil //nolint:nilerr // a stepwise script starts even if its plan is blocked
 }
 
 // listWork adds the plan's tasks to s.answer, and the commands or other changes of those that run again.

@@ -67,7 +67,7 @@ func (w *worker) takeOverOnBoard(b *schedule.Board, run abandonedRun, now time.T
 		text := fmt.Sprintf("%s stopped, and %s cannot read the record of run %s: %v",
 			expired.Controller, w.controller.Owner, expired.Run, run.readErr)
 		post(w.lateMessage(expired.Due, w.controller.Secrets.Redact(text)))
-		return takeoverResult{notifiedErr: run.readErr}, nil //nolint:nilerr // the result carries the error
+		return takeoverResult{notifiedErr: run.readErr}, nil // the result carries the error
 	}
 
 	next := expired.Successor()

@@ -273,7 +273,7 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 	case !c.Conf.Inited():
 		delete(r.Files, "ceph.conf")
 	case !c.Answers:
-		return fmt.Errorf("Ceph is set up but is not responding, so the snapshot would be incomplete: %s (check: ceph -s)", c.Silence) //nolint:staticcheck // a name
+		return fmt.Errorf("Ceph is set up but is not responding, so the snapshot would be incomplete: %s (check: ceph -s)", c.Silence)
 	default:
 		manager, err := activeManager(ctx, conns[c.From])
 		if err != nil {
@@ -291,7 +291,7 @@ func (r *reader) askCeph(ctx context.Context, conn transport.Conn) error {
 			}
 		}
 		if len(r.Ceph.Mons) == 0 {
-			return errors.New("Ceph has no monitor on any of the nodes that pxrun could read") //nolint:staticcheck // a name
+			return errors.New("Ceph has no monitor on any of the nodes that pxrun could read")
 		}
 	}
 	return nil

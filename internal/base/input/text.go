@@ -36,7 +36,7 @@ func (e *SizeError) Error() string { return fmt.Sprintf("larger than %d KiB", e.
 
 // ReadFile returns the bytes of a file or pipe, unchanged. It stops reading at limit.
 func ReadFile(path string, limit int) ([]byte, error) {
-	f, err := os.Open(path) //nolint:gosec // the user names the file
+	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}

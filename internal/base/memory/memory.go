@@ -81,5 +81,5 @@ func percentForValidate(scanned, collections uint64) int {
 // percentFor is the percentage of the scanned bytes that allows the garbage due after so many collections.
 func percentFor(scanned, collections uint64) int {
 	garbage := min(minGarbage+collections*garbageStep, maxGarbage)
-	return max(gcPercent, int(garbage*100/max(scanned, runtimeMinimum))) //nolint:gosec // at most 400
+	return max(gcPercent, int(garbage*100/max(scanned, runtimeMinimum)))
 }

@@ -8,11 +8,9 @@ import (
 )
 
 // CredentialsVariable names the folder in which systemd shows a service its credentials.
-const CredentialsVariable = "CREDENTIALS_DIRECTORY" //nolint:gosec // a name
+const CredentialsVariable = "CREDENTIALS_DIRECTORY"
 
 // The credentials that pxrun uses by their names, so that a service and a person can share the files of a site.
-//
-//nolint:gosec // names, not values
 const (
 	CredentialSSHKey = "ssh-key"
 	CredentialAge    = "age-identity"

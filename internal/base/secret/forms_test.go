@@ -26,7 +26,7 @@ func TestWhatCommonToolsPrintIsMasked(t *testing.T) {
 			if _, err := exec.LookPath(strings.Fields(command)[0]); err != nil {
 				t.Skip(err)
 			}
-			tool := exec.CommandContext(t.Context(), "sh", "-c", "export LC_ALL=C.UTF-8; "+command) //nolint:gosec // from the list above
+			tool := exec.CommandContext(t.Context(), "sh", "-c", "export LC_ALL=C.UTF-8; "+command)
 			tool.Stdin = strings.NewReader(s)
 			out, err := tool.Output()
 			require.NoError(t, err)

@@ -36,7 +36,7 @@ func contentOf(path string) string {
 	if err != nil {
 		return unreadable
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close()
 	sum := sha256.New()
 	head, err := io.ReadAll(io.TeeReader(io.LimitReader(f, maxKeptSize), sum))
 	if err != nil {

@@ -55,7 +55,7 @@ func (b become) answer(prompt string, session io.WriteCloser) func([]byte) {
 	}
 }
 
-const wrongSudoPassword = "the become password is wrong; pxrun does not try it again in this run, because that could lock the account" //nolint:gosec // a message
+const wrongSudoPassword = "the become password is wrong; pxrun does not try it again in this run, because that could lock the account"
 
 // sudoPrompt matches the prompt that pxrun gives sudo.
 var sudoPrompt = lazy.Compile(`(; )?pxrun-[0-9a-f]{32}: ?`)

@@ -40,7 +40,7 @@ func startProxy(ctx context.Context, command string, environ []string) (net.Conn
 
 	c := &proxyConn{in: in, out: out}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", `trap '' INT HUP; exec "$0" -c "exec $1"`, userShell(environ), command) //nolint:gosec // the user's own ssh_config
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", `trap '' INT HUP; exec "$0" -c "exec $1"`, userShell(environ), command)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = environ, stdin, stdout, &c.stderr, endStep
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	c.stop = sync.OnceValue(func() error {

@@ -20,7 +20,7 @@ func TestScenarioHostKeySourcesAgreeWithOpenSSH(t *testing.T) {
 	name := fmt.Sprintf("[127.0.0.1]:%d ", s.port)
 	krl := func(key string) string {
 		path := filepath.Join(t.TempDir(), "krl")
-		cmd := exec.CommandContext(t.Context(), "ssh-keygen", "-k", "-f", path, "-") //nolint:gosec // a file of the test
+		cmd := exec.CommandContext(t.Context(), "ssh-keygen", "-k", "-f", path, "-")
 		cmd.Stdin = strings.NewReader("sha256: " + key)
 		require.NoError(t, cmd.Run())
 		data, err := os.ReadFile(path)
@@ -59,7 +59,7 @@ func TestScenarioHostKeySourcesAgreeWithOpenSSH(t *testing.T) {
 				require.Equal(t, phaseHostKey, e.Phase)
 			}
 			args := []string{"-F", cfg.SSHConfigPath, "-oBatchMode=yes", "-oIdentityFile=none", "-oKexAlgorithms=curve25519-sha256", "-p", strconv.Itoa(s.port), "127.0.0.1", "true"}
-			out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput() //nolint:gosec // OpenSSH
+			out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput()
 			require.Equal(t, tt.refusal == "", err == nil, "ssh: %s", out)
 		})
 	}

@@ -81,7 +81,7 @@ func TestAKeyThatOthersCanReadIsReported(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	d.warnIfExposed(path)
 	require.Empty(t, notes)
-	require.NoError(t, os.Chmod(path, 0o644)) //nolint:gosec // the mistake under test
+	require.NoError(t, os.Chmod(path, 0o644))
 	d.warnIfExposed(path)
 	require.Len(t, notes, 1)
 	require.Contains(t, notes[0], "chmod 600")

@@ -43,7 +43,7 @@ func wrappedSSH(t *testing.T, script string) (program string, runs func() int) {
 	t.Helper()
 	program = filepath.Join(t.TempDir(), "ssh")
 	require.NoError(t, os.WriteFile(program+".log", nil, 0o600))
-	require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\necho >>\"$0.log\"\n"+script+"\n"), 0o700)) //nolint:gosec // a program
+	require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\necho >>\"$0.log\"\n"+script+"\n"), 0o700))
 	return program, func() int {
 		log, err := os.ReadFile(program + ".log")
 		require.NoError(t, err)
@@ -157,7 +157,7 @@ func TestUnsafeCommandsOfTheConfigAreRefused(t *testing.T) {
 			_, err := dialer(t, cfg).endpoint(t.Context(), inventory.Host{Address: "a;true"})
 			require.ErrorContains(t, err, "cannot be passed to a shell")
 
-			require.NoError(t, os.Chmod(cfg.SSHConfigPath, 0o666)) //nolint:gosec // the point of the test
+			require.NoError(t, os.Chmod(cfg.SSHConfigPath, 0o666))
 			_, err = dialer(t, cfg).endpoint(t.Context(), inventory.Host{Address: "box"})
 			require.ErrorContains(t, err, "other users can write the file")
 		}

@@ -92,7 +92,7 @@ func (c *clientConfig) run(ctx context.Context, program string, args ...string) 
 	ctx, cancel := context.WithTimeoutCause(ctx, configTimeout, fmt.Errorf("%w (%s)", errSlow, configTimeout))
 	defer cancel()
 	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // the user's own ssh and ssh_config
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = c.cfg.Environ, &stdout, &stderr, endStep
 	switch err := cmd.Run(); {
 	case ctx.Err() != nil:

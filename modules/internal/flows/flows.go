@@ -157,7 +157,7 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 	before.Spreading, after.Spreading = of == forecast.Rewires, of == forecast.Rewires // the nodes are planned at once
 	lost := r.Losses
 	fix := "accept this traffic in an earlier firewall task (allow_cluster = true covers only the addresses that the nodes have when that task runs)"
-	switch of { //nolint:exhaustive // the other effects need no advice of their own
+	switch of { // the other effects need no advice of their own
 	case forecast.CallsAPI:
 		lost, fix = r.lostByEdit, "use a firewall task with allow_cluster = true, which accepts this traffic"
 	case forecast.AppliesSDN:

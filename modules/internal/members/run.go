@@ -21,7 +21,7 @@ const lockWait = 130 * time.Second
 const noWorker = "got no worker upid"
 
 // ErrLostTask marks the failure of a call that was repeated because Proxmox VE had lost its task.
-var ErrLostTask = errors.New("Proxmox VE lost the task of an earlier attempt") //nolint:staticcheck // a proper name
+var ErrLostTask = errors.New("Proxmox VE lost the task of an earlier attempt")
 
 // Run runs a command of Proxmox on a host and repeats it while a lock of pmxcfs is taken. name is what it is called in
 // messages. It is for commands that work in the foreground and whose exit status can be relied on when they fail.

@@ -44,7 +44,7 @@ func (n notice) text() string {
 
 func (p *Pages) form(a action) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := r.ParseForm(); err != nil { //nolint:gosec // the server limits every body
+		if err := r.ParseForm(); err != nil { // the server limits every body
 			p.Error(w, r, http.StatusBadRequest, "The form cannot be read.")
 			return
 		}

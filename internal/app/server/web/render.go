@@ -53,7 +53,7 @@ func (p *Pages) write(w http.ResponseWriter, r *http.Request, status int, v view
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, html) //nolint:gosec // escaped by html/template
+	_, _ = io.WriteString(w, html) // escaped by html/template
 }
 
 // address is the same for all URLs of one view.
