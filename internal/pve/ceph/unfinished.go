@@ -73,7 +73,7 @@ func (u Unfinished) String() string {
 // Remedy says how to finish it.
 func (u Unfinished) Remedy() string {
 	if TooNew(u.To) {
-		return "do not reboot any node; update pxrun to finish the upgrade"
+		return "do not reboot any node; update pxrun, then finish the upgrade"
 	}
 	return "do not reboot any node; finish the upgrade with pxrun resume, or pxrun apply ceph_upgrade --arg to=" + u.To
 }

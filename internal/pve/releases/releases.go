@@ -41,7 +41,7 @@ var Ceph = Table{
 }
 
 // Newer follows such a version in messages.
-const Newer = " is newer than the releases that pxrun knows"
+const Newer = " is newer than the releases known to pxrun"
 
 // Of is zero for an unknown release.
 func (t Table) Of(major int) Release {
