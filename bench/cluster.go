@@ -63,7 +63,7 @@ func (c *cluster) overSSH(script string) []string {
 
 func (c *cluster) ssh(ctx context.Context, script string) (string, error) {
 	argv := c.overSSH(script)
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the benchmark's own command line
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

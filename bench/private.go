@@ -24,7 +24,7 @@ func runSampled(cmd *exec.Cmd) (peak int64, err error) {
 		case err := <-ended:
 			return peak, err
 		case <-tick.C:
-			status, _ := os.ReadFile(path) //nolint:gosec // of our own child
+			status, _ := os.ReadFile(path)
 			_, value, _ := strings.Cut(string(status), "RssAnon:")
 			var now int64
 			if _, err := fmt.Sscan(value, &now); err == nil {

@@ -18,7 +18,7 @@ func (r *report) startUp(ctx context.Context) error {
 		}
 		starts = append(starts, m)
 	}
-	cmd := exec.CommandContext(ctx, r.options.program, "version") //nolint:gosec // the program that is measured
+	cmd := exec.CommandContext(ctx, r.options.program, "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
 	trace, err := cmd.CombinedOutput()
 	if err != nil {
