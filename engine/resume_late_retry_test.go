@@ -113,3 +113,13 @@ func TestAGuardDecidesAfterARetry(t *testing.T) {
 	require.NoError(t, p.run())
 	assert.Equal(t, "abc", s.writers("up"))
 }
+
+func TestAnEditedStateAsksAboutTheCommandsAfterIt(t *testing.T) {
+	s := siteOf(t, `task "install" "stop" {{ value = "old"; on_failure = "keep_going" }}; `+plainStart)
+	s.failOn("b", "installed")
+	require.Error(t, s.start().run())
+	s.failOn("b", "")
+	s.replace("old", "new")
+	doubts := s.start(edited).decisions(resume.Ask)
+	assert.ElementsMatch(t, []string{"start a retry_may_revert", "start b retry_may_revert", "start c retry_may_revert"}, doubts)
+}
