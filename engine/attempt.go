@@ -31,8 +31,11 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if trial != nil {
 		block.InTrial = true
 	}
-	look := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, block: block}
-	act := &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true, block: block}
+	look := r.newTarget(n, on)
+	look.block = block
+	act := r.newTarget(n, on)
+	act.acts = true
+	act.block = block
 	look.output = &commandOutput{}
 	act.output = look.output
 	defer func() {

@@ -155,11 +155,8 @@ func (e *Engine) readBook(rb *Runbook) (*book, diag.List) {
 			continue
 		}
 		hosts, _, _ := e.hostsOf(b, n, Scope{})
-		for _, h := range hosts {
+		for _, h := range slices.Concat(hosts, n.task.DelegatesOf(hosts...)) {
 			used[h] = true
-		}
-		for _, delegate := range n.task.DelegatesOf(hosts...) {
-			used[delegate] = true
 		}
 	}
 	for _, h := range rb.Site.Hosts {

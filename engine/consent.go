@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -79,14 +80,14 @@ func (g *rolling) decide(host string, takes time.Duration) rollingDecision {
 func (g *rolling) obey(ctx context.Context, v rollingDecision) {
 	switch v.action {
 	case finishIdleHost:
-		g.unclosed = without(g.unclosed, v.host)
+		g.unclosed = lists.Without(g.unclosed, v.host)
 		g.publish()
 		if end := g.turn(ctx, v.host, nil, module.Trial{}); !end.ok {
-			g.w.done = without(g.w.done, v.host)
+			g.w.done = lists.Without(g.w.done, v.host)
 			g.ended(end)
 		}
 	case countFailure:
-		g.unclosed, g.w.done = without(g.unclosed, v.host), without(g.w.done, v.host)
+		g.unclosed, g.w.done = lists.Without(g.unclosed, v.host), lists.Without(g.w.done, v.host)
 		g.w.down(v.host, v.host+" failed before the takeover")
 	case awaitSoak:
 		g.beginSoak(ctx, v.host)

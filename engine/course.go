@@ -84,7 +84,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	before := slices.Clip(planned)
 	firstTask := len(p.plan.Tasks)
 	planned = p.steps(ctx, all, planned, func(n *node) bool { return !n.yields() })
-	hosts, err := p.over(block)
+	hosts := p.over(block)
 	works := p.works(block, hosts)
 	p.idle = idleHosts(works)
 	p.unfinished = p.findUnfinished(ctx, block, works)
@@ -109,12 +109,7 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	}
 	slices.SortStableFunc(p.plan.Tasks, func(a, b TaskPlan) int { return index[a.Step] - index[b.Step] })
 	bp := BlockPlan{Name: block.Name, Order: hosts, Idle: idleOf(works), AtOnce: block.atOnce(len(hosts)), Soak: block.Soak}
-	if err != nil {
-		bp.Error = err.Error()
-		bp.Order = []string{}
-	} else {
-		p.planCourseAndWatch(ctx, block, &bp, hosts, works)
-	}
+	p.planCourseAndWatch(ctx, block, &bp, hosts, works)
 	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
 		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")
 	}
@@ -150,14 +145,14 @@ func (p *planner) leftovers(block *Rolling, works map[string]*hostWork) {
 	}
 }
 
-// over gives the hosts of a block in their order; none and no error if that is not known yet: its tasks say so.
-func (p *planner) over(block *Rolling) ([]string, error) {
+// over gives the hosts of a block in their order; nil if that is not known yet: its tasks say so.
+func (p *planner) over(block *Rolling) []string {
 	hosts, unknown, problems := p.b.rollingHosts(block, Scope{Results: p.results.view()})
 	p.collect(problems)
 	if problems.HasErrors() || unknown != nil {
-		return nil, nil
+		return nil
 	}
-	return slices.DeleteFunc(p.e.among(p.b, hosts, nil), func(host string) bool { return p.dropped[host] != "" }), nil
+	return slices.DeleteFunc(p.e.among(p.b, hosts, nil), func(host string) bool { return p.dropped[host] != "" })
 }
 
 func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {

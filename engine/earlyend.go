@@ -30,7 +30,7 @@ func (r *run) reportEarlyEnd(ctx context.Context) {
 		}
 		r.e.dropAllCachedReads()
 		panicked := guard(n.spec.Name, func() error {
-			reporter.ReportEarlyEnd(ctx, &target{e: r.e, b: r.b, n: n, hosts: r.b.inventory(n.hosts), run: r})
+			reporter.ReportEarlyEnd(ctx, r.newTarget(n, r.b.inventory(n.hosts)))
 			return nil
 		})
 		r.e.tellCrash(ctx, n, noHost, panicked)

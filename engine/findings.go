@@ -129,7 +129,8 @@ func (r *run) recheckFindings(ctx context.Context) {
 	defer cancel()
 	for _, key := range all.keys() {
 		if s := all.last[key]; s.changesBegunAtPlan < all.changesBegun.Load() && ctx.Err() == nil {
-			readOnly := &target{e: r.e, b: r.b, n: s.node, hosts: s.hosts, run: r, key: key}
+			readOnly := r.newTarget(s.node, s.hosts)
+			readOnly.key = key
 			r.prefetchReads(ctx, s.node, s.evaluated, s.hosts)
 			_, _ = s.node.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.
 		}

@@ -75,12 +75,17 @@ func (s *stopper) waiting(ctx context.Context) (context.Context, func()) {
 
 // untilStopped derives a context that ends when nothing new may begin: for waits that nobody needs then.
 func (s *stopper) untilStopped(ctx context.Context) (context.Context, func()) {
+	return untilClosed(ctx, s.told, s.stopped)
+}
+
+// untilClosed derives a context that ends with the given reason when signal is closed.
+func untilClosed(ctx context.Context, signal <-chan struct{}, reason func() error) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var waiter conc.WaitGroup
 	waiter.Go(func() {
 		select {
-		case <-s.told:
-			cancel(s.stopped())
+		case <-signal:
+			cancel(reason())
 		case <-ctx.Done():
 		}
 	})

@@ -128,11 +128,8 @@ func (e *Engine) reach(ctx context.Context, b *book) {
 		if n.left != "" || len(hosts) == 0 {
 			continue
 		}
-		for _, h := range hosts {
+		for _, h := range slices.Concat(hosts, n.task.DelegatesOf(hosts...)) {
 			wanted[h] = true
-		}
-		for _, delegate := range n.task.DelegatesOf(hosts...) {
-			wanted[delegate] = true
 		}
 		if n.whole() && !n.task.NeedsFacts {
 			cluster[i] = e.clusterProbes(b, n, nil)

@@ -68,7 +68,7 @@ func (c *recovery) readReport(ctx context.Context) {
 // readGuestReport lets the task n read the state of the guests. It returns nil if the task's arguments cannot be evaluated, or
 // if the task has nothing to report.
 func (r *run) readGuestReport(ctx context.Context, n *node) (report *salvage.Report) {
-	readOnly := &target{e: r.e, b: r.b, n: n, hosts: r.b.inventory(r.b.rb.Cluster.Nodes), run: r}
+	readOnly := r.newTarget(n, r.b.inventory(r.b.rb.Cluster.Nodes))
 	args, _ := n.argumentsOf(r.e.scope(r.b, n, &readOnly.hosts[0], nil, r.results.view()))
 	reporter, ok := args.(salvage.FinalReporter)
 	if !ok {

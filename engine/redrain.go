@@ -59,8 +59,13 @@ func (r *run) redrain(ctx context.Context, n *node, host string, machines []inve
 	}
 	block := r.blockOf(n.block, host)
 	// The module gets one target for planning, and another for applying its changes.
-	readOnly := &target{e: r.e, b: r.b, n: n, hosts: machines, run: r, block: block, key: taskHostItem{n.task.Path, host, c.item}}
-	writable := &target{e: r.e, b: r.b, n: n, hosts: machines, run: r, block: block, acts: true, asked: c}
+	readOnly := r.newTarget(n, machines)
+	readOnly.block = block
+	readOnly.key = taskHostItem{n.task.Path, host, c.item}
+	writable := r.newTarget(n, machines)
+	writable.block = block
+	writable.acts = true
+	writable.asked = c
 	r.e.dropAllCachedReads()
 	changes, err := n.plan(ctx, readOnly, c)
 	if err != nil || len(changes) == 0 {

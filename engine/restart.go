@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/sourcegraph/conc"
 )
 
 // pxrun may run on a machine that it has to reboot, such as a node of the cluster that it upgrades. The run then prepares its
@@ -105,23 +104,6 @@ func (e *Engine) isHandingOver() bool {
 		return !e.cancelled.Load()
 	default:
 		return false
-	}
-}
-
-// untilShutdown derives a context that a shutdown ends at once.
-func (e *Engine) untilShutdown(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var waiter conc.WaitGroup
-	waiter.Go(func() {
-		select {
-		case <-e.cfg.Shutdown:
-			cancel(ErrHandedOver)
-		case <-ctx.Done():
-		}
-	})
-	return ctx, func() {
-		cancel(nil)
-		waiter.Wait()
 	}
 }
 

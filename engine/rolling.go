@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
@@ -308,7 +309,7 @@ func (r *run) blockOf(b *Rolling, host string) *module.Block {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	state := r.blocks[b]
-	state.Name, state.Away, state.Failed = b.Name, without(state.Away, host), without(state.Failed, host)
+	state.Name, state.Away, state.Failed = b.Name, lists.Without(state.Away, host), lists.Without(state.Failed, host)
 	return &state
 }
 

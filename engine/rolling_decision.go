@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // A rolling block works through its hosts in turn. This file decides, without any I/O, what the block does next. The block asks
@@ -264,7 +265,7 @@ func (b *Rolling) asksForApprovals() bool { return b.Pause == BeforeHost || b.Pa
 func (p rollingSnapshot) approvalQuestion() event.Paused {
 	hosts := []string{p.candidate}
 	if asksOnceForAll := p.block.Pause != BeforeHost; asksOnceForAll {
-		hosts = append(hosts, without(p.notStarted, p.candidate)...)
+		hosts = append(hosts, lists.Without(p.notStarted, p.candidate)...)
 	}
 	expires := WithinWindow(p.now.Add(p.block.pauseLimit()), p.scheduleEnds)
 	reason := "an approval is needed before " + strings.Join(hosts, ", ")

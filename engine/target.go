@@ -71,6 +71,11 @@ type target struct {
 	silent   bool
 }
 
+// newTarget returns a read-only target for a task of the run.
+func (r *run) newTarget(n *node, hosts []inventory.Host) *target {
+	return &target{e: r.e, b: r.b, n: n, hosts: hosts, run: r}
+}
+
 func (t *target) Host() inventory.Host {
 	if len(t.hosts) == 0 {
 		return inventory.Host{}
@@ -143,7 +148,7 @@ func (t *target) Detach(ctx context.Context, host string, j module.Job) (transpo
 	change()
 	defer change()
 	j.Command.Output, j.Command.Secrets = t.listen(host, j.Command.Output), t.Secrets()
-	ctx, stop := t.e.untilShutdown(ctx) // the job goes on by itself, and the next process follows it
+	ctx, stop := untilClosed(ctx, t.e.cfg.Shutdown, func() error { return ErrHandedOver }) // the job goes on by itself, and the next process follows it
 	defer stop()
 	result, err := t.e.cfg.Detach(ctx, raw, host, t.e.cfg.RunID, j)
 	return result, cause(ctx, err)

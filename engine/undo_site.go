@@ -157,7 +157,9 @@ func (s siteUndo) evaluateOrigin(ctx context.Context, n *node, h *Hook, o undo.O
 		return nil, nil, fmt.Errorf("task %s %s: resume the run instead", o.Task, unknown.Reason)
 	}
 	on := []inventory.Host{*r.b.host(n.actingHost(o.Host))}
-	return &target{e: r.e, b: r.b, n: n, hosts: on, run: r, acts: true}, args, nil
+	writable := r.newTarget(n, on)
+	writable.acts = true
+	return writable, args, nil
 }
 
 // actingHost returns the host on which the task acts for the host subject: its delegate, or else subject itself.

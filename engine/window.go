@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // window decides how many hosts of a rolling block may be under way. It does no work and knows no time: the caller begins
@@ -92,12 +93,12 @@ func (w *window) skip(host string) {
 }
 
 func (w *window) drop(host string) {
-	w.left = without(w.left, host)
+	w.left = lists.Without(w.left, host)
 }
 
 // ended reports how a host ended.
 func (w *window) ended(host string, ok bool) {
-	w.away = without(w.away, host)
+	w.away = lists.Without(w.away, host)
 	if ok {
 		w.done = append(w.done, host)
 		if w.canaries > 0 {
@@ -166,10 +167,6 @@ func (w *window) refuse(reason string) {
 func (w *window) postpone(reason string) {
 	w.postponed = w.postponed || w.reason == ""
 	w.refuse(reason)
-}
-
-func without(list []string, name string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return s == name })
 }
 
 // Hours are the times of day in which hosts may be begun: from From to To, past midnight if To is not later. Days are those
