@@ -156,6 +156,9 @@ func (p *planner) over(block *Rolling) []string {
 }
 
 func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hosts []string, works map[string]*hostWork) {
+	if hosts == nil { // Only the run will know them, so any selected host may be among them.
+		p.countPostponedHosts(block, bp, p.e.cfg.Limit)
+	}
 	if len(hosts) == 0 || len(bp.Idle) == len(hosts) {
 		bp.Order = []string{}
 		return
@@ -171,7 +174,7 @@ func (p *planner) course(ctx context.Context, block *Rolling, bp *BlockPlan, hos
 		return
 	case course == nil:
 		bp.Order = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return bp.Idle[h] != "" })
-		p.countPostponedHosts(block, bp)
+		p.countPostponedHosts(block, bp, bp.Order)
 		return
 	}
 	bp.Impact, bp.Rounds = course.Impact, course.Rounds

@@ -352,6 +352,20 @@ func TestAnUnfinishedHostOutsideTheLimitIsUnavailable(t *testing.T) {
 	assert.Equal(t, 1, s.start(edited, only("c", "a b")).plan.Blocks[0].Limit)
 	s.replace("max_unavailable = 2", `on_node_failure = "skip"`)
 	require.NoError(t, s.start(edited, only("c", "a b")).plan.Blocked())
+
+	s = failedSite(t, rollOut)
+	s.replace(`rolling "out"`, `task "exec" "find" {
+		key = "find"
+		run_once = true
+	}
+	rolling "out"`)
+	s.replace(`over = ["a", "b", "c"]`, `over = task.find.value == "none" ? ["a"] : ["a", "b", "c"]`)
+	unknown := s.start(edited, only("c", "a b")).plan.Blocks[0]
+	assert.Empty(t, unknown.Order)
+	assert.Len(t, unknown.Refused, 1)
+	require.NoError(t, s.start(edited, only("b", "a c")).plan.Blocked())
+	s.replace("over =", "max_unavailable = 2\nover =")
+	assert.Equal(t, 1, s.start(edited, only("c", "a b")).plan.Blocks[0].Limit)
 }
 
 func TestAnEditInTheMiddleOfAFinishedBlockAsks(t *testing.T) {

@@ -25,8 +25,8 @@ func (b *BlockPlan) limitTo(hosts int) {
 	}
 }
 
-// countPostponedHosts counts the unfinished hosts outside resume --limit as unavailable.
-func (p *planner) countPostponedHosts(block *Rolling, plan *BlockPlan) {
+// countPostponedHosts counts the unfinished hosts outside resume --limit as unavailable. The block is to work on hosts.
+func (p *planner) countPostponedHosts(block *Rolling, plan *BlockPlan, hosts []string) {
 	if block.OnHostFailure == SkipHost {
 		return
 	}
@@ -35,7 +35,7 @@ func (p *planner) countPostponedHosts(block *Rolling, plan *BlockPlan) {
 		return h.Started && h.Open
 	}
 	down := lists.Filter(p.e.cfg.Postponed, isUnfinished)
-	startsAnother := len(lists.Filter(plan.Order, isUnfinished)) < len(plan.Order)
+	startsAnother := len(lists.Filter(hosts, isUnfinished)) < len(hosts)
 	if startsAnother && len(down) >= plan.AtOnce {
 		plan.Refused = module.Refusals{{
 			Host: down[0], Gate: "start another host", Saw: "this host is unfinished, and counts towards max_unavailable",
