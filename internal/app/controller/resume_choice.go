@@ -180,7 +180,7 @@ func (s *session) warnOfUnfinishedRun() {
 	for _, run := range unfinishedRuns(runs) {
 		if sameProgram(this, run.Meta) && ReplacedBy(store, run.Meta) == "" {
 			s.c.View.Warn(fmt.Sprintf("an earlier run of %s is unfinished, and a new run may repeat its commands.\n"+
-				"To continue it instead: pxrun resume %s%s", run.Runbook, run.ID, s.c.Flags))
+				"To continue it instead: pxrun resume %s%s", run.Runbook, run.ID, s.c.Flags+run.AdvisedPlace().Flags(true)))
 			return
 		}
 	}

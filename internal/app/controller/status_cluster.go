@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -63,6 +64,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 		report = health.Judge(snapshot, wanted)
 	}
 	report.Findings = slices.Concat(report.Findings, findingsOfRecords)
+	m.keepResumeLimits(report)
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
 	report.FitRemedies(maintenance.Findings)
 	report.Maintenance = maintenance
@@ -83,6 +85,27 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	status.Report.StaleAcceptances = m.staleAcceptances(s, cluster.Name)
 	status.Report.Declared = m.latestFindings(s, cluster, board)
 	return status
+}
+
+// keepResumeLimits adds the --limit of a failed resume to the resumes that the report suggests.
+func (m *Monitor) keepResumeLimits(r health.Report) {
+	store, err := m.c.Store()
+	if err != nil {
+		return // addTemporaryChanges reports it
+	}
+	flagsOf := func(id string) string {
+		run, _ := store.Info(id) // an unknown run has no limit
+		return run.AdvisedPlace().Flags(true)
+	}
+	var firstRun string // A finding about the whole cluster suggests the run of the first unfinished node.
+	for i, n := range r.States {
+		r.States[i].ResumeFlags = flagsOf(n.Run)
+		firstRun = cmp.Or(firstRun, n.Run)
+	}
+	for i, f := range r.Findings {
+		run := cmp.Or(f.Run, r.States.Of(f.Node).Run, firstRun)
+		r.Findings[i].Remedy = suggest.Complete(f.Remedy, flagsOf(run))
+	}
 }
 
 // loadRestrictions turns the request for a site's upgrade runbook into one for the built-in upgrade with the same nodes and holds.

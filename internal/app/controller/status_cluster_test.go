@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -23,4 +25,20 @@ func TestOnlyALockThatHasEndedLeavesTheReport(t *testing.T) {
 	})
 	require.Equal(t, before.Findings[1:], after.Findings)
 	require.Equal(t, 2, after.Guests.Locked)
+}
+
+func TestStatusKeepsTheLimitOfAFailedResume(t *testing.T) {
+	store := &journal.Store{Dir: t.TempDir()}
+	run, err := store.Create(journal.Meta{Resumed: []journal.Resumption{{Limit: []string{"!pve3"}}}})
+	require.NoError(t, err)
+	require.NoError(t, run.Close())
+	nodes := nodestate.Nodes{{Name: "pve1", Run: run.ID()}, {Name: "pve2", Run: "OTHER"}}
+	step, otherStep := nodes[0].NextStep(), nodes[1].NextStep()
+	r := health.Report{States: nodes}
+	r.Findings = []pve.Finding{{Node: "pve1", Remedy: step}, {Remedy: step}, {Node: "pve2", Remedy: otherStep}}
+	m := Monitor{c: &Controller{StateDir: func() (string, error) { return store.Dir, nil }}}
+	m.keepResumeLimits(r)
+	step += " --limit '!pve3'"
+	require.Equal(t, step, nodes[0].NextStep())
+	require.Equal(t, []pve.Finding{{Node: "pve1", Remedy: step}, {Remedy: step}, {Node: "pve2", Remedy: otherStep}}, r.Findings)
 }

@@ -51,7 +51,7 @@ func (all Nodes) Releasable(run string) bool {
 // NextStep says how to finish the work on the node; "" if no work is unfinished. The first case that applies decides, so the
 // node's State matters only if neither a person nor a run is working on the node.
 func (n Node) NextStep() string {
-	resume := "pxrun resume " + n.Run
+	resume := "pxrun resume " + n.Run + n.ResumeFlags
 	switch {
 	case n.Run == "":
 		return ""

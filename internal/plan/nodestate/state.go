@@ -37,6 +37,8 @@ type Node struct {
 	// Run is the run whose work on the node is unfinished. Running says that this run is still running.
 	Run     string `json:"run,omitempty"`
 	Running bool   `json:"running,omitempty"`
+	// ResumeFlags has the --limit that a suggested resume of Run repeats.
+	ResumeFlags string `json:"-"`
 	// Manual says that the run has handed the node over for manual work.
 	Manual bool `json:"manual_work,omitempty"`
 	// Silent says that the node does not answer. State is then the last known state.

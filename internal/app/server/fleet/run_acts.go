@@ -90,7 +90,7 @@ func (f *Fleet) Resume(ctx context.Context, person, id string, more ResumeReques
 
 // resumeRequest gives a run only what its record lacks: the server's values must not replace those that were approved.
 func resumeRequest(site controller.Request, run journal.Meta) controller.Request {
-	r, lacks := controller.Request{Lab: site.Lab}, slices.Concat(run.Withheld, run.Unconfirmed)
+	r, lacks := controller.Request{Lab: site.Lab, Place: run.AdvisedPlace()}, slices.Concat(run.Withheld, run.Unconfirmed)
 	if run.Remote != nil {
 		r.Files = site.Files
 	}

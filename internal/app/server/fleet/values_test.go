@@ -17,6 +17,11 @@ func TestResumeAddsOnlyWhatTheRecordLacks(t *testing.T) {
 		resumeRequest(site, journal.Meta{Remote: &journal.Remote{}, Withheld: []string{"--var token"}, Unconfirmed: []string{"--var-file b.hcl"}}))
 }
 
+func TestResumeKeepsTheLimitOfAFailedResume(t *testing.T) {
+	run := journal.Meta{Resumed: []journal.Resumption{{Limit: []string{"!pve3"}}}}
+	require.Equal(t, []string{"!pve3"}, resumeRequest(controller.Request{}, run).Place.Limit)
+}
+
 func TestRedactedCopiesNestedValues(t *testing.T) {
 	f := &Fleet{cfg: Config{Controller: &controller.Controller{Secrets: secret.NewRedactor(secret.New("critical"))}}}
 	value := func(text string) map[string]any {
