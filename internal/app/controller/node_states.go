@@ -28,8 +28,8 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	progress := s.run.History().Nodes
 	for _, cluster := range s.doc.Site.Clusters {
 		states := progress.List(cluster.Nodes)
-		if len(states) == 0 && !isSuccess(status) && s.beganWithDrainedNode(cluster.Nodes) {
-			// This run has drained nothing, but may have failed because of an earlier drain. The placeholders are read below.
+		if len(states) == 0 && !isSuccess(status) && s.beganWithUnfinishedNode(cluster.Nodes) {
+			// This run has drained nothing, but may have failed on an earlier run's node. The placeholders are read below.
 			states = lists.Map(cluster.Nodes, func(name string) nodestate.Node { return nodestate.Node{Name: name, State: nodestate.Unknown} })
 		}
 		hasUnfinishedRun := func(n nodestate.Node) bool { return n.Run != "" }
@@ -42,10 +42,16 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	return all
 }
 
-// beganWithDrainedNode reports whether this run has begun and has a rolling block, and another run has left one of the nodes drained.
-func (s *session) beganWithDrainedNode(nodes []string) bool {
+// beganWithUnfinishedNode reports whether this run has begun and has a rolling block, and another run has left one of the nodes
+// drained, or upgraded with its soak or the tasks between nodes pending.
+func (s *session) beganWithUnfinishedNode(nodes []string) bool {
 	if !s.run.History().Began || len(s.run.Meta().Blocks) == 0 {
 		return false
+	}
+	for _, h := range s.run.History().Terms.Hosts {
+		if h.Unclosed && slices.Contains(nodes, h.Host) && slices.Contains(s.book.UpgradedNodes(), h.Host) {
+			return true
+		}
 	}
 	left := s.pendingUndosOfOtherRuns(s.run)
 	return slices.ContainsFunc(nodes, func(node string) bool { return hasDrain(left, node) })
