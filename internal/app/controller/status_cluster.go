@@ -95,6 +95,9 @@ func (m *Monitor) keepResumeLimits(r health.Report) {
 	}
 	flagsOf := func(id string) string {
 		run, _ := store.Info(id) // an unknown run has no limit
+		if run.Ended != nil && run.Ended.Status == event.Refused {
+			return "" // The limit may be the cause, if it excludes a drained node.
+		}
 		return run.AdvisedPlace().Flags(true)
 	}
 	var firstRun string // A finding about the whole cluster suggests the run of the first unfinished node.

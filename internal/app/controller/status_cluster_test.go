@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
@@ -31,7 +32,6 @@ func TestStatusKeepsTheLimitOfAFailedResume(t *testing.T) {
 	store := &journal.Store{Dir: t.TempDir()}
 	run, err := store.Create(journal.Meta{Resumed: []journal.Resumption{{Limit: []string{"!pve3"}}}})
 	require.NoError(t, err)
-	require.NoError(t, run.Close())
 	nodes := nodestate.Nodes{{Name: "pve1", Run: run.ID()}, {Name: "pve2", Run: "OTHER"}}
 	step, otherStep := nodes[0].NextStep(), nodes[1].NextStep()
 	r := health.Report{States: nodes}
@@ -41,4 +41,9 @@ func TestStatusKeepsTheLimitOfAFailedResume(t *testing.T) {
 	step += " --limit '!pve3'"
 	require.Equal(t, step, nodes[0].NextStep())
 	require.Equal(t, []pve.Finding{{Node: "pve1", Remedy: step}, {Remedy: step}, {Node: "pve2", Remedy: otherStep}}, r.Findings)
+
+	require.NoError(t, run.Update(func(m *journal.Meta) { m.Ended = &journal.Ended{Status: event.Refused} }))
+	require.NoError(t, run.Close())
+	m.keepResumeLimits(r)
+	require.Empty(t, nodes[0].ResumeFlags)
 }
