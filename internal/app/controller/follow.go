@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/summary"
 )
 
 // `pxrun runs follow` shows a run of another process, much like `tail -f` on its journal. It stops when that process is gone,
@@ -250,7 +251,7 @@ func (f *follower) result(run journal.Info) error {
 // recordedExit derives the exit code of a run whose record has none: one of another controller, or of an older version.
 func recordedExit(done event.RunDone) int {
 	status := done.Status
-	if isSuccess(status) {
+	if summary.Succeeded(status) {
 		return engine.ExitDone
 	}
 	if status == event.Deferred {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller/records"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -201,7 +202,7 @@ func fulfillsNoObligation(m journal.Meta) bool {
 		return true
 	}
 	partial := len(m.Limit)+len(m.Tags)+len(m.SkipTags)+len(m.Only) > 0
-	return partial && isSuccess(m.Ended.Status) && m.Ended.Changes == 0
+	return partial && summary.Succeeded(m.Ended.Status) && m.Ended.Changes == 0
 }
 
 // lastStart is the time at which a run was last started or resumed.

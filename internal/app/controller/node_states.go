@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
@@ -28,12 +29,12 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	progress := s.run.History().Nodes
 	for _, cluster := range s.doc.Site.Clusters {
 		states := progress.List(cluster.Nodes)
-		if len(states) == 0 && !isSuccess(status) && s.beganWithUnfinishedNode(cluster.Nodes) {
+		if len(states) == 0 && !summary.Succeeded(status) && s.beganWithUnfinishedNode(cluster.Nodes) {
 			// This run has drained nothing, but may have failed on an earlier run's node. The placeholders are read below.
 			states = lists.Map(cluster.Nodes, func(name string) nodestate.Node { return nodestate.Node{Name: name, State: nodestate.Unknown} })
 		}
 		hasUnfinishedRun := func(n nodestate.Node) bool { return n.Run != "" }
-		unfinished := !isSuccess(status) || slices.ContainsFunc(states, hasUnfinishedRun)
+		unfinished := !summary.Succeeded(status) || slices.ContainsFunc(states, hasUnfinishedRun)
 		if len(states) > 0 && unfinished && ctx.Err() == nil {
 			states = s.refreshNodeStates(ctx, states)
 		}

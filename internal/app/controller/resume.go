@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
@@ -141,7 +142,7 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 		return hasPlan || !run.BeganHere() // a run from elsewhere was fetched from the nodes, which store only approved runs
 	}
 	approved := run.Ended.Began || run.Waited // it began its tasks, or waited for its window or the lease
-	return approved && !isSuccess(run.Ended.Status)
+	return approved && !summary.Succeeded(run.Ended.Status)
 }
 
 func rolledBack(run journal.Info) bool { return len(run.Rollbacks) > 0 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -197,7 +198,7 @@ func endedBeforeFirstTask(r journal.Info) bool {
 		return false
 	}
 	started := r.Ended.Began || r.Waited || r.Ended.Changes != 0 // Waited: it was approved, and waited for its window or the lease
-	return !started && !isSuccess(r.Ended.Status) && r.Ended.Status != event.Deferred
+	return !started && !summary.Succeeded(r.Ended.Status) && r.Ended.Status != event.Deferred
 }
 
 func sameInvocation(a, b journal.Meta) bool {
@@ -210,8 +211,6 @@ func sameInvocation(a, b journal.Meta) bool {
 func sameSite(a, b journal.Meta) bool {
 	return a.Lab == b.Lab && slices.Equal(a.Files, b.Files) && slices.Equal(a.VarFiles, b.VarFiles) && maps.Equal(a.Vars, b.Vars)
 }
-
-func isSuccess(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }
 
 // explainNoUnfinishedRun returns the error for a resume that has no run to choose from.
 func (c *Controller) explainNoUnfinishedRun(store *journal.Store, runs []journal.Info) error {
@@ -252,7 +251,7 @@ func listFirstRuns(runs []journal.Info) string {
 	return text.String()
 }
 
-func hasSucceeded(m journal.Meta) bool { return m.Ended != nil && isSuccess(m.Ended.Status) }
+func hasSucceeded(m journal.Meta) bool { return m.Ended != nil && summary.Succeeded(m.Ended.Status) }
 
 // ReplacedBy returns the ID of a later, successful run that has done the work of an unfinished run; "" if there is none.
 func ReplacedBy(store *journal.Store, run journal.Meta) string {
