@@ -165,11 +165,9 @@ func runRunsShow(ctx context.Context, a *app, o runOptions, word string) error {
 	} else {
 		options := a.replayOptions(controller.Request{}, id)
 		options.RolledBack = record.Rollbacks.ByOthers(id)
-		if a.OutTerminal && a.global.verbose == 0 && record.State == journal.Over {
-			if recap := report.Recap(record.Events, options); recap != "" {
-				_, _ = fmt.Fprintln(a.Out, recap)
-				return a.aboutRun(record, false)
-			}
+		if a.OutTerminal && a.global.verbose == 0 && record.State == journal.Over && record.Runbook != "" {
+			_, _ = fmt.Fprintln(a.Out, report.Recap(record.Events, options))
+			return a.aboutRun(record, false)
 		}
 		sink = report.NewPlain(a.Out, options)
 	}

@@ -156,6 +156,7 @@ func TestStopsOnEightNodes(t *testing.T) {
 	onLab(t, eightNodes, func(s *site) {
 		s.write("replica.lua", `retry("the replica is behind")`)
 		s.write("runbooks.hcl", runbooksThatStop)
+		s.run(engine.ExitDone, "status").inAnyOrder().expect("status-eight-nodes")
 		s.run(engine.ExitFailed, "apply unplannable --auto-approve").withoutTimes().expect("apply-unplannable")
 		s.run(engine.ExitRefused, "apply gated --auto-approve").from(`^. gate "`).withoutTimes().expect("end-gate")
 

@@ -80,6 +80,10 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 		s.run(engine.ExitDone, quickUpgrade+" --arg reboot=never").withoutTimes().expect("end-not-in-effect")
 		s.run(engine.ExitDone, "status --no-readiness").inAnyOrder().from(`^Backups`).expect("status-reboots-due")
 
+		s.run(engine.ExitDone, "exec all -- touch -d 1999-12-01 /var/lib/apt/lists/partial /var/lib/apt/lists /var/cache/apt/pkgcache.bin")
+		s.run(engine.ExitDone, "plan rolling_upgrade --arg drain=auto").inAnyOrder().expect("plan-stale-lists")
+		s.run(engine.ExitDone, "exec all -- apt-get update")
+
 		s.injectFault("key-changed", "pve3")
 		refusal := s.run(engine.ExitRefused, "plan rolling_upgrade")
 		refusal.text = fingerprint.ReplaceAllString(refusal.text, "SHA256:[key]")
@@ -105,5 +109,9 @@ func TestPlanWithRefusals(t *testing.T) {
 		require.NoError(s.t, s.lab.AddGuest(s.t.Context(), "pve3", files))
 		s.run(engine.ExitRefused, "plan rolling_upgrade").inAnyOrder().expect("plan-three-refusals")
 		s.run(engine.ExitLeft, "status").inAnyOrder().expect("status-not-ready")
+
+		s.injectFault("boot-full", "pve3")
+		s.run(engine.ExitDone, "exec all -- systemctl stop pvestatd")
+		s.run(engine.ExitFailed, "status").inAnyOrder().expect("status-many-problems")
 	})
 }

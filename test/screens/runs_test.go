@@ -1,9 +1,12 @@
 package screens_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/lab"
 )
 
 const twoRunbooks = `
@@ -31,5 +34,31 @@ func TestTenRuns(t *testing.T) {
 		s.t.Chdir("../other")
 		s.run(engine.ExitDone, "runs").expect("runs-of-other-sites")
 		s.run(engine.ExitDone, "runs --all --limit 2").expect("runs-all")
+	})
+}
+
+func TestLongRunsAreShownOnOneScreen(t *testing.T) {
+	var tasks strings.Builder
+	for i := range 20 {
+		fmt.Fprintf(&tasks, "task \"command\" \"t%d\" { run = \"mkdir /root/%d\" }\n", i, i%10)
+	}
+	onLab(t, threeNodes+"runbook \"long\" {\ncluster = cluster.prod\n"+tasks.String()+"}", func(s *site) {
+		s.run(engine.ExitPartly, "apply long --auto-approve")
+		s.run(engine.ExitDone, "runs show last").withoutTimes().expect("runs-show-long")
+
+		s.run(engine.ExitDone, "exec pve1 -- sleep 1") // runs of the same instant have no order
+		s.write("long.lua", `for i = 1, 12 do task("command", {run = "mkdir /root/lua" .. i}) end
+print("all folders exist")
+task("command", {run = "mkdir /root/lua1"})`)
+		s.run(engine.ExitPartly, "apply long.lua -i . --auto-approve")
+		s.run(engine.ExitDone, "runs show last").withoutTimes().expect("runs-show-script")
+	})
+}
+
+func TestReplacingADiskEndsWithTheEdit(t *testing.T) {
+	onLab(t, strings.ReplaceAll(nodesWithCeph, "ssd1", "ata-ACME_SSD_SN1"), func(s *site) {
+		s.breakLab(lab.Fault{Kind: "disk-swap", Target: "pve1", Value: "ata-ACME_SSD_SN1=ata-ACME_SSD_SN2"})
+		s.run(engine.ExitDone, "exec pve1 -- sleep 90") // Ceph notices the loss
+		s.run(engine.ExitDone, "apply replace_osd --arg osd=0 --auto-approve").from(`^! edit`).expect("end-replace-osd")
 	})
 }

@@ -42,14 +42,7 @@ func (l Look) undeclaredAccess(all []rights.Right, most int) []string {
 	return lines
 }
 
-func (v *planView) undeclaredAccess() {
-	if lines := v.Look.undeclaredAccess(v.plan.Undeclared, shortRights); lines != nil {
-		v.paragraph()
-		v.lines(lines)
-	}
-}
-
-// undeclaredAfter is the list at the end of a run.
+// undeclaredAfter is the list at the end of a plan or a run.
 func (l Look) undeclaredAfter(all []rights.Right) []string {
 	if len(all) == 0 {
 		return nil

@@ -212,7 +212,7 @@ func asObjects(c module.Change) (before, after map[string]any) {
 }
 
 func allKeys(a, b map[string]any) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))))
+	return lists.SortedSet(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b)))
 }
 
 func differingKeys(before, after map[string]any) []string {

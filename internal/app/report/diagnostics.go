@@ -83,13 +83,8 @@ func lineAround(source []byte, at hcl.Pos) (line string, start int, ok bool) {
 		return "", 0, false
 	}
 	start = strings.LastIndexByte(string(source[:at.Byte]), '\n') + 1
-	end := strings.IndexByte(string(source[at.Byte:]), '\n')
-	if end < 0 {
-		end = len(source)
-	} else {
-		end += at.Byte
-	}
-	return string(source[start:end]), start, true
+	line, _, _ = strings.Cut(string(source[start:]), "\n")
+	return line, start, true
 }
 
 // window cuts a line to the part around a range, and makes it safe to show.

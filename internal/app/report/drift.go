@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
@@ -89,8 +90,7 @@ func Drifts(w io.Writer, all []ClusterDrift, l Look) error {
 	if err := Clusters(w, "Drift of "+Count(len(all), "cluster"), rows, l); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, "\n"+strings.Join(v.lines, "\n")+"\n")
-	return err
+	return writeLines(w, slices.Insert(v.lines, 0, ""))
 }
 
 // DriftResult sums a comparison up for the line of its cluster.

@@ -46,11 +46,8 @@ func (l Look) notInEffect(all []finding.Finding, remark string) []string {
 }
 
 func (v *planView) notInEffect() {
-	v.undeclaredAccess()
-	if lines := v.Look.notInEffect(v.plan.Findings, ""); lines != nil {
-		v.paragraph()
-		v.lines(lines[1:])
-	}
+	v.writeParagraph(v.undeclaredAfter(v.plan.Undeclared))
+	v.writeParagraph(v.Look.notInEffect(v.plan.Findings, ""))
 }
 
 // unchanged is what follows "No changes."

@@ -97,10 +97,7 @@ func cut(text string, columns int) string { return ansi.Truncate(text, columns, 
 
 // pad fills a text with spaces on the right.
 func pad(text string, columns int) string {
-	if missing := columns - textWidth(text); missing > 0 {
-		return text + strings.Repeat(" ", missing)
-	}
-	return text
+	return text + strings.Repeat(" ", max(columns-textWidth(text), 0))
 }
 
 // unbreakable matches a word, or a command: copied without its flags, that could reach other hosts.

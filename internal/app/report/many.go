@@ -33,7 +33,7 @@ func Clusters(w io.Writer, title string, rows []Row, l Look) error {
 	}
 	var next folded[string]
 	for i, r := range rows {
-		t.Rows = append(t.Rows, []string{r.Cluster, strings.Join(strings.Fields(r.Result), " "), r.Note})
+		t.Rows = append(t.Rows, []string{r.Cluster, spaced(r.Result), r.Note})
 		t.Marks[i] = "block"
 		if r.Code == engine.ExitDone || r.Code == engine.ExitChanges {
 			t.Marks[i] = map[int]string{engine.ExitChanges: "warn"}[r.Code]
@@ -320,9 +320,7 @@ func (v *manyView) remarks() {
 			writers = append(writers, func(one *planView) {
 				one.WriteString(strings.Join(one.partial(c.Plan.Partial), "\n"))
 			}, func(one *planView) {
-				o := outlookOf(c.Plan)
-				o.hosts = one.hosts
-				one.outlook(o)
+				one.outlook(outlookOf(c.Plan))
 				one.incomplete()
 			})
 		}

@@ -37,7 +37,7 @@ func (c Cluster) Name() string {
 func (l Look) ClusterLine(c Cluster, width int) string {
 	text, level := c.summary()
 	mark := map[role]string{good: l.pick("✓", "+"), caution: "!", bad: l.pick("✗", "x")}[level]
-	return l.paint(level, mark) + " " + l.paint(strong, fmt.Sprintf("%-*s", width, c.Name())) + "  " + Clean(strings.Join(strings.Fields(text), " ")) + l.labRemark()
+	return l.paint(level, mark) + " " + l.paint(strong, fmt.Sprintf("%-*s", width, c.Name())) + "  " + Clean(spaced(text)) + l.labRemark()
 }
 
 // Summary is the text of ClusterLine and its severity; "" if all is well.

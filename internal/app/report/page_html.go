@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/summary"
 )
 
 //go:embed page.html
@@ -148,7 +149,7 @@ func (p *Page) mark() string {
 	switch {
 	case p.Running:
 		return ""
-	case p.well() || p.Status == event.Skipped:
+	case summary.Succeeded(p.Status):
 		if len(p.overall.Down)+len(p.inPlace())+len(p.Rollbacks) > 0 {
 			return "warn"
 		}

@@ -20,6 +20,9 @@ func (p *Page) LiveView() PageView {
 		brief.reopen(p.Attempts[len(p.Attempts)-1])
 	}
 	brief.showsRemedy = true
+	for _, clause := range p.whereNodesStand() { // the server has its own list of nodes
+		brief.Verdict = strings.Replace(brief.Verdict, "; "+clause, "", 1)
+	}
 	v := brief.View()
 	if !p.well() {
 		v.setRefusalsApart()

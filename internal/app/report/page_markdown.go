@@ -7,6 +7,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // Markdown writes the page as GitHub shows it: the same facts as HTML, the picture as a chart of letters. Its columns are
@@ -82,7 +84,7 @@ func markdownTable(b *bytes.Buffer, t pageTable) {
 	}
 	for n, cells := range lines {
 		for k, text := range cells {
-			gap := strings.Repeat(" ", max(width[k]-textWidth(text), 0))
+			gap := pad("", width[k]-textWidth(text))
 			if t.Columns[k].Right {
 				text, gap = gap+text, ""
 			}
@@ -103,12 +105,14 @@ func markdownTable(b *bytes.Buffer, t pageTable) {
 	}
 }
 
+var wordLetter = lazy.Compile(`\w`)
+
 // markdownText shows a text as it is: nothing in it is markup, and it stays in its cell.
 func markdownText(text string) string {
 	var b strings.Builder
 	letters := []rune(strings.TrimSpace(pageClean(text)))
 	word := func(i int) bool {
-		return i >= 0 && i < len(letters) && (letters[i] == '_' || letters[i] >= '0' && letters[i] <= '9' || letters[i] >= 'a' && letters[i] <= 'z' || letters[i] >= 'A' && letters[i] <= 'Z')
+		return i >= 0 && i < len(letters) && wordLetter.MatchString(string(letters[i]))
 	}
 	for i, r := range letters {
 		if strings.ContainsRune("\\`*[]~|", r) || r == '_' && (!word(i-1) || !word(i+1)) || r == '#' && i == 0 {

@@ -26,7 +26,7 @@ func (p *Page) turnsSection() pageSection {
 		if len(blocks) > 1 {
 			name += " (" + turn.Block + ")"
 		}
-		t.add(name, pagePosition(turn.Planned), pagePosition(turn.Actual), p.clock(turn.Began),
+		t.add(name, number(turn.Planned).text, number(turn.Actual).text, p.clock(turn.Began),
 			pageKnown(turn.Takes), pageKnown(turn.Took), how)
 	}
 	s.Tables = []pageTable{t}
@@ -76,13 +76,6 @@ func (t PageTurn) outcome() pageField {
 	default:
 		return pageMarked(text, statusRole(t.Status).class())
 	}
-}
-
-func pagePosition(n int) string {
-	if n == 0 {
-		return ""
-	}
-	return strconv.Itoa(n)
 }
 
 func pageKnown(d time.Duration) string {
@@ -214,7 +207,7 @@ func (p *Page) votesSection() pageSection {
 			mark = "bad"
 		}
 		t.add(p.clock(v.At), p.clock(v.Until), pageMarked(strconv.Itoa(v.Present), mark),
-			v.Needed, v.Expected, pagePosition(v.Device), v.Host)
+			v.Needed, v.Expected, number(v.Device).text, v.Host)
 	}
 	s.Tables = []pageTable{t}
 	if len(p.Votes) > 0 {
@@ -334,7 +327,7 @@ func pageTables(showing module.Showing, fold bool) (tables []pageTable) {
 			fields := make([]pageField, len(t.Columns))
 			for k := range fields {
 				if k < len(row) {
-					fields[k] = pageMarked(row[k], map[string]string{"warn": "warn", "block": "bad"}[table.Marks[j]])
+					fields[k] = pageMarked(row[k], marks[table.Marks[j]].class())
 				}
 			}
 			t.Rows = append(t.Rows, fields)

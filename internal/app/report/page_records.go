@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
@@ -280,7 +281,7 @@ func (p *Page) verdict() string {
 		return "No events were recorded for this run."
 	case p.Status == "":
 		text = "The run was interrupted: " + done + ", and the rest was not done"
-	case p.well() || p.Status == event.Skipped:
+	case summary.Succeeded(p.Status):
 		text = "The run succeeded: " + done
 		if p.Changes > 0 {
 			text += p.raw.proof(p.Changes)
@@ -319,15 +320,14 @@ func (p *Page) because() string {
 // culprit is the task and the hosts that ended the run.
 func (p *Page) culprit() string {
 	for _, c := range p.Cells {
-		switch c.Status {
-		case event.Failed, event.Refused, event.Unreachable, event.Cancelled:
+		if isBad(c.Status) {
 			var hosts []string
 			for _, other := range p.Cells {
 				if other.Step == c.Step && other.Status == c.Status {
 					hosts = append(hosts, other.Host)
 				}
 			}
-			return " in task " + stepName(c.Step, p.Runbook) + " on " + hostList(hosts, 3)
+			return " in " + p.workOf(c) + " on " + hostList(hosts, 3)
 		}
 	}
 	return ""
@@ -362,7 +362,7 @@ func (p *Page) through() (done, of, idle int) {
 	best := map[[2]string]event.Status{}
 	for _, t := range p.Turns {
 		key := [2]string{t.Block, t.Host}
-		if before, known := best[key]; !known || before != event.OK && before != event.Changed {
+		if before, known := best[key]; !known || !isDone(before) {
 			best[key] = t.Status
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
 )
 
@@ -122,13 +123,7 @@ func pageTook(d time.Duration) string {
 
 // lowest is the reading with the fewest votes above what is needed.
 func (p *Page) lowest() PageVotes {
-	low := p.Votes[0]
-	for _, v := range p.Votes {
-		if v.Present-v.Needed < low.Present-low.Needed {
-			low = v
-		}
-	}
-	return low
+	return slices.MinFunc(p.Votes, func(a, b PageVotes) int { return cmp.Compare(a.Present-a.Needed, b.Present-b.Needed) })
 }
 
 // urgent are the chapters that stand above the picture, sections those below it. Chapters without content are left out.
@@ -244,14 +239,12 @@ func (p *Page) warningsSection() pageSection {
 func (p *Page) leftSection() pageSection {
 	s := pageSection{ID: "left", Title: "Left in place"}
 	t := pageTable{Columns: pageColumns("host", "change", "since", "task", "state")}
-	commands := map[string]bool{}
 	for _, l := range p.Left {
 		state := pageMarked("in place", "warn")
 		if l.Released {
 			state = pageMarked("reverted by a later run", "dim")
-		} else if l.Command != "" && !p.superseded && !commands[l.Command] && p.Command != rehearsal {
-			commands[l.Command] = true
-			s.Commands = append(s.Commands, l.Command)
+		} else if l.Command != "" && !p.superseded && p.Command != rehearsal {
+			s.Commands = lists.AppendNew(s.Commands, l.Command)
 		}
 		t.add(l.About, l.State, p.clock(l.Since), stepName(l.Step, p.Runbook), state)
 	}

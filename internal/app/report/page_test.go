@@ -160,7 +160,7 @@ func TestPageOfANight(t *testing.T) {
 
 func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 	p := report.NewPage(report.PageOf{Run: "01JDEMO", Cluster: "lab"}, halfJoined())
-	require.Equal(t, "The run failed in task members on pve3: 1 change on 1 host.", p.Verdict)
+	require.Equal(t, "The run failed in the task members on pve3: 1 change on 1 host.", p.Verdict)
 	text := asMarkdown(t, p)
 	for _, row := range []string{
 		"| pve1 | ok · 300ms | ok · 100ms      |", "| pve2 | ok · 300ms | 1 change · 4.0s |", "| pve3 | ok · 300ms | failed · 9.0s   |",
@@ -174,7 +174,7 @@ func TestPageOfARunWithoutRollingBlock(t *testing.T) {
 
 func TestPageTellsOneStoryOfSeveralAttempts(t *testing.T) {
 	p := nightPage()
-	require.Equal(t, "The run failed in task restart on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests migrated, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
+	require.Equal(t, "The run failed in the reboot on pve2: 6 changes on 2 hosts; 1 of 3 nodes done, 4 guests migrated, 1 guest still down, 1 temporary change left in place, 2 attempts.", p.Verdict)
 	require.Len(t, p.Attempts, 2)
 	require.True(t, p.Attempts[0].CutOff)
 	require.False(t, p.Attempts[1].CutOff)

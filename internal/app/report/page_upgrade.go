@@ -218,15 +218,19 @@ func (p *Page) cause() string {
 	}
 	endings := map[event.Status]string{event.Failed: "failed", event.Refused: "was refused", event.Unreachable: "got no response"}
 	if c, found := lists.Find(p.Cells, func(c PageCell) bool { return endings[c.Status] != "" }); found {
-		task := lists.First(p.Tasks, func(t PageTask) bool { return t.Step == c.Step })
-		stage := summary.Work(task.Module, stepName(c.Step, p.Runbook))
-		return " because " + stage + " " + endings[c.Status] + " on " + c.Host
+		return " because " + p.workOf(c) + " " + endings[c.Status] + " on " + c.Host
 	}
 	reasons := lists.Map(p.NotDone, func(n PageNotDone) string { return n.Reason })
 	if reason, _, _ := strings.Cut(cmp.Or(p.update.Last.Cause, cmp.Or(reasons...)), "\n"); reason != "" {
 		return " (" + reason + ")"
 	}
 	return ""
+}
+
+// workOf names the task of a cell in a sentence.
+func (p *Page) workOf(c PageCell) string {
+	task := lists.First(p.Tasks, func(t PageTask) bool { return t.Step == c.Step })
+	return summary.Work(task.Module, stepName(c.Step, p.Runbook))
 }
 
 const headlineLength = 100

@@ -59,9 +59,7 @@ func (v *planView) body() {
 	v.plan = new(*v.plan)
 	v.plan.Tasks = foldLoops(v.plan.Tasks)
 	if v.plan.Partial != nil {
-		selected := *v.plan
-		selected.Tasks = slices.DeleteFunc(slices.Clone(selected.Tasks), func(t engine.TaskPlan) bool { return t.Code == reasons.NotSelected })
-		v.plan = &selected
+		v.plan.Tasks = lists.Filter(v.plan.Tasks, func(t engine.TaskPlan) bool { return t.Code != reasons.NotSelected })
 	}
 	v.writeDoneBefore()
 	if v.column = v.nameWidth(); v.isScreen() && v.plan.Empty() && len(v.plan.Blocks) > 0 {

@@ -379,6 +379,7 @@ func (v *planView) outlook(o outlook) {
 	if v.short {
 		most = shortStops
 	}
+	o.hosts = v.hosts
 	o.everyUnit = v.Whole && !v.Summary
 	o.wayBack = lists.Map(o.wayBack, v.Advice)
 	o.rows(most, v.pick(" → ", " -> "), func(label string, r role, text string) { v.hanging("  "+pad(v.paint(strong, label), 18), r, text) })

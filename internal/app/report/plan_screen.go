@@ -1,6 +1,7 @@
 package report
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -71,6 +72,11 @@ func (v *planView) writeRollout(b engine.BlockPlan, proof rolling.Proof) {
 	}
 	v.shortShowing(module.Showing{Tables: []module.Table{table}})
 	v.idle(b)
+	for _, t := range v.plan.Tasks {
+		if t.Module == "upgrade_check" && !isIdle(t) {
+			v.line("The versions are known only during the run, which checks them first.")
+		}
+	}
 	if _, removed := packages.names(); len(removed) > 0 {
 		v.hanging("", caution, "Removed: "+strings.Join(removed, ", "))
 	}
@@ -143,8 +149,8 @@ func isUsualStep(moduleName string, c module.Change) bool {
 		return false
 	}
 	switch moduleName {
-	case "packages_download", "upgrade":
-		return len(c.Impact.Packages) > 0
+	case "packages_download", "upgrade_check", "upgrade":
+		return len(c.Impact.Packages) > 0 || c.Asks || slices.Contains([]string{"lists", "download", "upgrade"}, path.Base(c.ID))
 	case "reboot":
 		return c.Action == module.Reboot
 	case "drain", "release", "node_healthy", "guests_running", "health":
@@ -156,7 +162,6 @@ func isUsualStep(moduleName string, c module.Change) bool {
 // writeConsequences writes the rows of the summary that the table of nodes does not repeat.
 func (v *planView) writeConsequences() {
 	o := outlookOf(v.plan)
-	o.hosts = v.hosts
 	o.belowTable = true
 	o.untimed = lists.Filter(o.untimed, func(name string) bool {
 		return slices.ContainsFunc(v.plan.Tasks, func(t engine.TaskPlan) bool {

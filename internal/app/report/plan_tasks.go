@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -157,13 +158,7 @@ func whyNotPlanned(t engine.TaskPlan) string {
 }
 
 func deferredHosts(t engine.TaskPlan) []engine.HostPlan {
-	var hosts []engine.HostPlan
-	for _, h := range t.Hosts {
-		if h.Deferred != "" {
-			hosts = append(hosts, h)
-		}
-	}
-	return hosts
+	return lists.Filter(t.Hosts, func(h engine.HostPlan) bool { return h.Deferred != "" })
 }
 
 func (v *planView) changes(changes []plannedChange) {
@@ -227,7 +222,7 @@ func riskNote(c module.Change) string {
 
 // secondPlan is one line for all tasks after a checkpoint, at the first of them. The plan's last lines name them.
 func (v *planView) secondPlan(t engine.TaskPlan) {
-	later := slices.DeleteFunc(slices.Clone(v.plan.Tasks), func(x engine.TaskPlan) bool { return x.Code != reasons.SecondPlan })
+	later := lists.Filter(v.plan.Tasks, func(x engine.TaskPlan) bool { return x.Code == reasons.SecondPlan })
 	if later[0].Step == t.Step {
 		v.hanging(v.paint(caution, "?")+" ", caution, fmt.Sprintf("%s, starting with task %s, will be planned and approved separately after the tasks above",
 			Count(len(later), "task"), stepName(t.Step, v.plan.Runbook)))

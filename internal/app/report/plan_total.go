@@ -37,7 +37,6 @@ func (v *planView) total() {
 		return
 	}
 	o := outlookOf(v.plan)
-	o.hosts = v.hosts
 	switch text += "."; {
 	case v.Summary:
 	case (v.short || v.folded) && o.forecast && strings.HasSuffix(text, "changes)."): // without the noun, the total fits one line

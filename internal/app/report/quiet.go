@@ -37,7 +37,7 @@ func (q *quietSink) Handle(_ context.Context, e event.Event) error {
 			lines = q.t.lines(e, s)
 		}
 	case event.RunDone:
-		if b.Status != event.OK && b.Status != event.Changed {
+		if !isDone(b.Status) {
 			lines = q.t.lines(e, s)
 		} else {
 			lines = append(q.t.handledFailures(b.Summary), q.t.leftOut(b.Summary.LeftOut)...)

@@ -60,7 +60,7 @@ func (l Look) Reflow(text string) string {
 		}
 		paragraph := lines[:n]
 		if n > 1 && slices.ContainsFunc(paragraph, l.tooWide) {
-			paragraph = []string{strings.Join(strings.Fields(strings.Join(paragraph, " ")), " ")}
+			paragraph = []string{spaced(strings.Join(paragraph, " "))}
 		}
 		out, lines = append(out, l.hang(paragraph...)...), lines[n:]
 	}

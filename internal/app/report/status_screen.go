@@ -15,22 +15,35 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 )
 
+// brevity says how much a status omits to fit the terminal. Each level includes the previous ones.
+type brevity int
+
+const (
+	omitsNothing brevity = iota
+	omitsSpacing         // and the details of notes
+	omitsTable           // a finding reports each node that has a problem
+	omitsDetails
+)
+
 // statusScreen is Status on a terminal.
 func (l Look) statusScreen(r health.Report) []string {
-	const room = 20 // the readiness and the prompt follow
-	lines := l.statusLines(r, false)
-	if l.height(lines) > room {
-		return withoutEmpty(l.statusLines(r, true))
+	const room = 19 // the readiness and the prompt follow
+	lines := l.statusLines(r, omitsNothing)
+	for level := omitsSpacing; level <= omitsDetails && l.height(lines) > room; level++ {
+		lines = withoutEmpty(l.statusLines(r, level))
 	}
 	return lines
 }
 
-// statusLines only counts routine maintenance during an outage or an unfinished upgrade.
-func (l Look) statusLines(r health.Report, compact bool) []string {
+// statusLines only counts routine maintenance during an outage or an unfinished upgrade, and beside many problems.
+func (l Look) statusLines(r health.Report, level brevity) []string {
 	isUrgent := hasOutage(r) || hasUnfinishedWork(r)
 	lines := l.statusHead(r)
 	lines[0] += l.labRemark()
 	table := append([]string{""}, l.nodes(r).lines()...)
+	if level >= omitsTable {
+		table = []string{"Nodes: see -v"}
+	}
 	switch {
 	case isUrgent:
 	case slices.ContainsFunc(r.Findings, isDownOSD):
@@ -43,23 +56,29 @@ func (l Look) statusLines(r health.Report, compact bool) []string {
 	r.States = lists.Filter(r.States, func(n nodestate.Node) bool { return isUnusualState(n) && !hasNode(stopped, n.Name) })
 	lines = slices.Concat(lines, table, l.statesOfNodes(r))
 	declared := l.declared(r)
-	var problems, notes []pve.Finding
+	var problems, others, notes []pve.Finding
 	for _, f := range shortFindings(r, stopped) {
-		if compact && f.Severity == pve.Info && !r.OutOfService[f.Node] {
+		if level >= omitsSpacing && f.Severity == pve.Info && !r.OutOfService[f.Node] {
 			note := pve.Finding{Severity: pve.Info, Node: f.Node, Saw: f.Saw}
 			if isPendingKernel(f) && !slices.ContainsFunc(r.Findings, pve.Finding.Counts) {
 				note.Remedy = f.Remedy
 			}
 			notes = append(notes, note)
+		} else if level == omitsDetails && len(problems) > 0 && !r.OutOfService[f.Node] { // such a node's fix may forbid a reboot
+			others = append(others, pve.Finding{Severity: f.Severity, Node: f.Node, Saw: f.Saw})
 		} else {
 			problems = append(problems, f)
 		}
 	}
 	if len(unaccepted(r.Findings)) > 0 {
-		lines = slices.Concat(lines, l.findings(problems), l.stoppedNodeLines(stopped))
+		lines = slices.Concat(lines, l.findings(append(problems, mergedFindings(others)...)), l.stoppedNodeLines(stopped))
 	} else if declared == nil {
 		verdict := withoutFindings(r)
 		lines = append(lines, "", l.paint(verdict.role, verdict.text))
+	}
+	if len(others) > 0 {
+		lines = append(lines, l.paint(dim, "  -v shows the effects and fixes."))
+		isUrgent = true
 	}
 	lines = slices.Concat(lines, l.dueLines(dueFindings(r.Maintenance), isUrgent), l.findings(mergedFindings(notes))[1:], declared)
 	if accepted := acceptedFindings(r); len(accepted) > 0 {

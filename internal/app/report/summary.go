@@ -35,7 +35,7 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	}
 	run := t.overall.EndedBy(b)
 	lines := t.result(e, b, run, t.standing(run, b.Summary.Nodes))
-	if t.sinceError > 0 && t.Level < Verbose && len(run.Down) == 0 && len(run.Causes) == 1 && run.Causes[0].Text == t.lastError {
+	if t.sinceError > 0 && t.Level < Verbose && len(run.Down) == 0 && t.hasShownCause(run) {
 		short := lists.Without(withoutEmpty(lines), t.causes(run)...)
 		if t.sinceError+t.height(short) <= visibleLines { // the error itself stays on the screen
 			return short
@@ -59,13 +59,24 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 	return lines
 }
 
-// Recap is the short form of a recorded run: of a rollout, only the warnings and the summary. It is empty if it would omit an error.
+// hasShownCause reports whether the last error that was shown is the only reason why the run has stopped.
+func (t transcript) hasShownCause(run summary.Run) bool {
+	return len(run.Causes) == 1 && run.Causes[0].Text == t.lastError
+}
+
+// Recap is the short form of a recorded run. It always has the warnings and the summary. To fit the terminal, it omits
+// the successful tasks, and then the notes and the error that the summary names.
 func Recap(events []event.Event, o Options) string {
+	const room = visibleLines - 2 // for the title, and who has started the run
 	t := newTranscript(o)
 	var warnings folded[string]
-	var work, end []string
+	var work, notable, end []string
 	for _, e := range events {
-		lines := t.lines(e, t.see(e))
+		s := t.see(e)
+		if s != nil && len(s.problems) > 0 {
+			s.made = nil // the changes would bury the error
+		}
+		lines := t.lines(e, s)
 		switch b := e.Body.(type) {
 		case event.Warning:
 			if lines != nil {
@@ -73,18 +84,30 @@ func Recap(events []event.Event, o Options) string {
 			}
 		case event.RunDone:
 			end = lines
-		case event.StepStarted: // would repeat the title
+		case event.RunStarted:
+			notable = nil // a resume has superseded these errors
+		case event.StepStarted, event.StageStarted: // would repeat a title
 		default:
 			work = append(work, lines...)
+			if _, isNote := b.(event.Note); isNote || s != nil && len(s.problems) > 0 {
+				notable = append(notable, lines...)
+			}
 		}
 	}
-	if run := t.overall.Run(); run.Drains && len(run.Causes) <= 1 {
-		work = nil
-	} else if len(run.Causes) > 0 || t.start.Tasks == 0 {
-		return ""
+	run := t.overall.Run()
+	withReason := end
+	if t.hasShownCause(run) {
+		end = lists.Without(end, t.causes(run)...)
 	}
-	shown := withoutEmpty(slices.Concat(t.foldedRemarks(warnings, caution), work, end))
-	return t.start.Runbook + onCluster(t.start.Cluster) + t.where() + " (-v shows all)\n" + strings.Join(shown, "\n")
+	shown := func() []string { return withoutEmpty(slices.Concat(t.foldedRemarks(warnings, caution), work, end)) }
+	if t.height(shown()) > room {
+		work = notable
+	}
+	if len(run.Causes) <= 1 && (run.Drains || t.height(shown()) > room) {
+		work = nil
+		end = withReason
+	}
+	return t.start.Runbook + onCluster(t.start.Cluster) + t.where() + " (-v shows all)\n" + strings.Join(shown(), "\n")
 }
 
 func onCluster(name string) string {
@@ -132,7 +155,7 @@ func (t transcript) result(e event.Event, b event.RunDone, run summary.Run, stan
 		lines = append(lines, t.againstPlan(b)...)
 	}
 	showsTasks := !run.PlanFailed() && (!run.Drains || t.Level >= Verbose)
-	buriesError := t.isScreen() && t.Level < Verbose && len(run.Causes) > 0 && len(tallies) > shortRows
+	buriesError := t.isScreen() && t.Level < Verbose && len(run.Causes) > 0 && (t.Replay || len(tallies) > shortRows)
 	if showsTasks && !buriesError {
 		lines = append(lines, t.table(tallies)...)
 	}
@@ -273,9 +296,9 @@ func (t transcript) notDone(s event.Summary) []string {
 	if len(lines) == 0 {
 		return nil
 	}
-	recorded := t.Logs != nil && t.start.Command != rehearsal
+	recorded := (t.Logs != nil || t.Replay && t.isScreen()) && t.start.Command != rehearsal
 	if more := len(lines) - notDoneLines; more > 2 && recorded && t.Level < Verbose {
-		lines = append(lines[:notDoneLines], fmt.Sprintf("  and %d more: pxrun runs show %s%s", more, t.run, t.Flags))
+		lines = append(lines[:notDoneLines], fmt.Sprintf("  and %d more: pxrun runs show %s -v%s", more, t.run, t.Flags))
 	}
 	return append([]string{"", "Not done:"}, lines...)
 }

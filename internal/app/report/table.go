@@ -28,21 +28,15 @@ func (l Look) table(t module.Table) []string {
 			rows[i][k] = Clean(row[k])
 		}
 	}
-	shown := make([]int, len(t.Columns))
-	for i := range shown {
-		shown[i] = i
-	}
-	natural := func(i int) int {
-		width := textWidth(t.Columns[i].Name)
-		for _, row := range rows {
-			width = max(width, textWidth(row[i]))
-		}
-		return width
-	}
+	var shown []int
 	width := map[int]int{}
 	total := 0
-	for _, i := range shown {
-		width[i] = natural(i)
+	for i, column := range t.Columns {
+		shown = append(shown, i)
+		width[i] = textWidth(column.Name)
+		for _, row := range rows {
+			width[i] = max(width[i], textWidth(row[i]))
+		}
 		total += width[i] + 2
 	}
 	if l.Width > 0 && total > l.Width {
@@ -124,7 +118,7 @@ func (l Look) cells(r role, columns []module.Column, cells []string, shown []int
 			if k < len(parts[i]) {
 				text = parts[i][k]
 			}
-			gap := strings.Repeat(" ", max(width[i]-textWidth(text), 0))
+			gap := pad("", width[i]-textWidth(text))
 			if columns[i].Right {
 				b.WriteString("  " + gap + l.paint(r, text))
 			} else {

@@ -79,6 +79,7 @@ type tracker struct {
 	warnedBy   map[string]string       // the first task that gave a warning or a note, by host and text
 	planned    map[string]plannedCount // by task
 	doneBefore map[stepOnHost]bool     // what the plan of a resume leaves out
+	closing    []string                // warnings that follow the summary
 	lastError  string                  // the gist of the last error that was shown
 	sinceError int                     // rows that a terminal has shown, starting with that error
 	rolls      bool                    // the run has a rolling block with a course

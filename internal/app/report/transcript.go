@@ -51,7 +51,9 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		if e.Step != "" && t.warnedBy[e.Host+b.Text] != e.Step { // another task has said the same
 			return nil
 		}
-		if !b.Finding || t.Level == Quiet { // the plan and the summary have the list
+		if t.endsWith(e) {
+			t.closing = append(t.closing, t.remark(e, caution, b.Text)...)
+		} else if !b.Finding || t.Level == Quiet { // the plan and the summary have the list
 			return t.remark(e, caution, b.Text)
 		}
 	case event.Note:
@@ -95,13 +97,18 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 		return t.remark(e, bad, "Interrupted again: stopping now.")
 	case event.RunDone:
-		return append(t.summary(e, b), t.leftOut(b.Summary.LeftOut)...)
+		return slices.Concat(t.summary(e, b), t.leftOut(b.Summary.LeftOut), t.closing)
 	default:
 		if lines := t.turn(e); lines != nil {
 			return append(t.opening(event.StepStarted{}), lines...)
 		}
 	}
 	return nil
+}
+
+// endsWith reports whether a warning belongs below the summary. The last step of replace_osd says how to edit the site.
+func (t transcript) endsWith(warning event.Event) bool {
+	return warning.Step == "replace_osd/disk" && warning.Host == "" && t.acted && t.isScreen() && t.Level == Normal
 }
 
 func (t transcript) noted(e event.Event, b event.Note, s *stepState) []string {

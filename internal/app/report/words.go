@@ -14,23 +14,14 @@ func Duration(d time.Duration) string { return humanize.Duration(d) }
 
 // Count says a number with its noun: "1 host", "3 hosts".
 func Count(n int, noun string) string {
-	switch {
-	case n == 1:
-		return "1 " + noun
-	case strings.HasSuffix(noun, "y") && !strings.HasSuffix(noun, "ey"):
+	if n != 1 && strings.HasSuffix(noun, "y") && !strings.HasSuffix(noun, "ey") {
 		return fmt.Sprintf("%d %sies", n, strings.TrimSuffix(noun, "y"))
-	default:
-		return fmt.Sprintf("%d %ss", n, noun)
 	}
+	return humanize.Count(n, noun)
 }
 
 // hostList names a few hosts and counts the rest.
-func hostList(hosts []string, most int) string {
-	if len(hosts) <= most {
-		return strings.Join(hosts, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(hosts[:most], ", "), len(hosts)-most)
-}
+func hostList(hosts []string, most int) string { return humanize.Few(hosts, most) }
 
 // hosts is hostList, unless all is to be shown.
 func (l Look) hosts(hosts []string, most int) string {

@@ -42,7 +42,7 @@ func TestScenarioClusterPage(t *testing.T) {
 		sh("qm create 100 --name web01 --memory 1024 && ha-manager add vm:100")
 		pass(2 * time.Minute)
 		const path = "/clusters/north/lab"
-		assert.Regexp(t, `(?s)Guests.*vm 100</span> web01.*started.*1.0 GiB.*Storages.*local <small>dir.*has not been compared`, w.get(path))
+		assert.Regexp(t, `(?s)Guests.*vm 100</span> web01.*started.*1 GiB.*Storages.*local <small>dir.*has not been compared`, w.get(path))
 		assert.Contains(t, w.get("/"), "in any enabled backup job: 100.")
 		assert.NotContains(t, w.get("/"), "link 0 of pve1", "the site names no links")
 

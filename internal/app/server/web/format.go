@@ -14,11 +14,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
 func templateFuncs(a assets, lab bool) template.FuncMap {
 	return template.FuncMap{
-		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": size, "join": strings.Join,
+		"asset": a.url, "path": pathOf, "tone": tone, "diffTone": diffTone, "size": guest.FormatBytes, "join": strings.Join,
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage, "changelogPage": report.NewChangelogPage,
 		"lab": func() bool { return lab }, "advice": markAdvice, "risk": remedy.ChoiceRisk, "offers": offersOf,
@@ -140,13 +141,4 @@ func finding(f pve.Finding) string {
 		return strings.ToUpper(text[:1]) + text[1:]
 	}
 	return text
-}
-
-func size(bytes int64) string {
-	for i, unit := range []string{"TiB", "GiB", "MiB", "KiB"} {
-		if one := int64(1) << (40 - 10*i); bytes >= one {
-			return fmt.Sprintf("%.1f %s", float64(bytes)/float64(one), unit)
-		}
-	}
-	return fmt.Sprintf("%d B", bytes)
 }

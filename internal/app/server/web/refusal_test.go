@@ -125,7 +125,7 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		}
 		path, choice := refusedRun(), url.Values{"choice": {"make=true"}}
 		page, _, _ := strings.Cut(w.get(path), `id="events"`)
-		assert.Regexp(t, `(?s)The run was refused in task note on pve1.*Refused: write.*no file.*value="make=true"`, page)
+		assert.Regexp(t, `(?s)The run was refused in the task note on pve1.*Refused: write.*no file.*value="make=true"`, page)
 		assert.Regexp(t, `(?s)>New plan: shut the guests down<.*Risk: The guests stay down`, page)
 		assert.NotContains(t, page, "--arg")
 		require.Equal(t, http.StatusSeeOther, w.do(http.MethodPost, path, choice).Code)

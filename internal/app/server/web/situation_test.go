@@ -43,8 +43,8 @@ func TestPagesLeadThroughABadNight(t *testing.T) {
 		id := w.addStoppedUpgrade("new")
 		path := "/runs/" + id
 		assert.Contains(t, w.get("/"), path+`">Review the run`)
-		assert.Contains(t, w.get(path),
-			"The upgrade stopped because of an incident (pve3: vm 101 crashed); pve3 is upgraded and in service; pve1 is unchanged and in service.")
+		assert.Contains(t, w.get(path), "The upgrade stopped because of an incident (pve3: vm 101 crashed).")
+		assert.Contains(t, w.get(path), "pve3: upgraded, in service")
 		assert.Regexp(t, `class="actions">\s*<form id="rollback"`, w.get(path))
 		w.submit(path, path+"/rollback", "")
 		assert.Equal(t, map[string]string{"run": id, "policy": "shutdown"}, w.Fleet.Plans()[0].Values)
@@ -65,7 +65,7 @@ func TestPagesLeadThroughABadNight(t *testing.T) {
 		pass(5 * time.Second)
 		offersNothing()
 		assert.NotRegexp(t, "pxrun resume|apply rollback", w.get(path))
-		assert.Contains(t, w.get(path), "pve3 is rolled back and in service")
+		assert.Contains(t, w.get(path), "pve3: rolled back, in service")
 		assert.NotContains(t, w.get("/"), "Review the run")
 		for _, action := range []string{"/resume", "/rollback"} {
 			assert.Equal(t, http.StatusConflict, w.do(http.MethodPost, path+action, nil).Code)
