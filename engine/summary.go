@@ -201,19 +201,13 @@ func (r *run) hostsOfRecord(rec *record, tp TaskPlan) []string {
 		if h.guessed && rec.begun { // the run has selected the hosts
 			continue
 		}
-		if !slices.Contains(hosts, h.Host) {
-			hosts = append(hosts, h.Host)
-		}
+		hosts = lists.AppendNew(hosts, h.Host)
 		for _, a := range h.Away {
-			if !slices.Contains(hosts, a.Host) {
-				hosts = append(hosts, a.Host)
-			}
+			hosts = lists.AppendNew(hosts, a.Host)
 		}
 	}
 	for host := range rec.outcomes {
-		if !slices.Contains(hosts, host) {
-			hosts = append(hosts, host)
-		}
+		hosts = lists.AppendNew(hosts, host)
 	}
 	return hosts
 }

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -40,20 +40,12 @@ type AttributeType struct {
 
 // Block finds a block that can stand inside.
 func (b *BlockType) Block(name string) (*BlockType, bool) {
-	i := slices.IndexFunc(b.Blocks, func(inner *BlockType) bool { return inner.Name == name })
-	if i < 0 {
-		return nil, false
-	}
-	return b.Blocks[i], true
+	return lists.Find(b.Blocks, func(inner *BlockType) bool { return inner.Name == name })
 }
 
 // Attribute finds an attribute.
 func (b *BlockType) Attribute(name string) (AttributeType, bool) {
-	i := slices.IndexFunc(b.Attributes, func(a AttributeType) bool { return a.Name == name })
-	if i < 0 {
-		return AttributeType{}, false
-	}
-	return b.Attributes[i], true
+	return lists.Find(b.Attributes, func(a AttributeType) bool { return a.Name == name })
 }
 
 // Language is the type of a whole file, with everything that can be written in it. Blocks that hold each other, as parallel and

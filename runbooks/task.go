@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/words"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/zclconf/go-cty/cty"
@@ -160,9 +161,7 @@ func (bu *builder) constants(t *engine.Task, content *hcl.BodyContent) {
 		if !tagForm.MatchString(tag) {
 			bu.l.report(diag.Error("Invalid tag", fmt.Sprintf("%q is not a valid tag: a tag consists of letters, digits, dots, hyphens and underscores.", tag), at))
 		}
-		if !slices.Contains(bu.info.Tags, tag) {
-			bu.info.Tags = append(bu.info.Tags, tag)
-		}
+		bu.info.Tags = lists.AppendNew(bu.info.Tags, tag)
 	}
 	seen := false
 	for _, b := range content.Blocks {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Section is one block of a corosync.conf: its settings and the blocks inside it, in the order of the file.
@@ -194,11 +196,7 @@ func (c *CorosyncConf) Node(name string) (ConfNode, bool) {
 	if c == nil {
 		return ConfNode{}, false
 	}
-	i := slices.IndexFunc(c.Nodes, func(n ConfNode) bool { return n.Name == name })
-	if i < 0 {
-		return ConfNode{}, false
-	}
-	return c.Nodes[i], true
+	return lists.Find(c.Nodes, func(n ConfNode) bool { return n.Name == name })
 }
 
 // Names lists the nodes of the nodelist in ascending order of their names.

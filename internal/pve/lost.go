@@ -51,11 +51,7 @@ func CauseOf(lost []Lost, names ...string) string {
 }
 
 func lostWith(lost []Lost, name string) (Lost, bool) {
-	i := slices.IndexFunc(lost, func(l Lost) bool { return slices.Contains(l.Names, name) })
-	if i < 0 {
-		return Lost{}, false
-	}
-	return lost[i], true
+	return lists.Find(lost, func(l Lost) bool { return slices.Contains(l.Names, name) })
 }
 
 // lostOf finds members that are lost and puts together what has one reason: those that do not answer, and those that are cut off together.
@@ -101,11 +97,7 @@ func lostOf(states, members, witnesses []NodeState, conf *CorosyncConf) []Lost {
 
 // stateOf finds the state of a member. One that could not be read has no name but that of the inventory.
 func stateOf(states []NodeState, name string) (NodeState, bool) {
-	i := slices.IndexFunc(states, func(s NodeState) bool { return s.Hostname == name || s.Hostname == "" && s.Host == name })
-	if i < 0 {
-		return NodeState{}, false
-	}
-	return states[i], true
+	return lists.Find(states, func(s NodeState) bool { return s.Hostname == name || s.Hostname == "" && s.Host == name })
 }
 
 func seenBy(s NodeState, conf *CorosyncConf) []string {

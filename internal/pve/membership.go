@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -89,11 +90,7 @@ func WantedFrom(h inventory.Host) WantedNode {
 
 // Node returns a wanted node.
 func (w Wanted) Node(name string) (WantedNode, bool) {
-	i := slices.IndexFunc(w.Nodes, func(n WantedNode) bool { return n.Name == name })
-	if i < 0 {
-		return WantedNode{}, false
-	}
-	return w.Nodes[i], true
+	return lists.Find(w.Nodes, func(n WantedNode) bool { return n.Name == name })
 }
 
 // Difference is one setting of a node that is not as wanted.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -380,9 +381,5 @@ func (s NodeState) HasAddress(a netip.Addr) bool {
 
 // HostnameAddr is the address that the node's name stands for: the first that is not loopback.
 func (s NodeState) HostnameAddr() (netip.Addr, bool) {
-	i := slices.IndexFunc(s.HostnameAddrs, func(a netip.Addr) bool { return !a.IsLoopback() && !a.IsLinkLocalUnicast() })
-	if i < 0 {
-		return netip.Addr{}, false
-	}
-	return s.HostnameAddrs[i], true
+	return lists.Find(s.HostnameAddrs, func(a netip.Addr) bool { return !a.IsLoopback() && !a.IsLinkLocalUnicast() })
 }

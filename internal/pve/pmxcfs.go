@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Members is /etc/pve/.members: the cluster as one node's pmxcfs sees it.
@@ -86,11 +88,7 @@ func (m *Members) Member(name string) (Member, bool) {
 	if m == nil {
 		return Member{}, false
 	}
-	i := slices.IndexFunc(m.Nodes, func(n Member) bool { return n.Name == name })
-	if i < 0 {
-		return Member{}, false
-	}
-	return m.Nodes[i], true
+	return lists.Find(m.Nodes, func(n Member) bool { return n.Name == name })
 }
 
 // Online reports whether the node is listed and online.

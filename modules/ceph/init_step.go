@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -286,10 +287,7 @@ func (w *world) reaches(host, gate, what string, networks []netip.Prefix) bool {
 			return true
 		}
 	}
-	names := make([]string, len(networks))
-	for i, p := range networks {
-		names[i] = p.String()
-	}
+	names := lists.Map(networks, netip.Prefix.String)
 	w.refuse(host, gate, "no interface has an address in Ceph's "+what+" "+strings.Join(names, ", "), "an address in that network",
 		"ip addr", "configure an address in that network on the node, or correct the network setting")
 	return false

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -72,11 +73,7 @@ func (v *removal) online(name string) bool {
 
 // actor is the member by which the node is removed.
 func (v *removal) actor() (pve.NodeState, bool) {
-	i := slices.IndexFunc(v.members, func(m pve.NodeState) bool { return m.Mounted && m.Writable && m.Quorum != nil && m.Quorum.Quorate })
-	if i < 0 {
-		return pve.NodeState{}, false
-	}
-	return v.members[i], true
+	return lists.Find(v.members, func(m pve.NodeState) bool { return m.Mounted && m.Writable && m.Quorum != nil && m.Quorum.Quorate })
 }
 
 // ballot counts the votes of a cluster of these nodes.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -44,11 +44,7 @@ func readBrief(ctx context.Context, t module.Target, names []string) []pve.NodeS
 }
 
 func stateOf(states []pve.NodeState, host string) (pve.NodeState, bool) {
-	i := slices.IndexFunc(states, func(s pve.NodeState) bool { return s.Host == host })
-	if i < 0 {
-		return pve.NodeState{}, false
-	}
-	return states[i], true
+	return lists.Find(states, func(s pve.NodeState) bool { return s.Host == host })
 }
 
 func hostsOf(states []pve.NodeState) []string {

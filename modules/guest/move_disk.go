@@ -5,11 +5,11 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -85,11 +85,7 @@ func moveDisk() module.Module {
 }
 
 func diskOf(g guest.Guest, key string) (guest.Volume, bool) {
-	i := slices.IndexFunc(g.Volumes, func(v guest.Volume) bool { return v.Key == key && !v.Detached })
-	if i < 0 {
-		return guest.Volume{}, false
-	}
-	return g.Volumes[i], true
+	return lists.Find(g.Volumes, func(v guest.Volume) bool { return v.Key == key && !v.Detached })
 }
 
 // disk is the volume of a disk, as plans show it.

@@ -59,7 +59,7 @@ func leftOut(ctx context.Context, t module.Target, but []string) []string {
 	if t.Cluster() == nil || t.Run() == "" {
 		return nil
 	}
-	nodes := slices.DeleteFunc(slices.Clone(t.Cluster().Nodes), func(n string) bool { return slices.Contains(but, n) })
+	nodes := lists.Without(t.Cluster().Nodes, but...)
 	ours := wait.All(nodes, 64, func(node string) bool {
 		l, err := readLedger(ctx, t, node)
 		return err == nil && l != nil && l.Run == t.Run()

@@ -198,9 +198,7 @@ func unauthorized(out string) []string {
 			continue
 		}
 		uri, _, _ := strings.Cut(f[0], "/dists/")
-		if !slices.Contains(uris, uri) {
-			uris = append(uris, uri)
-		}
+		uris = lists.AppendNew(uris, uri)
 	}
 	return uris
 }

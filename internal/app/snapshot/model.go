@@ -9,9 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 )
@@ -142,11 +142,7 @@ type Guest struct {
 
 // Node returns a node by its name.
 func (s *Snapshot) Node(name string) (Node, bool) {
-	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
-	if i < 0 {
-		return Node{}, false
-	}
-	return s.Nodes[i], true
+	return lists.Find(s.Nodes, func(n Node) bool { return n.Name == name })
 }
 
 // Conf is the corosync.conf; nil of a node in no cluster.

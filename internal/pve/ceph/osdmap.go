@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
@@ -159,11 +160,7 @@ func (m *OSDMap) OSD(id int) (OSD, bool) {
 	if m == nil {
 		return OSD{}, false
 	}
-	i := slices.IndexFunc(m.OSDs, func(o OSD) bool { return o.ID == id })
-	if i < 0 {
-		return OSD{}, false
-	}
-	return m.OSDs[i], true
+	return lists.Find(m.OSDs, func(o OSD) bool { return o.ID == id })
 }
 
 // Has reports whether a flag of the whole cluster is set.
@@ -176,13 +173,7 @@ func (m *OSDMap) HasOn(host, flag string) bool {
 
 // SetFlags are the flags of the whole cluster that somebody has set.
 func (m *OSDMap) SetFlags() []string {
-	var out []string
-	for _, f := range m.Flags {
-		if !slices.Contains(defaultFlags, f) {
-			out = append(out, f)
-		}
-	}
-	return out
+	return lists.Without(m.Flags, defaultFlags...)
 }
 
 // Locate adds where the OSDs are: their place in the CRUSH map, by the output of ceph osd tree -f json, and the nodes on which they
@@ -248,11 +239,7 @@ func (m *OSDMap) Bucket(name string) (Bucket, bool) {
 	if m == nil {
 		return Bucket{}, false
 	}
-	i := slices.IndexFunc(m.Buckets, func(b Bucket) bool { return b.Name == name })
-	if i < 0 {
-		return Bucket{}, false
-	}
-	return m.Buckets[i], true
+	return lists.Find(m.Buckets, func(b Bucket) bool { return b.Name == name })
 }
 
 // Under finds the bucket of a kind that another one hangs below, near or far; "" if there is none.

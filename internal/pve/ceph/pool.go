@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Pool is a pool as the cluster has it.
@@ -125,9 +127,5 @@ func (m *OSDMap) Pool(name string) (Pool, bool) {
 	if m == nil {
 		return Pool{}, false
 	}
-	i := slices.IndexFunc(m.Pools, func(p Pool) bool { return p.Name == name })
-	if i < 0 {
-		return Pool{}, false
-	}
-	return m.Pools[i], true
+	return lists.Find(m.Pools, func(p Pool) bool { return p.Name == name })
 }

@@ -158,11 +158,7 @@ type State struct {
 
 // Resource returns a resource by its id.
 func (s *State) Resource(sid string) (Resource, bool) {
-	i := slices.IndexFunc(s.Resources, func(r Resource) bool { return r.SID == sid })
-	if i < 0 {
-		return Resource{}, false
-	}
-	return s.Resources[i], true
+	return lists.Find(s.Resources, func(r Resource) bool { return r.SID == sid })
 }
 
 // Group returns a group by its name.
@@ -172,20 +168,12 @@ func (s *State) Group(name string) (Group, bool) {
 
 // Rule returns a rule by its id.
 func (s *State) Rule(id string) (Rule, bool) {
-	i := slices.IndexFunc(s.Rules, func(r Rule) bool { return r.ID == id })
-	if i < 0 {
-		return Rule{}, false
-	}
-	return s.Rules[i], true
+	return lists.Find(s.Rules, func(r Rule) bool { return r.ID == id })
 }
 
 // Guest returns a guest by its service id.
 func (s *State) Guest(sid string) (Guest, bool) {
-	i := slices.IndexFunc(s.Guests, func(g Guest) bool { return g.SID == sid })
-	if i < 0 {
-		return Guest{}, false
-	}
-	return s.Guests[i], true
+	return lists.Find(s.Guests, func(g Guest) bool { return g.SID == sid })
 }
 
 // Service returns what the CRM says of a service.
@@ -209,11 +197,7 @@ func (s *State) KnownNodes(otherwise []string) []string {
 			out = append(out, name)
 		}
 	}
-	for _, name := range otherwise {
-		if !slices.Contains(out, name) {
-			out = append(out, name)
-		}
-	}
+	out = lists.AppendNew(out, otherwise...)
 	slices.Sort(out)
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -216,9 +217,7 @@ func stale(text string) []Stale {
 			list = append(list, Stale{Process: name})
 			i = len(list) - 1
 		}
-		if !slices.Contains(list[i].Libraries, library) {
-			list[i].Libraries = append(list[i].Libraries, library)
-		}
+		list[i].Libraries = lists.AppendNew(list[i].Libraries, library)
 	}
 	return list
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -216,7 +217,7 @@ func CephBears(ctx context.Context, t module.Target, from, node string) Verdict 
 	case r.Exit != 0:
 		return silent("cannot determine whether Ceph is configured on " + from)
 	}
-	others := slices.DeleteFunc(slices.Clone(clusterOf(t, node)), func(host string) bool { return host == from })
+	others := lists.Without(clusterOf(t, node), from)
 	c := askAny(ctx, t, append([]string{from}, others...), func(conn transport.Conn) (CephFacts, bool, error) {
 		return converse(ctx, conn, []string{node}, nil, nil, false)
 	})

@@ -50,9 +50,7 @@ func (w *writer) osds(node *hclwrite.Body, name string) {
 func osdsOf(n *ceph.Node) []int {
 	var ids []int
 	for _, v := range n.Volumes {
-		if !slices.Contains(ids, v.OSD) {
-			ids = append(ids, v.OSD)
-		}
+		ids = lists.AppendNew(ids, v.OSD)
 	}
 	slices.Sort(ids)
 	return ids
