@@ -20,8 +20,8 @@ timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does 
 if [ "$kind" = qemu ]; then
 	why=$(older "$to" "$from") || { echo "the versions of $to and $from cannot be read: $id stays on $from" >&2; exit 1; }
 	[ -z "$why" ] || { echo "@caveat@$id stays on $from: $why, and a revert moves no VM to older versions"; exit 0; }
-elif older_major "$to" "$from"; then
-	echo "@caveat@$id stays on $from: $to has an older major version"
+elif older_major "$to" "$from" true; then
+	echo "@caveat@$id stays on $from: $to has an older major version, or a version cannot be read"
 	exit 0
 fi
 since=$(date +%s) log=/run/pxrun-back-$id.log

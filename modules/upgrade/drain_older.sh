@@ -23,4 +23,7 @@ older() {
 	done
 }
 major_of() { versions "$1" | sed -n 's/^pve-manager.\([0-9]*\).*/\1/p'; }
-older_major() { [ "$(major_of "$1")" -lt "$(major_of "$2")" ] 2>/dev/null; }
+older_major() {
+	has=$(major_of "$1") needs=$(major_of "$2")
+	if [ -n "$has" ] && [ -n "$needs" ]; then [ "$has" -lt "$needs" ]; else [ "$3" = true ]; fi
+}

@@ -252,7 +252,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	}
 	if enter {
 		c.Undo = &module.Undo{Host: actor, Summary: "disable maintenance mode on " + e.node, State: e.node + " is in maintenance", Command: transport.Command{
-			Script: leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 30 * time.Minute,
+			Script: e.wasOlder() + leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 30 * time.Minute,
 		}, Anywhere: true, Apart: true, ByHand: "ha-manager crm-command node-maintenance disable " + e.node}
 	} else {
 		c.ID = e.node + "/maintenance/follow"

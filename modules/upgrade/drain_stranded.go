@@ -1,6 +1,10 @@
 package upgrade
 
-import _ "embed"
+import (
+	_ "embed"
+
+	"github.com/pxrun/pxrun/internal/pve"
+)
 
 // Suppose that a drain moves a VM from pve2 to the upgraded node pve1, and then fails. The undo of the migration leaves
 // the VM on pve1, because a migration to the older pve2 is not safe. The VM is "stranded". When the same run drains pve2
@@ -29,7 +33,8 @@ func (e emptying) strandedGuests(run string) []ledgerGuest {
 //
 //   - "older A B" prints the software in which node A is older than node B, or nothing. With it, an undo decides whether
 //     a VM may migrate back.
-//   - "older_major A B" succeeds if node A is known to have an older major version of Proxmox VE than node B.
+//   - "older_major A B DEFAULT" succeeds if node A has an older major version of Proxmox VE than node B. DEFAULT applies
+//     if a version cannot be read.
 //   - "on NODE COMMAND" runs a command on a node. It connects as a migration does (pve-cluster 9, SSHInfo.pm,
 //     ssh_info_to_ssh_opts).
 //
@@ -41,9 +46,9 @@ var remoteNodeFuncs string
 const keepMaintenanceScript = `
 moved=$(read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep "\"$node\":{\"maintenance\":1}" |
 	tr '}' '\n' | grep "\"maintenance_node\":\"$node\"")
-case $moved in *'"failed_nodes"'* | *'"error"'*) moved= ;; esac
+case $moved in *'"failed_nodes"'* | *'"error"'* | *'"fence"'* | *'"recovery"'*) moved= ;; esac
 for other in $(echo "$moved" | sed 's/.*"node":"\([^"]*\).*/\1/' | sort -u); do
-	older_major "$node" "$other" || continue
+	older_major "$node" "$other" "$was_older" || continue
 	echo "` + keptInMaintenance + `" >&2
 	exit 1
 done
@@ -51,3 +56,18 @@ done
 
 const keptInMaintenance = "$node stays in maintenance mode, because its HA guests would migrate from $other to an older major version, " +
 	"which can stop them. Finish the upgrade with pxrun resume, or shut those guests down before you disable maintenance mode"
+
+// wasOlder tells keepMaintenanceScript what to assume if it cannot read a version.
+func (e emptying) wasOlder() string {
+	for other := range e.w.Nodes {
+		if e.w.hasOlderMajor(e.node, other) {
+			return "was_older=true\n"
+		}
+	}
+	return ""
+}
+
+func (w *world) hasOlderMajor(node, other string) bool {
+	a, b := w.Nodes[node], w.Nodes[other]
+	return a != nil && b != nil && a.Manager != "" && pve.Major(a.Manager) < pve.Major(b.Manager)
+}

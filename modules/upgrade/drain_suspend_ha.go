@@ -73,7 +73,7 @@ func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 	sid, state := g.SID(), g.Managed.State
 	// While the node stays in maintenance mode, HA would try again and again to migrate the guest.
 	restore := restoreHACommand(sid, state)
-	restore.Script = frame.ReadFile + remoteNodeFuncs + "node=" + shellescape.Quote(e.node) + keepMaintenanceScript + restore.Script
+	restore.Script = e.wasOlder() + frame.ReadFile + remoteNodeFuncs + "node=" + shellescape.Quote(e.node) + keepMaintenanceScript + restore.Script
 	return module.Change{
 		ID: suspendHAChangeID(e.node, sid), Host: e.node, Action: module.Update, Before: state, After: haIgnored,
 		Summary: fmt.Sprintf("suspend HA for %s, which stays on %s", g, e.node),

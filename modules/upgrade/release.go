@@ -119,6 +119,9 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	if leaving := f.leaving(ctx, t); leaving != nil && !drained {
 		return nil, leaving
 	}
+	if err := f.refuseOlderMajor(t); err != nil {
+		return nil, err
+	}
 	if err := f.readStops(ctx, t); err != nil {
 		return nil, err
 	}
@@ -173,6 +176,23 @@ func (f filling) leaving(ctx context.Context, t module.Target) error {
 		Saw: still[i].String() + " is still migrating away, as requested by an interrupted run", Want: "no migration in progress",
 		Look: "pvenode task list --source active", Fix: "try again after the migration, or run pxrun release, which waits for the migration",
 	}}
+}
+
+// refuseOlderMajor is keepMaintenanceScript for the release of another run's drain.
+func (f filling) refuseOlderMajor(t module.Target) error {
+	if !f.inMaintenance() || f.drainPlanned || f.l.Run == t.Run() || forecast.Of(t).On(f.node).Will(forecast.NextRelease) {
+		return nil
+	}
+	for _, g := range lists.Filter(f.w.Guests, f.returnsByHA) {
+		if runs, _ := f.w.Runs(g); runs && f.w.hasOlderMajor(f.node, g.Node) {
+			return module.Refusals{{
+				Host: f.node, Gate: "return " + f.node + " to service",
+				Saw: g.String() + " would migrate back to an older major version, which can stop it",
+				Fix: "finish the major upgrade, or shut the guest down",
+			}}
+		}
+	}
+	return nil
 }
 
 // unknown refuses to forget what cannot be seen to be gone.
