@@ -76,8 +76,6 @@ func (t transcript) turn(e event.Event) []string {
 		}
 	case event.Rejected:
 		return t.remark(e, caution, "rejected by "+b.By)
-	case event.Inherited:
-		return t.remark(e, caution, "this run takes over the pending approval, soak time or `between` tasks of run "+b.From)
 	case event.HandedOver:
 		if b.Restart != "" {
 			return t.remark(e, caution, "Handed over for the reboot of "+b.Restart+", where pxrun runs. The run continues automatically.")

@@ -81,7 +81,7 @@ func (l Look) stoppedNodeLines(stopped nodestate.Nodes) (lines []string) {
 		lines = lists.AppendNew(lines, "  "+l.paint(dim, label)+" "+l.Advice(Clean(command)))
 	}
 	for _, n := range stopped {
-		offer("Continue:", "pxrun resume "+n.Run)
+		offer("Continue:", "pxrun resume "+n.Run+n.ResumeFlags)
 		if n.Fits(nodestate.Rollback) {
 			offer("Roll back:", rollbacks.Command+" --arg run="+n.Rollback)
 		}

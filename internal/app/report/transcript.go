@@ -75,6 +75,8 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		if t.Level >= Trace {
 			return []string{t.Waited(e.Host, b)}
 		}
+	case event.Inherited:
+		return t.remark(e, caution, "this run takes over the pending approval, soak time or `between` tasks of run "+b.From)
 	case event.UndoDone:
 		return t.undone(e, b)
 	case module.Downtime:
