@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -47,7 +47,7 @@ func addNodeOptionPaths(node *cluster.Node, onNode func(pvetool.Route)) {
 	})
 }
 
-var resolverLine = regexp.MustCompile(`(?m)^(search|domain|nameserver)[ \t]+(\S+).*\n?`)
+var resolverLine = lazy.Compile(`(?m)^(search|domain|nameserver)[ \t]+(\S+).*\n?`)
 
 func getDNS(_ context.Context, r pvetool.Request) (any, error) {
 	text, err := readOptional(r, "/etc/resolv.conf")

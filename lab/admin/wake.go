@@ -2,14 +2,14 @@ package admin
 
 import (
 	"context"
-	"regexp"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-var wakeOption = regexp.MustCompile(`(?m)^wakeonlan:.*?((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})`)
+var wakeOption = lazy.Compile(`(?m)^wakeonlan:.*?((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})`)
 
 // withWake adds the subcommand wakeonlan to pvenode. The lab's cards have no addresses of their own, so any wakes the node.
 func withWake(node *cluster.Node, rest machine.Program) machine.Program {

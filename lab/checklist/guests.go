@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/guest"
 )
 
@@ -83,7 +83,7 @@ func (r *run) bridgeMTU(g localGuest) {
 	}
 }
 
-var oldMachine = regexp.MustCompile(`pc-(i440fx-|q35-)?[0-5]\.\d`)
+var oldMachine = lazy.Compile(`pc-(i440fx-|q35-)?[0-5]\.\d`)
 
 // outdated reports whether a machine's version is below 6.0. Windows without a version is pinned to 5.1, unless QEMU 9.1 or later created it.
 func outdated(values map[string]string, key string) bool {
@@ -94,7 +94,7 @@ func outdated(values map[string]string, key string) bool {
 	return strings.HasPrefix(values["ostype"], "w") && !recentlyCreated.MatchString(values["meta"])
 }
 
-var recentlyCreated = regexp.MustCompile(`creation-qemu=(9\.[1-9]|\d\d)`)
+var recentlyCreated = lazy.Compile(`creation-qemu=(9\.[1-9]|\d\d)`)
 
 func (r *run) machineVersions(all []localGuest) {
 	var configured, hibernated []string

@@ -4,19 +4,20 @@ import (
 	"regexp"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 var (
-	maxfilesSetting = regexp.MustCompile(`(?m)^maxfiles:`)
+	maxfilesSetting = lazy.Compile(`(?m)^maxfiles:`)
 	maxfilesOption  = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?m)^[^#\n]*vzdump.* --?maxfiles\b`)
 	})
 	monitorRole = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?m)^role:[^:]+:.*\bVM\.Monitor\b`)
 	})
-	legacySection = regexp.MustCompile(`(?m)^(filter|group).*`)
-	sysctlSetting = regexp.MustCompile(`(?m)^\s*[^\s#;]`)
+	legacySection = lazy.Compile(`(?m)^(filter|group).*`)
+	sysctlSetting = lazy.Compile(`(?m)^\s*[^\s#;]`)
 )
 
 // legacySettings looks for settings that Proxmox VE 9 no longer reads.

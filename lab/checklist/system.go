@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -87,8 +88,8 @@ func (r *run) certificate(dir, name string) {
 }
 
 var (
-	bootsBySystemd   = regexp.MustCompile(`configured with:.* (uefi|systemd-boot) \(`)
-	updatesRemovable = regexp.MustCompile(`force_efi_extra_removable: +true`)
+	bootsBySystemd   = lazy.Compile(`configured with:.* (uefi|systemd-boot) \(`)
+	updatesRemovable = lazy.Compile(`force_efi_extra_removable: +true`)
 )
 
 func (r *run) bootLoader(ctx context.Context) {

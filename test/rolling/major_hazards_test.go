@@ -105,6 +105,7 @@ var majorHazards = []majorCase{
 			code, out = m.next.run("apply", "release_nodes", m.w.path("site.hcl"), "--auto-approve")
 			m.keep("release_nodes", code, out)
 			m.equal("the exit code of release_nodes:", refused, code)
+			m.says("release_nodes", out, []string{"vm 200"}, nil)
 			m.equal("pve1 is in maintenance:", true, m.requested("pve1"))
 			m.holds("pve1", "grep -q ignored /etc/pve/ha/resources.cfg && qm status 202 | grep -q running")
 			m.holds("pve1", "rm /root/.ssh/old")
