@@ -62,6 +62,7 @@ CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... 
   ./internal/app/journal ./internal/app/controller/records ./internal/app/server/... ./internal/app/scheduler ./internal/app/controller
 # These have one goroutine, and take the detector minutes.
 SEQUENTIAL := TestScenarioRunaways|TestScenarioGeneratedPrograms|TestScenarioSyntaxThatNests|TestScenarioWhatIsCharged|TestWrongArguments
+SEQUENTIAL := $(SEQUENTIAL)|TestScenarioLargeKeys|TestScenarioATextThatIsFormatted
 # Ciphers and hashes share nothing, and are many times slower with the detector.
 ARITHMETIC := crypto/internal/fips140/edwards25519/field crypto/internal/fips140/mlkem golang.org/x/crypto/blowfish
 UNWATCHED := $(foreach packages,$(ARITHMETIC),'-gcflags=$(packages)=-race=false -dwarf=false')

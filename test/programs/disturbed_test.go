@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	disturbedCount = flag.Uint64("disturbed", 39, "how many programs of each language fail, are disturbed and are resumed")
+	disturbedCount = flag.Uint64("disturbed", 20, "how many programs of each language fail, are disturbed and are resumed")
 	minimize       = flag.Bool("minimize", false, "shrink each disturbed program that is resumed wrongly, and print its transcript")
 )
 

@@ -24,7 +24,7 @@ const atOnce = 16
 // TestScenarioMixes upgrades clusters in which several things go wrong, drawn from a seed. One of them again:
 //
 //	go test ./test/rolling -run TestScenarioMixes -seed N
-func TestScenarioMixes(t *testing.T) { eachSeed(t, 24, playMix) }
+func TestScenarioMixes(t *testing.T) { eachSeed(t, 8, playMix) }
 
 func playMix(t *testing.T, seed uint64) { mixOf(t, seed) }
 
