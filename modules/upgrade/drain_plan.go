@@ -254,6 +254,9 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 		c.Undo = &module.Undo{Host: actor, Summary: "disable maintenance mode on " + e.node, State: e.node + " is in maintenance", Command: transport.Command{
 			Script: e.wasOlder() + leaveScript, Argv: []string{e.node}, Mutates: true, Timeout: 30 * time.Minute,
 		}, Anywhere: true, Apart: true, ByHand: "ha-manager crm-command node-maintenance disable " + e.node}
+		if e.wasOlder() != "" {
+			c.Undo.ByHand += " # only after its major upgrade, or with its HA guests shut down"
+		}
 	} else {
 		c.ID = e.node + "/maintenance/follow"
 		c.Summary = "wait for the HA guests of " + e.node + " to migrate"

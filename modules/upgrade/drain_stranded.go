@@ -41,11 +41,11 @@ func (e emptying) strandedGuests(run string) []ledgerGuest {
 //go:embed drain_older.sh
 var remoteNodeFuncs string
 
-// keepMaintenanceScript fails if the end of the maintenance of $node would migrate HA guests to an older major version.
+// keepMaintenanceScript fails if the end of the maintenance of $node would migrate running HA guests to an older major version.
 // The HA manager ignores versions. The script passes if one of those guests has failed, because that guest needs its node.
 const keepMaintenanceScript = `
 moved=$(read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep "\"$node\":{\"maintenance\":1}" |
-	tr '}' '\n' | grep "\"maintenance_node\":\"$node\"")
+	tr '}' '\n' | grep "\"maintenance_node\":\"$node\"" | grep -v '"state":"stopped"')
 case $moved in *'"failed_nodes"'* | *'"error"'* | *'"fence"'* | *'"recovery"'*) moved= ;; esac
 for other in $(echo "$moved" | sed 's/.*"node":"\([^"]*\).*/\1/' | sort -u); do
 	older_major "$node" "$other" "$was_older" || continue

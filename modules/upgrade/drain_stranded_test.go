@@ -28,6 +28,7 @@ on() { printf 'pve-manager\t%s\npve-qemu-kvm\t9.2\n' "${1#v}"; }` + keepMaintena
 		{requested, `"node":"unreadable","state":"started"`, false, 0},
 		{requested, `"node":"unreadable","state":"fence"`, true, 0},
 		{requested, `"node":"unreadable","state":"recovery"`, true, 0},
+		{requested, `"node":"v9.0","state":"stopped"`, true, 0},
 		{"", `"node":"v9.0","state":"started"`, true, 0},
 	} {
 		status := fmt.Sprintf(`{"node_request":{"v8.3":{%s}},"service_status":{"vm:100":{%s,"maintenance_node":"v8.3"},`+

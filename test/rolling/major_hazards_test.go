@@ -101,6 +101,7 @@ var majorHazards = []majorCase{
 			inStage(major.Old)(m)
 			code, out := m.next.run("release", "--all", "-i", m.w.path("site.hcl"))
 			m.keep("release", code, out)
+			m.says("release", out, []string{"disable pve1 #"}, []string{"disable pve1\n"})
 			m.equal("release succeeds:", false, code == done)
 			code, out = m.next.run("apply", "release_nodes", m.w.path("site.hcl"), "--auto-approve")
 			m.keep("release_nodes", code, out)

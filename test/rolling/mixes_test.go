@@ -13,7 +13,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run only the mix of this seed")
-	mixesFlag = flag.Int("mixes", 0, "how many mixes of faults are run, each of which takes about two seconds of one processor; 0 is a few with -short and 500 without")
+	mixesFlag = flag.Int("mixes", 0, "how many mixes of faults are run, each of which takes several seconds of one processor; 0 is a few with -short and 500 without")
 	firstFlag = flag.Uint64("first", 1, "the seed of the first mix")
 	forFlag   = flag.Duration("for", 0, "run mixes for this long, instead of a number of them")
 )
