@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -47,12 +48,14 @@ func addNodeOptionPaths(node *cluster.Node, onNode func(pvetool.Route)) {
 	})
 }
 
-var resolverLine = lazy.Compile(`(?m)^(search|domain|nameserver)[ \t]+(\S+).*\n?`)
+var resolverLine = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^(search|domain|nameserver)[ \t]+(\S+).*\n?`)
+})
 
 func getDNS(_ context.Context, r pvetool.Request) (any, error) {
 	text, err := readOptional(r, "/etc/resolv.conf")
 	out, servers := pvetool.Object{}, 0
-	for _, m := range resolverLine.FindAllStringSubmatch(text, -1) {
+	for _, m := range resolverLine().FindAllStringSubmatch(text, -1) {
 		if m[1] != "nameserver" {
 			out["search"] = m[2]
 		} else if servers++; servers <= 3 {
@@ -77,5 +80,5 @@ func setDNS(_ context.Context, r pvetool.Request) (any, error) {
 			text += line
 		}
 	}
-	return nil, r.Proc.View().WriteFile("/etc/resolv.conf", []byte(text+resolverLine.ReplaceAllString(old, "")), 0o644)
+	return nil, r.Proc.View().WriteFile("/etc/resolv.conf", []byte(text+resolverLine().ReplaceAllString(old, "")), 0o644)
 }

@@ -5,15 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-var realmName = lazy.Compile(`^[A-Za-z][A-Za-z0-9._-]+$`)
+var realmName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]+$`)
 
 // realms is /access/domains (libpve-access-control 9.1.1). Every server that answers accepts a bind.
 func realms(node *cluster.Node) pvetool.Collection {

@@ -2,14 +2,17 @@ package admin
 
 import (
 	"context"
+	"regexp"
+	"sync"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/cluster"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-var wakeOption = lazy.Compile(`(?m)^wakeonlan:.*?((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})`)
+var wakeOption = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^wakeonlan:.*?((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})`)
+})
 
 // withWake adds the subcommand wakeonlan to pvenode. The lab's cards have no addresses of their own, so any wakes the node.
 func withWake(node *cluster.Node, rest machine.Program) machine.Program {
@@ -19,7 +22,7 @@ func withWake(node *cluster.Node, rest machine.Program) machine.Program {
 			return rest(ctx, p)
 		}
 		text, _ := p.View().ReadFile("/etc/pve/nodes/" + args[1] + "/config") // a node may have none
-		found := wakeOption.FindStringSubmatch(string(text))
+		found := wakeOption().FindStringSubmatch(string(text))
 		if found == nil {
 			return pvetool.Die(p, pvetool.ExitDie, "No wake on LAN MAC address defined for '%s'!", args[1])
 		}

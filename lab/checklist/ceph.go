@@ -3,9 +3,9 @@ package checklist
 import (
 	"context"
 	"encoding/json"
+	"regexp"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/pvetool"
 	"github.com/pxrun/pxrun/lab/releases"
 )
@@ -90,7 +90,7 @@ func (r *run) cephDaemons(ctx context.Context) bool {
 	return len(builds["overall"]) == 1
 }
 
-var keySeparator = lazy.Compile(`[ -]+`)
+var keySeparator = regexp.MustCompile(`[ -]+`)
 
 // cephGlobals reads the section [global] of a Ceph configuration.
 func cephGlobals(text string) map[string]string {

@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/guest"
 )
 
@@ -83,18 +84,22 @@ func (r *run) bridgeMTU(g localGuest) {
 	}
 }
 
-var oldMachine = lazy.Compile(`pc-(i440fx-|q35-)?[0-5]\.\d`)
+var oldMachine = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`pc-(i440fx-|q35-)?[0-5]\.\d`)
+})
 
 // outdated reports whether a machine's version is below 6.0. Windows without a version is pinned to 5.1, unless QEMU 9.1 or later created it.
 func outdated(values map[string]string, key string) bool {
 	name := cmp.Or(values[key], values["machine"])
 	if strings.Contains(name, ".") {
-		return oldMachine.MatchString(name)
+		return oldMachine().MatchString(name)
 	}
-	return strings.HasPrefix(values["ostype"], "w") && !recentlyCreated.MatchString(values["meta"])
+	return strings.HasPrefix(values["ostype"], "w") && !recentlyCreated().MatchString(values["meta"])
 }
 
-var recentlyCreated = lazy.Compile(`creation-qemu=(9\.[1-9]|\d\d)`)
+var recentlyCreated = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`creation-qemu=(9\.[1-9]|\d\d)`)
+})
 
 func (r *run) machineVersions(all []localGuest) {
 	var configured, hibernated []string

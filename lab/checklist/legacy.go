@@ -4,20 +4,19 @@ import (
 	"regexp"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
 var (
-	maxfilesSetting = lazy.Compile(`(?m)^maxfiles:`)
+	maxfilesSetting = regexp.MustCompile(`(?m)^maxfiles:`)
 	maxfilesOption  = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?m)^[^#\n]*vzdump.* --?maxfiles\b`)
 	})
 	monitorRole = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(?m)^role:[^:]+:.*\bVM\.Monitor\b`)
 	})
-	legacySection = lazy.Compile(`(?m)^(filter|group).*`)
-	sysctlSetting = lazy.Compile(`(?m)^\s*[^\s#;]`)
+	legacySection = regexp.MustCompile(`(?m)^(filter|group).*`)
+	sysctlSetting = regexp.MustCompile(`(?m)^\s*[^\s#;]`)
 )
 
 // legacySettings looks for settings that Proxmox VE 9 no longer reads.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -36,7 +35,7 @@ func (r *run) packages() {
 	r.kernel()
 }
 
-var kernelOf8 = lazy.Compile(`^6\.(2|5|8|11|14)`)
+var kernelOf8 = regexp.MustCompile(`^6\.(2|5|8|11|14)`)
 
 func (r *run) kernel() {
 	r.p.Println("\nChecking running kernel version..")

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
@@ -88,8 +87,12 @@ func (r *run) certificate(dir, name string) {
 }
 
 var (
-	bootsBySystemd   = lazy.Compile(`configured with:.* (uefi|systemd-boot) \(`)
-	updatesRemovable = lazy.Compile(`force_efi_extra_removable: +true`)
+	bootsBySystemd = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`configured with:.* (uefi|systemd-boot) \(`)
+	})
+	updatesRemovable = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`force_efi_extra_removable: +true`)
+	})
 )
 
 func (r *run) bootLoader(ctx context.Context) {
@@ -99,7 +102,7 @@ func (r *run) bootLoader(ctx context.Context) {
 		r.logIf(systemdBoot, warn, "systemd-boot package installed on legacy-boot system")
 		return
 	case r.exists("/etc/kernel/proxmox-boot-uuids"):
-		if out, _ := pvetool.Output(ctx, r.p, "proxmox-boot-tool", "status"); !r.upgraded && bootsBySystemd.MatchString(out) {
+		if out, _ := pvetool.Output(ctx, r.p, "proxmox-boot-tool", "status"); !r.upgraded && bootsBySystemd().MatchString(out) {
 			r.log(skip, "not yet upgraded, systemd-boot still needed")
 			return
 		}
@@ -108,7 +111,7 @@ func (r *run) bootLoader(ctx context.Context) {
 		// FAT ignores case; the lab's file systems do not.
 		if slices.ContainsFunc(r.files("/boot/efi/EFI/BOOT", ""), func(file string) bool { return strings.EqualFold(file, removableLoader) }) {
 			out, _ := pvetool.Output(ctx, r.p, "debconf-show", "grub-efi-amd64")
-			r.logIf(!updatesRemovable.MatchString(out), warn, "Removable bootloader found at '%s'", removableLoader)
+			r.logIf(!updatesRemovable().MatchString(out), warn, "Removable bootloader found at '%s'", removableLoader)
 		}
 	}
 	r.logIf(systemdBoot, fail, "systemd-boot meta-package installed.")

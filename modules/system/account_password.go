@@ -4,16 +4,16 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
-var passwordHash = regexp.MustCompile(`^\$[0-9a-z]+\$[./0-9A-Za-z$=]{20,}$`)
+var passwordHash = lazy.Compile(`^\$[0-9a-z]+\$[./0-9A-Za-z$=]{20,}$`)
 
 // readPassword prints only a digest of the hash of the user $1. Without the salt, no password can be tried against it.
 const readPassword = `# read a password's digest
