@@ -108,6 +108,7 @@ func (x *exchange) read(ctx context.Context, t module.Target) (err error) {
 	// A repeated command must not hit the successor. A difference from the site shows that the OSD is meant.
 	differs := x.inPlace && len(x.missingSettings(disk{x.record.Node, x.record.New}, x.old)) > 0
 	if begins && x.exists && x.old.Up && !differs {
+		x.warnOfMistakes()
 		x.guardSuccessor(ctx, t, x.old, "if the disk has been replaced already, no action is needed")
 	}
 	return nil
@@ -199,6 +200,16 @@ func (w *world) planExchange(ctx context.Context, t module.Target, args osdArgs)
 	return x.done(t, slices.Concat(changes, creation, []module.Change{finish}))
 }
 
+// warnOfMistakes points out the signs of a mistyped argument, before a working OSD is replaced.
+func (x *exchange) warnOfMistakes() {
+	if down, found := lists.Find(x.Map.OSDs, func(o ceph.OSD) bool { return !o.Up }); found {
+		x.warn(x.record.Node, "osd.%d works, but osd.%d is down: check that the argument \"osd\" names the right OSD", x.id, down.ID)
+	}
+	if other, found := x.osdOn(x.record.Node, x.record.New.Device); found && !x.inPlace {
+		x.warn(x.record.Node, "%s is osd.%d already, so osd.%d is destroyed and no further OSD is created", x.describeNew(), other, x.id)
+	}
+}
+
 // createsFirst reports whether the new OSD precedes the removal. A working OSD can then hand over its copies, and a pool
 // below its min_size can recover.
 func (x *exchange) createsFirst() bool {
@@ -252,7 +263,7 @@ func (x *exchange) awaitDisk(ctx context.Context, t module.Target) error {
 		return nil
 	}
 	module.Tell(t, host, fmt.Sprintf("replace the disk of osd.%d in %s now: %s. If the node must be powered off for that, "+
-		"interrupt this run, use pxrun maintenance %[2]s, and then resume. If the disk is not at fault, "+
+		"interrupt this run, use pxrun maintenance %[2]s, and then resume. If the disk is not at fault, or the new disk is an OSD already, "+
 		"repeat the command with --arg device= and the disk's name", x.id, host, x.describeOld()))
 	return module.Untouched(t.WaitFor(ctx, module.Condition{
 		Name: host + " has a new disk", Timeout: x.args.DiskWait, Every: 10 * time.Second,

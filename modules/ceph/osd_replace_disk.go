@@ -58,20 +58,9 @@ func (x *exchange) chooseDisk() {
 	case len(empty) > 1:
 		refusal := x.refuse(x.record.Node, x.gate, "the node has several empty disks: "+strings.Join(empty, ", "), "one new disk", "lsblk -o +MODEL,SERIAL", "")
 		permit.Offer(refusal, permit.Set("device", empty[0]).Then(", or name one of the other disks"))
-	case x.exists && !x.old.Up && x.hasAllDeclaredOSDs():
-		*chosen = x.declared[0].Device // an OSD that exists, so none is created
-		x.warn(x.record.Node, "osd.%d gets no successor, because the node has no empty disk, and all its disks in the site are other OSDs", x.id)
 	case x.exists && !oldIsThere:
 		x.refuseDisks(x.withData) // one of them has probably taken its place
 	}
-}
-
-// hasAllDeclaredOSDs reports whether the site's disks are in use without the old one, as after an edit and an apply.
-func (x *exchange) hasAllDeclaredOSDs() bool {
-	return len(x.declared) > 0 && !slices.ContainsFunc(x.declared, func(d declaredDisk) bool {
-		id, found := x.osdOn(x.record.Node, d.Device)
-		return !found || id == x.id
-	})
 }
 
 // largeDisks names the whole disks that are large enough, and that the site does not reserve for databases or logs.

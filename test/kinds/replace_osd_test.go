@@ -129,12 +129,42 @@ func TestScenarioANewDiskIsNeverGuessedOrOverwritten(t *testing.T) {
 		h.editAsTold(h.apply(0, "replace_osd", "osd="+id, token[1]))
 		h.converge()
 
-		// If the site has made the new disk an OSD, only the removal is left.
+		// If the site has made the new disk an OSD, and the admin names that disk, only the removal is left.
 		h.disks["pve3"][0] = h.swap("pve3", h.disks["pve3"][0])
 		h.writeSite()
 		h.apply(0, "site")
 		<-time.After(time.Minute)
-		h.expect(0, h.advised("status")...)
+		h.expect(0, append(h.advised("status"), "--arg", "device="+diskFolder+h.disks["pve3"][0])...)
+		h.converge()
+	})
+}
+
+func TestScenarioAnOSDStaysUntilANewDiskIsThere(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := new(rack).build(t, 3, 2)
+		defer h.close()
+		other, old := h.disks["pve1"][0], h.disks["pve1"][1]
+		id := h.osdOn(old)
+		require.Contains(t, h.expect(0, "plan", "replace_osd", "--arg", "osd="+id, "--arg", "device="+diskFolder+other, "-i", h.dir), "already")
+
+		// The site lists only the node's other disk. The first run stops the OSD, and the later runs find it down.
+		h.disks["pve1"] = []string{other}
+		h.writeSite()
+		first := h.command("replace_osd", "osd="+id, "disk_within=1m")
+		for _, args := range [][]string{first, {"resume", "--auto-approve"}, first} {
+			code, out := h.run(args...)
+			require.NotZero(t, code, out)
+			require.Contains(t, out, swapNow)
+			require.Equal(t, id, h.osdOn(old))
+		}
+		mistyped := h.osdOn(h.disks["pve2"][0])
+		_, out := h.run("plan", "replace_osd", "--arg", "osd="+mistyped, "-i", h.dir)
+		require.Contains(t, out, "osd."+id+" is down")
+
+		fresh := h.swap("pve1", old)
+		h.apply(0, "replace_osd", "osd="+id)
+		h.disks["pve1"] = []string{other, fresh}
 		h.converge()
 	})
 }
