@@ -7,9 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -19,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // copies finds out which data only a leaving node has. It asks the storages: a replication job is no replica, and
@@ -67,30 +66,6 @@ func (c copies) list(ctx context.Context, node, id string) (all []stored, ok boo
 func (c copies) lists(ctx context.Context, node string, v guest.Volume) bool {
 	all, _ := c.list(ctx, node, v.Storage) // what cannot be listed is not there
 	return slices.ContainsFunc(all, func(s stored) bool { return s.is(v) })
-}
-
-// synced is the time of a volume's newest replication snapshot on a node; zero if none is seen there.
-func (c copies) synced(ctx context.Context, node string, v guest.Volume) (newest time.Time) {
-	s, _ := config.FindSection(c.site.Storages, v.Storage)
-	if s.Type != "zfspool" || !v.Replicate {
-		return newest
-	}
-	names, _ := module.Remember(c.t, "replicas "+node, module.UntilWrite, func() (string, error) {
-		const script = `all=$(zfs list -H -t snapshot -o name) || exit; printf '%s\n' "$all" | grep -F @__replicate_; :`
-		names, err := act(ctx, c.t, node, transport.Command{Script: script, Timeout: removeTimeout})
-		if err != nil {
-			c.t.Warn(node, fmt.Sprintf("cannot list the replicas on this node, so pxrun ignores them. Fix this before you abandon a guest: %v", err))
-		}
-		return names, nil // the failure is remembered too
-	})
-	for name := range strings.FieldsSeq(names) { // POOL/VOLUME@__replicate_JOB_SECONDS__
-		rest, ours := strings.CutPrefix(name, s.Values["pool"]+"/"+v.Name()+"@__replicate_")
-		_, seconds, _ := strings.Cut(strings.TrimRight(rest, "_"), "_")
-		if n, err := strconv.ParseInt(seconds, 10, 64); ours && err == nil && n > newest.Unix() {
-			newest = time.Unix(n, 0)
-		}
-	}
-	return newest
 }
 
 // serves reports whether the leaving node is the server of a storage.
@@ -143,7 +118,7 @@ func (c copies) has(ctx context.Context, node string, g guest.Guest, v guest.Vol
 		_, err := act(ctx, c.t, node, transport.Command{Argv: []string{"test", "-e", v.File}, Timeout: removeTimeout})
 		return err == nil
 	case byReplica:
-		return !c.synced(ctx, node, v).IsZero()
+		return !moves.SyncedAt(ctx, c.t, c.site.Storages, node, v).IsZero()
 	case byListing:
 		return c.lists(ctx, node, v)
 	default:
@@ -162,20 +137,6 @@ func (c copies) holders(ctx context.Context, nodes []string, g guest.Guest) (_ [
 		}
 	}
 	return nodes, strings.Join(lost, "; ")
-}
-
-// replicaOn describes a guest's replica on a node by its oldest disk; "" if there is none.
-func (c copies) replicaOn(ctx context.Context, node string, g guest.Guest) string {
-	var oldest time.Time
-	for _, v := range disksOf(g) {
-		if at := c.synced(ctx, node, v); !at.IsZero() && (oldest.IsZero() || at.Before(oldest)) {
-			oldest = at
-		}
-	}
-	if oldest.IsZero() {
-		return ""
-	}
-	return fmt.Sprintf("its replica on %s from %s", node, oldest.UTC().Format("2006-01-02 15:04 MST"))
 }
 
 // elsewhere reports whether another node sees a volume of a storage that is claimed to be shared.
@@ -239,7 +200,7 @@ func (c copies) warnOfDead(ctx context.Context) {
 		for _, v := range disksOf(g) {
 			s, suspect := config.FindSection(own, v.Storage)
 			unshared := (suspect && !claimedShared(s)) || v.Storage == ""
-			unproved := failed && unshared && c.synced(ctx, g.Node, v).IsZero()
+			unproved := failed && unshared && moves.SyncedAt(ctx, c.t, c.site.Storages, g.Node, v).IsZero()
 			if unproved || (suspect && !c.lists(ctx, g.Node, v)) {
 				c.t.Warn(node, fmt.Sprintf("%s may be missing its %s on %s. If the guest came from this node, the only copy of %s is still on this node",
 					g, v.Key, g.Node, v.File))
@@ -253,7 +214,7 @@ func (c copies) warnOfDead(ctx context.Context) {
 }
 
 func (c copies) warnOfReplica(ctx context.Context, on string, g guest.Guest) {
-	if replica := c.replicaOn(ctx, on, g); replica != "" {
+	if replica := moves.DescribeReplica(ctx, c.t, c.site.Storages, on, g); replica != "" {
 		c.t.Warn(c.args.Node, fmt.Sprintf("%s has %s. This node holds the only copy of any data that the guest wrote on this node after that time", g, replica))
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // copyWithin bounds the migration of a stopped guest.
@@ -211,7 +212,7 @@ func (r *replacing) rescue(ctx context.Context, data copies, g guest.Guest) stri
 		missing = " and all of " + missing
 	}
 	for _, to := range targets {
-		if replica := data.replicaOn(ctx, to, g); replica != "" {
+		if replica := moves.DescribeReplica(ctx, data.t, data.site.Storages, to, g); replica != "" {
 			return fmt.Sprintf("to continue with %s, which lacks the data written after that time%s: mv %s %s",
 				replica, missing, guest.ConfigFile(r.node, g), guest.ConfigFile(to, g))
 		}

@@ -65,6 +65,10 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	if refusal := w.checkServices(t, steps, c.Impact.Migrations); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
+	const keepData = `bring the guest's node back online first. Until then, state = "ignored" in ha_resource keeps the guest on that node`
+	if err := w.declareLosses(ctx, t, c, w.recoveredByEdit, keepData); err != nil {
+		return nil, err
+	}
 	w.warnOfRemovedRules(t)
 	resilience.Attach(c, func(l *resilience.Layout) { l.SetHA(w.State) })
 	resilience.Review(t, changes)

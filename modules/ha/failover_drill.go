@@ -127,7 +127,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 		}}
 	}
 	if forecast.Of(t).Any() {
-		return []module.Change{drillChange(args, nil, "earlier tasks change the cluster first", turns)}, nil
+		return planOutage(ctx, t, drillChange(args, nil, "earlier tasks change the cluster first", turns))
 	}
 	w, err := look(ctx, t)
 	if err != nil {
@@ -159,7 +159,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	return []module.Change{drillChange(args, w.startedOn(node), "", turns)}, nil
+	return planOutage(ctx, t, drillChange(args, w.startedOn(node), "", turns))
 }
 
 // fenceRefuses says what speaks against cutting a node off by its controller: it does not answer, or may be another's.
@@ -270,10 +270,8 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot, o 
 		}
 	}
 	var lost []string
-	for _, g := range w.Guests {
-		resource, listed := w.Resource(g.SID)
-		managed := listed && resource.State != "ignored"
-		if g.Node == node && !managed && g.Running != "stopped" && !g.Template {
+	for _, g := range w.mayRunOn(node) {
+		if resource, listed := w.Resource(g.SID); !listed || resource.State == "ignored" {
 			lost = append(lost, g.SID)
 		}
 	}
@@ -308,7 +306,7 @@ func drillChange(args failoverDrillArgs, guests []string, predicted string, turn
 		undo.Summary = "power " + node + " on again (through its BMC, " + args.Fence.Address + ") and wait until it rejoins the cluster"
 		undo.State = node + " was powered off through its BMC at " + args.Fence.Address
 	}
-	// What it costs is the time of the guests, which run again: that is disruptive and can be taken back.
+	// The guests run again afterwards. planOutage raises the risk if one of them loses data.
 	return module.Change{
 		Undo: undo, Undoes: []string{node + "/drill"},
 		ID: node + "/drill", Host: node, Action: module.Run, Risk: module.RiskDisruptive, Imperative: true, Predicted: predicted,

@@ -95,7 +95,7 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 	}
 	power, err := d.status(ctx, t)
 	if err != nil {
-		return d.unread(t, turns, err)
+		return d.unread(ctx, t, turns, err)
 	}
 	whose := d.identify(ctx, t, power)
 	if refusal := d.foreign(whose); refusal != nil {
@@ -123,12 +123,12 @@ func planFence(ctx context.Context, t module.Target, args fenceDeviceArgs, turns
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	return []module.Change{d.cutChange(turns, whose)}, nil
+	return planOutage(ctx, t, d.cutChange(turns, whose))
 }
 
 // unread refuses a controller that cannot be read. If an earlier task may bring ipmitool or the network that leads
 // there, all gates are read at the task's turn.
-func (d device) unread(t module.Target, turns *turns, cause error) ([]module.Change, error) {
+func (d device) unread(ctx context.Context, t module.Target, turns *turns, cause error) ([]module.Change, error) {
 	effects := forecast.Rewires
 	if errors.As(cause, new(noToolError)) {
 		effects = forecast.Installs
@@ -144,7 +144,11 @@ func (d device) unread(t module.Target, turns *turns, cause error) ([]module.Cha
 	case d.args.Confirm != d.node:
 		return nil, d.unconfirmed()
 	default:
-		c = d.cutChange(turns, identity{proved: true})
+		cut, err := planOutage(ctx, t, d.cutChange(turns, identity{proved: true}))
+		if err != nil {
+			return nil, err
+		}
+		c = cut[0]
 	}
 	c.Apply = func(context.Context, module.Target) error { return cause }
 	c.Predicted = "the BMC cannot be queried from " + d.via + " yet, but an earlier task may fix that"
@@ -244,6 +248,9 @@ func (d device) cut(ctx context.Context, t module.Target, turns *turns) (err err
 	}
 	if refusals := d.cutRefusals(ctx, t, whose); len(refusals) > 0 {
 		return refusals
+	}
+	if _, err := planOutage(ctx, t, module.Change{Host: d.node}); err != nil { // replicated guests may have arrived
+		return err
 	}
 	before := d.before(ctx, t)
 	mine.begin()

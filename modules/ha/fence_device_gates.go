@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/failure"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -96,12 +98,7 @@ func (d device) guestsRefuse(ctx context.Context, t module.Target) *module.Refus
 		refusal.Saw = "cannot determine whether guests are running on the node: " + err.Error()
 		return refusal
 	}
-	var running []string
-	for _, g := range w.Guests {
-		if g.Node == d.node && g.Running != "stopped" && !g.Template {
-			running = append(running, g.SID)
-		}
-	}
+	running := lists.Map(w.mayRunOn(d.node), func(g ha.Guest) string { return g.SID })
 	if len(running) == 0 {
 		return nil
 	}

@@ -149,6 +149,7 @@ func planGroup(ctx context.Context, t module.Target, args haGroupArgs) ([]module
 	if w.mode == ha.Migrating && len(steps) > 0 {
 		c, last := w.migrate(args), changes[len(changes)-1]
 		c.Risk, c.Impact = last.Risk, last.Impact
+		c.Final = last.Final
 		return []module.Change{c}, nil
 	}
 	return changes, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -33,6 +34,8 @@ type world struct {
 	coming string
 	// noNewGuests says that they only change files and objects that bring no guest.
 	noNewGuests bool
+	// online are the nodes that the actor sees in the cluster.
+	online []string
 	// silent are nodes whose release is not known because they did not answer.
 	silent []string
 	// modeInUse says that the cluster has groups or rules already, whichever mode calls for.
@@ -168,6 +171,7 @@ func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeSta
 			continue
 		}
 		w.actor = m.Host
+		w.online = lists.Filter(w.nodes, m.Members.Online)
 		return nil
 	}
 	if len(out) > 0 && len(failed) == 0 {

@@ -80,7 +80,7 @@ func (f *Failover) Gaps(s *ha.State, nodes []string, resources []ha.Resource) (g
 		if r.State == "ignored" || r.State == "disabled" {
 			continue
 		}
-		g := f.guest(s, r.SID)
+		g := f.Guest(s, r.SID)
 		for _, gap := range f.gapsOf(g, recovery, nodes) {
 			i := slices.IndexFunc(gaps, func(other Gap) bool { return other.On == gap.On && other.Why == gap.Why })
 			if i < 0 {
@@ -93,8 +93,8 @@ func (f *Failover) Gaps(s *ha.State, nodes []string, resources []ha.Resource) (g
 	return gaps
 }
 
-// guest returns a guest without its snapshots and pending changes, on the node where the state has it.
-func (f *Failover) guest(s *ha.State, sid string) Guest {
+// Guest returns a guest without its snapshots and pending changes, on the node where the state has it.
+func (f *Failover) Guest(s *ha.State, sid string) Guest {
 	named := Named(ha.Guest{SID: sid})
 	g, planned := f.Planned[named.ID]
 	if !planned {

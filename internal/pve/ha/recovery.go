@@ -88,13 +88,16 @@ func (r Recovery) Targets(sid, from string) (targets []string, why string) {
 		}
 	}
 	others := lists.Without(r.nodes, from)
-	return r.TargetsAmong(sid, others, func(other string) string {
-		if resource, _ := r.state.Resource(other); resource.State != "started" {
-			return ""
-		}
-		g, _ := r.state.Guest(other)
-		return g.Node
-	})
+	return r.TargetsAmong(sid, others, r.RunsOn)
+}
+
+// RunsOn returns the node of an HA guest that is meant to run, or "".
+func (r Recovery) RunsOn(sid string) string {
+	if resource, _ := r.state.Resource(sid); resource.State != "started" {
+		return ""
+	}
+	g, _ := r.state.Guest(sid)
+	return g.Node
 }
 
 // Partners returns the guests that must run on one node with a guest, including that guest.
