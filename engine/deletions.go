@@ -53,7 +53,7 @@ func (p *planner) guessDeletion(n *node, s *subject, plans []HostPlan) []HostPla
 
 // isDangerous reports whether a change must be shown even if the plan has little reason to expect it.
 func isDangerous(c module.Change) bool {
-	return c.Action == module.Delete || c.Risk == module.RiskDestructive || c.Final != ""
+	return c.Action == module.Delete || c.Loss() != ""
 }
 
 // announceDeletion builds the placeholder change from the summary in hp.footprint.Deletion.

@@ -135,6 +135,7 @@ func (h HostPlan) sum(digest func(module.Change) string) string {
 // plan that was stored has the digest of the one that was made.
 func changeDigest(c module.Change) string {
 	c.Shown, c.Code = "", "" // older plans have neither
+	c.Impact = module.Impact{}
 	return valueDigest(c)
 }
 

@@ -168,7 +168,7 @@ type Change struct {
 	// Final says what cannot be undone once the change has begun. The plan lists each such text once, with its hosts.
 	Final string `json:"final,omitempty"`
 	// Impact is how long it takes and which guests it stops, as far as that is known.
-	Impact Impact `json:"-"`
+	Impact Impact `json:"impact,omitzero"`
 	// Imperative marks a change that no read can prove done, such as a bare command. The engine does not expect it to
 	// vanish from the next plan.
 	Imperative bool `json:"imperative,omitempty"`
@@ -347,3 +347,13 @@ func (e *FatalError) Unwrap() error { return e.Cause }
 
 // Text is the change in one line, for people.
 func (c Change) Text() string { return cmp.Or(c.Shown, c.Summary) }
+
+// Loss says what the change destroys, or what else cannot be undone after it; "" if there is nothing.
+// Plans show it, and such a change is not applied without a person's approval.
+func (c Change) Loss() string {
+	loss := cmp.Or(c.Final, c.Impact.Permanent)
+	if loss == "" && c.Risk == RiskDestructive {
+		return cmp.Or(c.Text(), "a destructive change")
+	}
+	return loss
+}

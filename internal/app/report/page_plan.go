@@ -76,6 +76,9 @@ func NewPlanOutlook(p *engine.Plan) (o PlanOutlook) {
 // NewPlanPage lays out a plan that may have been saved.
 func NewPlanPage(p *engine.Plan) PlanPage {
 	page := PlanPage{Total: planText(p, (*planView).total), Problems: groupProblems(problemsOf(p, true)), Lists: ListsOf(p)}
+	for i, loss := range page.Lists.Final {
+		page.Lists.Final[i].Text = strings.ReplaceAll(loss.Text, hard, " ")
+	}
 	page.Findings, page.Undeclared = p.Findings, p.Undeclared
 	page.Accepted = p.Accepted
 	page.Incomplete = planText(p, (*planView).incomplete)

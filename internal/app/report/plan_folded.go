@@ -50,8 +50,7 @@ func (l Look) rowOf(g changeGroup) row {
 	if len(g.Impact.Packages) > 0 {
 		return r
 	}
-	fresh := g.Action == module.Create && g.Before == nil && len(r.details) == 0 && !g.Impact.Opaque &&
-		g.Final+g.Impact.Permanent == ""
+	fresh := g.Action == module.Create && g.Before == nil && len(r.details) == 0 && !g.Impact.Opaque && g.Loss() == ""
 	before, after := asObjects(g.Change)
 	for _, key := range differingKeys(before, after) {
 		folds := fresh && !slices.ContainsFunc(g.Impact.Access, func(pattern string) bool {

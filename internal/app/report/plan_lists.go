@@ -25,7 +25,7 @@ type PlanItem struct {
 	Hosts  []string
 }
 
-// ListsOf collects the repairs, open decisions and final steps of a plan, in the plan's order.
+// ListsOf collects the repairs, open decisions and losses of a plan, in the plan's order.
 func ListsOf(p *engine.Plan) PlanLists {
 	var l PlanLists
 	for _, t := range p.Tasks {
@@ -33,11 +33,11 @@ func ListsOf(p *engine.Plan) PlanLists {
 			if c.Repair != "" {
 				l.Repairs = withItem(l.Repairs, PlanItem{Text: c.Text(), Detail: c.Repair}, c.Host)
 			}
-			if c.Final != "" {
+			if loss := c.Loss(); loss != "" {
 				if len(t.Hosts) < len(t.On) { // a step for the whole cluster, on whichever node it is made
 					c.Host = ""
 				}
-				l.Final = withItem(l.Final, PlanItem{Text: c.Final}, c.Host)
+				l.Final = withItem(l.Final, PlanItem{Text: withCondition(headline(loss), c.condition)}, c.Host)
 			}
 		}
 		for _, h := range t.Hosts {

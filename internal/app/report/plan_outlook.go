@@ -80,7 +80,7 @@ func outlookOf(p *engine.Plan) outlook {
 	}
 	installed, removed := packagesOf(p).names()
 	o.packages = len(installed) + len(removed)
-	o.final = append(ListsOf(p).Final, o.final...)
+	o.final = ListsOf(p).Final
 	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops)+len(o.interrupted()) > 0
 	return o
 }
@@ -194,13 +194,6 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = lists.AppendNew(o.disruptive, name)
 			o.interruptions = lists.AppendNew(o.interruptions, cmp.Or(summary.Stage(t.Module), `the task "`+name+`"`))
-		}
-		switch {
-		case c.Final != "": // ListsOf has it
-		case c.Impact.Permanent != "":
-			o.final = withItem(o.final, PlanItem{Text: withCondition(c.Impact.Permanent, c.condition)}, c.Host)
-		case c.Risk == module.RiskDestructive:
-			o.final = withItem(o.final, PlanItem{Text: withCondition(headline(c.Text()), c.condition)}, c.Host)
 		}
 		if c.Impact.Takes == 0 && (!timed || c.Impact.Opaque) {
 			o.untimed = lists.AppendNew(o.untimed, name)

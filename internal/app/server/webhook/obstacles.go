@@ -25,9 +25,7 @@ func needsPerson(p *engine.Plan, unknownArguments []string) string {
 		for _, h := range t.Hosts {
 			for _, c := range h.Changes {
 				switch {
-				case c.Risk == module.RiskDestructive:
-					return fmt.Sprintf("task %s has a destructive change: %s", t.Step, c.Summary)
-				case c.Final != "":
+				case c.Loss() != "":
 					return fmt.Sprintf("task %s has a change that cannot be undone: %s", t.Step, c.Summary)
 				case c.Action == module.Delete && h.Condition != "": // it also deletes what earlier tasks add
 					return fmt.Sprintf("task %s has a conditional deletion: %s", t.Step, c.Summary)

@@ -86,7 +86,8 @@ func TestPlansThatNeedAPerson(t *testing.T) {
 	assert.Contains(t, needsPerson(&engine.Plan{Incomplete: []preview.Gap{{File: "job.lua", Line: 3}}}, nil), "job.lua:3")
 	assert.Empty(t, change(module.Change{Risk: module.RiskDisruptive}))
 	assert.Empty(t, change(module.Change{Predicted: "later", Asks: true}))
-	assert.Contains(t, change(module.Change{Risk: module.RiskDestructive}), "destructive")
+	assert.Contains(t, change(module.Change{Risk: module.RiskDestructive}), "cannot be undone")
+	assert.Contains(t, change(module.Change{Impact: module.Impact{Permanent: "larger disks"}}), "cannot be undone")
 	assert.Contains(t, change(module.Change{Final: "no downgrade"}), "cannot be undone")
 	assert.Contains(t, change(module.Change{Predicted: "later"}), "depends on earlier tasks")
 	assert.Contains(t, of(engine.TaskPlan{Deferred: "later"}), "not known")
@@ -103,7 +104,7 @@ func TestConditionalPlansThatNeedAPerson(t *testing.T) {
 	assert.Empty(t, needsPerson(conditional(restart), nil))
 	assert.Contains(t, needsPerson(conditional(restart), []string{"site/next"}), "not known")
 	assert.Contains(t, needsPerson(conditional(module.Change{Action: module.Delete}), nil), "conditional deletion")
-	assert.Contains(t, needsPerson(conditional(module.Change{Risk: module.RiskDestructive}), nil), "destructive")
+	assert.Contains(t, needsPerson(conditional(module.Change{Risk: module.RiskDestructive}), nil), "cannot be undone")
 	for _, unshown := range []module.Change{{Action: module.Delete}, {Risk: module.RiskDestructive}, {Final: "no downgrade"}} {
 		for _, applied := range []*engine.Plan{conditional(), conditional(restart)} {
 			assert.False(t, applied.Tasks[0].Hosts[0].Covers([]module.Change{unshown}), "the run must refuse %+v", unshown)
