@@ -1,5 +1,7 @@
 package ceph
 
+import "strconv"
+
 // Inactive counts the placement groups of all clusters that serve nothing: those that only agree on who holds what, for a
 // second after each change, are not among them.
 func (m *Model) Inactive() int {
@@ -39,4 +41,17 @@ func (m *Model) Flags() map[string][]string {
 		}
 	}
 	return out
+}
+
+// OSDs lists the name of each OSD by its UUID. A replacement has the same name and another UUID.
+func (m *Model) OSDs() map[string]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	names := map[string]string{}
+	for _, c := range m.clusters {
+		for _, o := range c.osds {
+			names[o.uuid] = "osd." + strconv.Itoa(o.number)
+		}
+	}
+	return names
 }

@@ -76,6 +76,8 @@ type Node struct {
 	guestLocks map[int]string // the boot in which a guest's migration lock was taken; guarded by World.mu
 
 	obstacles []*Obstacle // guarded by World.mu
+
+	dataFolders sync.Map // the folders in which Holdings has looked for disks and backups
 }
 
 // volume is a disk image on a block storage.

@@ -32,6 +32,7 @@ func (n *Node) leaveVolumes(change vfs.Mutation) {
 	for _, s := range pvetool.ParseSections(string(text)) {
 		local[s.ID] = s.Values["path"] == "" && !pvecfg.Shared(s)
 	}
+	n.w.countSetback(from[1], id)
 	for _, g := range guests(v, id) {
 		for _, d := range g.disks {
 			if local[d.storage] {
@@ -56,5 +57,15 @@ func (w *World) settle(node string, one *volume) {
 	}
 	if home != nil {
 		home.held = append(home.held, one)
+	}
+}
+
+// countSetback notes that a guest has left a node without a last sync, if that node replicates its volumes.
+func (w *World) countSetback(node string, id int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isReplicated := func(v *volume) bool { return v.vmid == id && v.snapshot != "" }
+	if home := w.nodes[node]; home != nil && slices.ContainsFunc(home.held, isReplicated) {
+		w.setbacks[id]++
 	}
 }

@@ -84,6 +84,8 @@ type World struct {
 	ceph    Ceph
 	// autoactivation holds the flags that were set on logical volumes, by "group/name".
 	autoactivation map[string]bool
+	// setbacks counts for each guest how often its config was taken from the node with its replicated volumes.
+	setbacks map[int]int
 }
 
 // Ceph is what rbd and cephfs storages need to know. A nil Ceph has neither pools nor file systems.
@@ -96,7 +98,7 @@ type Ceph interface {
 
 // New returns a world without servers. What hangs in it ends with ctx.
 func New(ctx context.Context, w *cluster.World) *World {
-	return &World{cluster: w, ctx: ctx, nodes: map[string]*Node{}, autoactivation: map[string]bool{}}
+	return &World{cluster: w, ctx: ctx, nodes: map[string]*Node{}, autoactivation: map[string]bool{}, setbacks: map[int]int{}}
 }
 
 // node is the node of a name, or nil.

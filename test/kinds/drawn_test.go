@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/require"
 )
@@ -155,7 +156,9 @@ func (s *drawnSite) pxrun(end int, args ...string) (int, string) {
 		return mortal{conn, s}, nil
 	}
 	defer labkit.Limit(s.t)()
+	judge := admin.Watch(s.t, args, s.lab)
 	code := cli.Main(args, streams)
+	judge(out.String())
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }

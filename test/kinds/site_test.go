@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -149,7 +150,9 @@ func (s *site) run(args ...string) (int, string) {
 	var out testkit.Transcript
 	streams := s.streams(&out)
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
+	judge := admin.Watch(s.t, args, s.lab)
 	code := cli.Main(args, streams)
+	judge(out.String())
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/cluster"
@@ -100,6 +101,8 @@ func (c *controller) must(args ...string) string {
 }
 
 func (c *controller) main(args []string, out io.Writer) int {
+	var output testkit.Transcript
+	out = io.MultiWriter(out, &output)
 	streams := cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
 		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
@@ -114,7 +117,10 @@ func (c *controller) main(args []string, out io.Writer) int {
 	if !slices.Contains(args, "serve") {
 		defer labkit.Limit(c.n.t)()
 	}
-	return cli.Main(args, streams)
+	judge := admin.Watch(c.n.t, args, c.n.labs...)
+	code := cli.Main(args, streams)
+	judge(output.String())
+	return code
 }
 
 // Write adds to the log that a failed test prints.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/test/internal/admin"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )

@@ -153,7 +153,7 @@ func TestEachFolderOfInternalHasASide(t *testing.T) {
 const testPackage = "internal/testkit/labkit"
 
 // simulating are the packages that may know of the lab.
-var simulating = []string{"cli", "internal/app/labsite", "internal/app/testbench", "test/internal/admin", testPackage}
+var simulating = []string{"cli", "internal/app/labsite", "internal/app/testbench", "internal/testkit/admin", testPackage}
 
 func TestOnlyCommandsAndTestsUseTheLab(t *testing.T) {
 	for _, p := range packages(t) {

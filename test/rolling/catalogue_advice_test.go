@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab/guest"
-	"github.com/pxrun/pxrun/test/internal/admin"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
-	"github.com/pxrun/pxrun/test/internal/admin"
 	"github.com/stretchr/testify/require"
 )
 

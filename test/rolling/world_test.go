@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/notify"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -128,11 +129,13 @@ func (c *controller) run(args ...string) (int, string) { return c.asked("", args
 func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
 	flags := slices.Index(append(slices.Clone(args), "--"), "--")
+	judge := admin.Watch(c.w.t, args, c.w.lab)
 	code := cli.Main(slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
 		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
 		Modules: builtIn, Send: c.send, Signals: c.Listen,
 	})
 	c.Processes.Wait()
+	judge(both.String())
 	return code, both.String()
 }
 

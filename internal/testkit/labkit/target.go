@@ -18,9 +18,11 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -186,8 +188,16 @@ func (t *Target) Plan(m module.Module, src string) ([]module.Change, error) {
 	return m.Plan(t.TB.Context(), t, testkit.Args(t.TB, m, src))
 }
 
-// Apply makes changes one after the other.
+// Apply makes changes one after the other. The test fails if they stop a guest or lose data that they have not named.
 func (t *Target) Apply(changes []module.Change) error {
+	t.TB.Helper()
+	before := admin.Observe(t.Lab)
+	defer func() {
+		t.TB.Helper()
+		var announced admin.Announced
+		announced.AddChanges(changes)
+		assert.Empty(t.TB, announced.Unnamed(before), "the plan did not announce this: %q", testkit.Summaries(changes))
+	}()
 	for _, c := range changes {
 		if err := c.Apply(t.TB.Context(), t); err != nil {
 			return err

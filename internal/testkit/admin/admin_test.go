@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab/guest"
-	"github.com/pxrun/pxrun/test/internal/admin"
 	"github.com/stretchr/testify/assert"
 )
 

@@ -1,5 +1,5 @@
 // Package admin lets a test act as an administrator who follows pxrun's advice. It reads only the text that pxrun prints,
-// and compares the announced downtimes with the outages that the lab has measured.
+// and compares the announced stops and losses with what the lab has seen.
 package admin
 
 import (

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/lab/guest"
 )
 
@@ -21,23 +22,43 @@ const (
 
 var (
 	stopsRow  = regexp.MustCompile(`What stops +(.*(?:\n {20}.*)*)`)
-	stopGroup = regexp.MustCompile(`([^;]*?) for (?:at most )?about ((?:\d+ (?:h|min|s)\b ?)+)`)
+	lossesRow = regexp.MustCompile(`Cannot be undone +(.*(?:\n {20}.*)*)`)
+	rawRow    = regexp.MustCompile(`Not known +whether the commands in`)
+	stopGroup = regexp.MustCompile(`([^;]*?) for (?:at most )?(?:about ((?:\d+ (?:h|min|s)\b ?)+)|an unknown time)`)
 	guestName = regexp.MustCompile(`\b(?:vm|ct) (\d+)`)
 	moreStops = regexp.MustCompile(`(\d+) more$`)
 	toGoUnits = strings.NewReplacer(" ", "", "min", "m")
 )
 
-// Announced are the downtimes that plans have shown in their row "What stops".
+// Announced is what plans have shown in their rows "What stops" and "Cannot be undone".
 type Announced struct {
 	named map[int]time.Duration
 	// unnamed has an entry for each guest that a shortened row only counts.
 	unnamed []time.Duration
+	losses  string
+	// rawCommands says that a plan has commands of the site, whose effects pxrun cannot know.
+	rawCommands bool
 }
 
 // AddPlan adds the plan in the output of a run, and the plan of its automatic rollback.
 func (a *Announced) AddPlan(output string) {
 	for _, row := range stopsRow.FindAllStringSubmatch(output, -1) {
 		a.addRow(strings.Join(strings.Fields(row[1]), " "))
+	}
+	for _, row := range lossesRow.FindAllStringSubmatch(output, -1) {
+		a.losses += strings.Join(strings.Fields(row[1]), " ") + "\n"
+	}
+	a.rawCommands = a.rawCommands || rawRow.MatchString(output)
+}
+
+// AddChanges adds the plan of one module, from the fields of which those rows are made.
+func (a *Announced) AddChanges(changes []module.Change) {
+	for _, c := range changes {
+		for _, stop := range c.Impact.Stops {
+			a.addRow(stop.Guest + " for an unknown time")
+		}
+		a.losses += c.Loss() + "\n"
+		a.rawCommands = a.rawCommands || c.Impact.Opaque
 	}
 }
 
@@ -46,7 +67,7 @@ func (a *Announced) addRow(row string) {
 		a.named = map[int]time.Duration{}
 	}
 	for _, group := range stopGroup.FindAllStringSubmatch(row, -1) {
-		estimate, _ := time.ParseDuration(toGoUnits.Replace(group[2])) // the pattern admits only valid durations
+		estimate, _ := time.ParseDuration(toGoUnits.Replace(group[2])) // an unknown time is 0
 		for _, id := range GuestsIn(group[1]) {
 			a.named[id] += estimate
 		}
