@@ -150,6 +150,7 @@ func planRemove(ctx context.Context, t module.Target, args nodeRemoveArgs) ([]mo
 			return nil, err
 		}
 		copies{removal: v, t: t, site: site}.warnOfDead(ctx)
+		v.allGuests = site.Guests
 	}
 	v.left = slices.Concat(left, inCeph)
 	changes := v.changes(actor.Host)
@@ -185,6 +186,7 @@ func (v *removal) changes(actor string) []module.Change {
 		changes = append(changes, module.Change{
 			ID: actor + "/" + removing + node, Host: actor, Action: module.Delete, Risk: module.RiskDestructive, Summary: fmt.Sprintf("remove %s from cluster %q", node, v.cluster),
 			Facts:  []any{v.cluster},
+			Final:  v.replicaLoss(),
 			Intent: forecast.Several{members.Removal(node), resilience.Edit(func(l *resilience.Layout) { l.RemoveNode(node) })},
 			Before: map[string]any{"members": v.conf.Names(), "expected_votes": v.ballot(v.conf.Names()).Expected()},
 			After:  map[string]any{"members": v.others(), "expected_votes": v.ballot(v.others()).Expected()},

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
 // removal is what planning to remove a node sees, and decides on without any I/O.
@@ -21,6 +22,8 @@ type removal struct {
 	addrs   []string          // the node's addresses, where they are known
 	life    lifeSigns
 	left    []pve.Leftover
+	// allGuests are those of the whole cluster. They are read only while the node is listed.
+	allGuests []guest.Guest
 }
 
 // viewRemoval takes from the states of the others what concerns a node.
@@ -151,6 +154,22 @@ func (v *removal) guests() []pve.Guest {
 		}
 	}
 	return nil
+}
+
+// replicaLoss is the Final of the node's removal, or "" if every replicated guest keeps a replica. That includes the node's own
+// guests: a job changes its direction when the drain or HA moves its guest to the job's target.
+func (v *removal) replicaLoss() string {
+	var losing []string
+	for _, g := range v.allGuests {
+		jobs := lists.Filter(g.Jobs, func(j guest.Job) bool { return !j.Disabled && j.Removing == "" })
+		if len(jobs) == 1 && slices.Contains([]string{g.Node, jobs[0].Source, jobs[0].Target}, v.args.Node) {
+			losing = append(losing, g.String())
+		}
+	}
+	if len(losing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the removal of %s from the cluster, which leaves no replica of %s", v.args.Node, strings.Join(losing, ", "))
 }
 
 // deviceSteps take a QDevice off after the node and put it back where the number of nodes allows it. It cannot be taken

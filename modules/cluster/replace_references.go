@@ -33,6 +33,11 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 		if refusals := slices.DeleteFunc(r.gate(), func(x *module.Refusal) bool { return x.Host == r.node }); len(refusals) > 0 {
 			return nil, refusals
 		}
+		site, err := r.guestsOn(ctx, t, r.from)
+		if err != nil {
+			return nil, err
+		}
+		r.allGuests = site.Guests
 	}
 	left, err := readLeftovers(ctx, t, r.from, r.node, r.addrs)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
 // planRetirement is planRemoval for a node without a successor: all that names the node is removed, as node_remove does it.
@@ -42,7 +43,9 @@ func (r *replacing) planRetirement(ctx context.Context, t module.Target, left []
 	if len(changes) == 0 && !unfinished {
 		return nil, nil
 	}
-	return append(changes, r.endRetirement()), nil
+	changes = append(changes, r.endRetirement())
+	resilience.Review(t, changes)
+	return changes, nil
 }
 
 func isFolder(l pve.Leftover) bool { return l.Kind == pve.LeftFolder || l.Kind == pve.LeftFiles }
@@ -52,6 +55,7 @@ func (r *replacing) endRetirement() module.Change {
 	c := r.command("retired", "remove the certificates and settings in /etc/pve/nodes/"+r.node, "rm", "-f", replaceRecordPath(r.node))
 	c.Action, c.Risk = module.Delete, module.RiskDestructive
 	c.Host, c.Undoes = r.node, []string{module.EverythingOn(r.node)} // also those of a run that was killed during the power-off
+	resilience.Attach(&c, func(l *resilience.Layout) { l.RemoveCeph(r.node) })
 	deleteRecord := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		left, err := readLeftovers(ctx, t, r.from, r.node, r.addrs)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
@@ -177,6 +178,26 @@ func TestOnlyASilentOldMachineIsTakenOut(t *testing.T) {
 		"no quorum":                 {Given: canned.Off("pve3"), Refused: "no reachable member is quorate"},
 		"the member is the new one": {Given: recorded(newIsAdmitted), Plans: canned.Nothing},
 	})
+}
+
+func TestARemovalNamesTheLastReplicas(t *testing.T) {
+	job := func(source, target string) guest.Job { return guest.Job{Source: source, Target: target} }
+	for name, c := range map[string]struct {
+		on    string
+		jobs  []guest.Job
+		loses bool
+	}{
+		"no job":                 {on: "pve2"},
+		"a job between others":   {on: "pve1", jobs: []guest.Job{job("pve1", "pve3")}},
+		"a job to the node":      {on: "pve1", jobs: []guest.Job{job("pve1", "pve2")}, loses: true},
+		"the drain reverses it":  {on: "pve2", jobs: []guest.Job{job("", "pve1")}, loses: true},
+		"HA has just recovered":  {on: "pve1", jobs: []guest.Job{job("pve2", "pve1")}, loses: true},
+		"a second job remains":   {on: "pve2", jobs: []guest.Job{job("pve2", "pve1"), job("pve2", "pve3")}},
+		"the second is disabled": {on: "pve1", jobs: []guest.Job{job("pve1", "pve2"), {Target: "pve3", Disabled: true}}, loses: true},
+	} {
+		v := removal{args: nodeRemoveArgs{Node: "pve2"}, allGuests: []guest.Guest{{ID: 100, Kind: guest.VM, Node: c.on, Jobs: c.jobs}}}
+		require.Equal(t, c.loses, strings.Contains(v.replicaLoss(), "vm 100"), name)
+	}
 }
 
 func TestOnlyAConfirmedNewMachineIsAdmitted(t *testing.T) {

@@ -35,7 +35,10 @@ pvesm set vm --nodes pve1,pve2,pve3,pve4`)
 		<-time.After(3 * time.Minute)
 
 		require.Contains(t, h.expect(0, "plan", "replace_node", "--arg", "node=pve1", "-i", h.dir), "2 out, 2 back")
-		require.NotContains(t, h.expect(0, "plan", "retire_node", "--arg", "node=pve1", "-i", h.dir), "2 back")
+		plan := strings.Join(strings.Fields(h.expect(0, "plan", "retire_node", "--arg", "node=pve1", "-i", h.dir)), " ")
+		require.NotContains(t, plan, "2 back")
+		require.Regexp(t, "Cannot be undone .*no replica of vm 300", plan)
+		require.Regexp(t, "would not survive .*1 of 2 Ceph monitors", plan)
 
 		var made []string
 		var all string

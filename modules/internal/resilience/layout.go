@@ -29,6 +29,8 @@ type Layout struct {
 	ceph    failure.Ceph
 	// qdevice is the address of a QDevice that the plan sets up.
 	qdevice string
+	// losesMonitor says that a Ceph monitor leaves with its node.
+	losesMonitor bool
 }
 
 // AddNode makes a node a member.
@@ -40,6 +42,14 @@ func (l *Layout) AddNode(name string, votes int) {
 // RemoveNode removes a member.
 func (l *Layout) RemoveNode(name string) {
 	l.cluster.Ballot.Nodes = lists.Filter(l.cluster.Ballot.Nodes, func(v pve.Voter) bool { return v.Name != name })
+}
+
+// RemoveCeph removes the monitor and the OSDs of a node that leaves for good.
+func (l *Layout) RemoveCeph(node string) {
+	l.losesMonitor = l.Monitors[node]
+	delete(l.Monitors, node)
+	l.ceph.Map.OSDs = lists.Filter(l.ceph.Map.OSDs, func(o ceph.OSD) bool { return o.Node() != node })
+	l.Unplaced = true
 }
 
 // AddQDevice sets up a QDevice with one vote.
@@ -92,10 +102,10 @@ func (l *Layout) nodes() []string {
 	return slices.Sorted(slices.Values(lists.Map(l.cluster.Ballot.Nodes, func(v pve.Voter) string { return v.Name })))
 }
 
-// expectsFailures reports whether the cluster has HA or several locations.
+// expectsFailures reports whether the cluster has HA or several locations, or loses a monitor that it had.
 func (l *Layout) expectsFailures() bool {
 	protected := func(r ha.Resource) bool { return r.State != "ignored" && r.State != "disabled" }
-	return len(l.cluster.Locations) > 0 || slices.ContainsFunc(l.cluster.Site.HA.Resources, protected)
+	return l.losesMonitor || len(l.cluster.Locations) > 0 || slices.ContainsFunc(l.cluster.Site.HA.Resources, protected)
 }
 
 // settleCeph completes the model's input after the last edit.
