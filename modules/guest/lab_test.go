@@ -308,6 +308,9 @@ func TestLabDisksMove(t *testing.T) {
 			labguest.Spec{ID: 201, Type: "lxc", Running: true, Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}})
 		_, moveDisk := modules(t)
 		disk := func(words ...string) string { return "guest = 100\n" + strings.Join(words, "\n") }
+		keeping, err := target.Plan(moveDisk, disk(`disk = "scsi0"`, `storage = "fast"`))
+		require.NoError(t, err)
+		require.Empty(t, keeping[0].Final, "the old volume stays")
 		require.Equal(t, []string{"move scsi0 of vm 100 (web) from local-lvm to fast"}, target.Converge(moveDisk, disk(`disk = "scsi0"`, `storage = "fast"`)))
 		require.Contains(t, target.Must("pve1", "qm config 100"), "unused0: local-lvm:vm-100-disk-0")
 		require.Contains(t, target.Logs()[len(target.Logs())-1], "the old volume local-lvm:vm-100-disk-0 stays as unused0")
@@ -330,6 +333,8 @@ func TestLabDisksMove(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"shut down ct 201 (guest201) while rootfs is copied", "move rootfs of ct 201 (guest201) from local-lvm to fast", "start ct 201 (guest201)"}, testkit.Summaries(changes))
 		require.Equal(t, []string{changes[0].ID}, changes[2].Undoes)
+		require.Equal(t, module.RiskDestructive, changes[1].Risk)
+		require.Contains(t, changes[1].Final, "rootfs of guest 201")
 		require.NoError(t, target.Apply(changes))
 		again, err := target.Plan(moveDisk, ct)
 		require.NoError(t, err)

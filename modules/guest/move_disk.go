@@ -104,11 +104,11 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	}
 	g, there := w.Guest(args.Guest)
 	if !there && forecast.Of(t).AnyFor(forecast.Need{Thing: traits.Guest}) {
-		return []module.Change{{
+		return []module.Change{args.withLoss(module.Change{
 			ID: diskID(args), Host: w.actor, Action: module.Update, Summary: gate, After: disk{Volume: args.Storage + ":…"},
 			Predicted: "the guest does not exist yet: an earlier task may create it",
 			Apply:     func(context.Context, module.Target) error { return fmt.Errorf("guest %d does not exist", args.Guest) },
-		}}, nil
+		})}, nil
 	}
 	v, has := diskOf(g, args.Disk)
 	if there && has && v.Storage == args.Storage && (args.Format == "" || v.Format == args.Format) {
@@ -139,6 +139,15 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 		changes[i].Predicted = w.plannedStorage(t, args.Storage)
 	}
 	return changes, nil
+}
+
+// withLoss declares what delete_source destroys. Snapshots of the storage itself, such as those of ZFS, are not copied.
+func (a *moveDiskArgs) withLoss(move module.Change) module.Change {
+	if a.DeleteSource {
+		move.Risk = module.RiskDestructive
+		move.Final = fmt.Sprintf("the old volume of %s of guest %d is deleted, with any snapshots that its storage has of it", a.Disk, a.Guest)
+	}
+	return move
 }
 
 func diskID(args moveDiskArgs) string { return fmt.Sprintf("guest/%d/%s", args.Guest, args.Disk) }
@@ -235,14 +244,15 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	if v.Size > 0 {
 		after.Takes = "about " + rough(time.Duration(float64(v.Size)/float64(speedOf(args.Bwlimit))*float64(time.Second))) + " at " + guest.FormatBytes(int64(speedOf(args.Bwlimit))) + "/s"
 	}
-	move := module.Change{
+	move := args.withLoss(module.Change{
 		ID: diskID(args), Host: g.Node, Action: module.Update, Summary: fmt.Sprintf("move %s of %s from %s to %s", args.Disk, g, v.Storage, args.Storage),
 		Facts:  []any{args.Disk, g.String(), v.Storage, args.Storage},
 		Before: disk{Volume: v.File, Size: guest.FormatBytes(v.Size)}, After: after, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			return (&diskMover{actor: w.actor, guest: g, volume: v, args: args}).move(ctx, t)
 		},
-	}
+	})
+	move.Impact.Warnings = w.driveMove(g, v, args).warnings()
 	legacy.AddProse(&move, []string{"source", "takes"}, args.DeleteSource || v.CloudInit, args.Bwlimit)
 	if running, _ := w.Runs(g); g.Kind != guest.CT || !running {
 		return []module.Change{move}

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // driveMove is what decides whether a kind of drive can go to a kind of storage.
@@ -46,6 +47,16 @@ func (m driveMove) obstacle() (saw, fix string) {
 			"stop the VM first, or set aio=threads on that disk and restart the VM"
 	}
 	return "", ""
+}
+
+// warnings name what stops working once the drive is on a storage that only its node has.
+func (m driveMove) warnings() []string {
+	losesReplica := len(m.guest.Jobs) > 0 && m.drive.Replicate && m.to.Type != "zfspool"
+	losesFailover := m.guest.ByHA() && storage.Shared(m.from)
+	if storage.NodeLocal(m.to) && (losesReplica || losesFailover) {
+		return []string{fmt.Sprintf("%s may no longer be replicated or restarted on another node: storage %s is local", m.guest, m.to.ID)}
+	}
+	return nil
 }
 
 // keeps reports whether a storage can have images of a format other than raw. A plugin that is not known here may.
