@@ -55,6 +55,7 @@ type storageArgs struct {
 	Remove        []string                 `hcl:"remove,optional" doc:"Proxmox VE options to unset." example:"[\"nodes\"]"`
 	Ensure        string                   `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"The desired state. Removal keeps the stored data."`
 	AllowKeyLoss  bool                     `hcl:"allow_key_loss,optional" doc:"Allow removing or replacing the storage's key."`
+	AllowInUse    []string                 `hcl:"allow_in_use,optional" doc:"Guests, backup jobs or storages that may lose the storage through an edit, as the error message names them." example:"[\"guest 100\"]"`
 	ActiveWithin  time.Duration            `hcl:"active_within,optional" default:"2m" min:"10s" doc:"Time allowed for activation on all nodes."`
 }
 

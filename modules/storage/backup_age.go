@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -125,7 +124,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 // awaitsFirstRun reports whether a guest's config is recent, and newer than the job's last run on its node. Proxmox VE
 // keeps no date of creation. A backup that fails writes the config too, but before the job's state. In doubt it is false.
 func (w *world) awaitsFirstRun(ctx context.Context, t module.Target, a backupJobArgs, id int) bool {
-	g := w.Guests[slices.IndexFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(id) })]
+	g, _ := w.guest(id)
 	r, err := members.Try(ctx, t, g.Node, transport.Command{
 		Script: `stat -c %Y "/var/lib/pve-manager/jobs/vzdump-$1.json" /etc/pve/local/*/"$2.conf"`, Argv: []string{a.ID, g.ID},
 		Timeout: 15 * time.Second,

@@ -155,16 +155,7 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 	Diff:    storage.DiffBackup,
 	Check:   checkBackupJob,
 	Natural: jobKeys,
-	Review: func(ctx context.Context, s *reconcile.Session, a backupJobArgs, changes []module.Change) ([]module.Change, error) {
-		if len(changes) == 0 || a.Ensure == "absent" {
-			return changes, nil
-		}
-		job := "backup job " + cmp.Or(a.ID, s.Target.Task())
-		if yes, err := held.Back(ctx, s.Target, job, held.BackupJob(a.Storage, a.Guests)...); yes || err != nil {
-			return nil, err
-		}
-		return changes, nil
-	},
+	Review:  reviewBackupJob,
 	Describe: func(a backupJobArgs, step reconcile.Step, c *module.Change) {
 		switch step.Action {
 		case module.Create:
@@ -188,6 +179,25 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 		return notes
 	},
 })
+
+func reviewBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, changes []module.Change) ([]module.Change, error) {
+	if len(changes) == 0 || a.Ensure == "absent" {
+		return changes, nil
+	}
+	job := "backup job " + cmp.Or(a.ID, s.Target.Task())
+	if yes, err := held.Back(ctx, s.Target, job, held.BackupJob(a.Storage, a.Guests)...); yes || err != nil {
+		return nil, err
+	}
+	// A plan cannot list the backups on a storage that it adds itself, and must still be applicable.
+	if approved := module.SituationOf(s.Target).Approved; len(approved) > 0 && approved[0].Action == module.Create && approved[0].Final == "" {
+		return changes, nil
+	}
+	w, err := recentWorld(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return changes, w.declarePruning(ctx, s.Target, a.Storage, &changes[0])
+}
 
 // repeatedKeys is the value of a listed job that names the options which its section has more than once.
 const repeatedKeys = "(repeated)"
@@ -300,13 +310,10 @@ func (w *world) warnUncovered(ctx context.Context, t module.Target, a backupJobA
 	if !there {
 		return
 	}
-	var nodes []string
+	nodes := w.nodesOfJob(wanted)
 	for _, g := range w.Guests {
 		id, _ := strconv.Atoi(g.ID)
-		if !slices.Contains(covered, id) {
-			continue
-		}
-		if nodes = append(nodes, g.Node); !slices.Contains(storage.NodesOf(s, w.Nodes), g.Node) {
+		if slices.Contains(covered, id) && !slices.Contains(storage.NodesOf(s, w.Nodes), g.Node) {
 			report("guest "+g.ID, g.Node, finding.Critical,
 				fmt.Sprintf("guest %d is on this node, but storage %s of backup job %s is not enabled here", id, a.Storage, a.ID))
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
@@ -140,11 +139,11 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	refuse := func(saw, want, look, fix string) (decision, *module.Refusal) {
 		return decision{}, &module.Refusal{Gate: a.gate(), Saw: saw, Want: want, Look: look, Fix: fix}
 	}
-	i := slices.IndexFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
-	if i < 0 {
+	g, exists := w.guest(a.Guest)
+	if !exists {
 		return refuse(fmt.Sprintf("there is no guest %d", a.Guest), "a guest with this ID", "cat /etc/pve/.vmlist", "create the guest first, or correct the id")
 	}
-	d := decision{source: w.Guests[i].Node, target: string(a.Target)}
+	d := decision{source: g.Node, target: string(a.Target)}
 	_, added := w.earlier.Added[a.Guest]
 	jobs := w.jobsOf(a, d.source)
 	matching := slices.IndexFunc(jobs, func(j storage.Job) bool { return j.Removing == "" && len(a.compare(j)) == 0 })
@@ -233,7 +232,7 @@ func (a *replicationArgs) compare(j storage.Job) []storage.Difference {
 	for _, option := range []string{"comment", "disable", "rate", "schedule"} {
 		want, named := wanted[option]
 		switch {
-		case named && option == "rate" && sameNumber(have[option], want):
+		case named && option == "rate" && config.Number(have[option]) == config.Number(want):
 		case named && strings.Trim(want, " ") != have[option]:
 			out = append(out, storage.Difference{Option: option, Have: have[option], Want: want})
 		case slices.Contains(a.Remove, option) && have[option] != map[string]string{"schedule": storage.DefaultSchedule, "disable": "0"}[option]:
@@ -241,12 +240,6 @@ func (a *replicationArgs) compare(j storage.Job) []storage.Difference {
 		}
 	}
 	return out
-}
-
-func sameNumber(a, b string) bool {
-	x, err := strconv.ParseFloat(a, 64)
-	y, err2 := strconv.ParseFloat(b, 64)
-	return err == nil && err2 == nil && x == y
 }
 
 // gates refuses what Proxmox would refuse, or would take and fail at again and again.
@@ -301,7 +294,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	if yes, err := held.Back(ctx, t, a.gate(), held.Recovered(a.Guest)); yes || err != nil {
 		return nil, err
 	}
-	exists := slices.ContainsFunc(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
+	_, exists := w.guest(a.Guest)
 	coming := w.earlier.Forecast(a.Guest, exists)
 	if refusal := w.earlier.Refuse(a.gate(), a.Guest); refusal != nil {
 		return nil, module.Refusals{refusal}

@@ -5,14 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -121,7 +118,7 @@ func updateReplication(ctx context.Context, t module.Target, a replicationArgs, 
 
 // planNoReplication removes the job between the guest and the node, whichever way it leads.
 func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.Change, error) {
-	g, exists := lists.Find(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(a.Guest) })
+	g, exists := w.guest(a.Guest)
 	jobs := w.jobsOf(a, g.Node)
 	switch {
 	case len(jobs) == 0, a.Number != nil && !a.names(jobs[0]), w.earlier.Gone(a.Guest):

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -158,23 +160,29 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 		write.Type = have.Type
 		precheck.Ask(t, write)
 	}
-	var stale []string
-	if have.Type == a.Type { // else it is refused, whatever the secrets
-		if stale, err = w.staleSecrets(ctx, t, actor, a); err != nil {
-			return nil, err
-		}
+	if refusal := w.fixed(a, have, diffs); refusal != nil {
+		return nil, module.Refusals{refusal}
 	}
-	changes, err = w.planUpdate(a, have, actor, stale)
-	if err == nil {
-		w.warnSilent(ctx, t, a, have, w.Nodes, len(changes) > 0)
+	stale, err := w.staleSecrets(ctx, t, actor, a)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && len(changes) == 0 && !have.Is("disable") {
+	if err := w.checkUsers(ctx, t, a, have, diffs); err != nil {
+		return nil, err
+	}
+	changing := len(diffs)+len(stale) > 0
+	w.warnSilent(ctx, t, a, have, w.Nodes, changing)
+	if changing {
+		changes = w.planUpdate(a, have, actor, diffs, stale)
+		return changes, w.declarePruning(ctx, t, a.ID, &changes[0])
+	}
+	if !have.Is("disable") {
 		w.reportNamespace(ctx, t, a)
 		if a.declaresMountOptions() {
 			w.reportOldMounts(ctx, t, have)
 		}
 	}
-	return changes, err
+	return nil, nil
 }
 
 // adopt gives a task without a type that of the storage which it changes.
@@ -279,18 +287,7 @@ func describe(a storageArgs) string {
 	return a.Type
 }
 
-func (w *world) planUpdate(a storageArgs, have config.Section, actor string, stale []string) ([]module.Change, error) {
-	diffs := storage.Compare(have, a.wanted(), a.Remove)
-	if refusal := w.fixed(a, have, diffs); refusal != nil {
-		return nil, module.Refusals{refusal}
-	}
-	if len(diffs)+len(stale) == 0 {
-		return nil, nil
-	}
-	options := forecast.Fields{}
-	for _, d := range diffs {
-		options[d.Option] = d.Want
-	}
+func (w *world) planUpdate(a storageArgs, have config.Section, actor string, diffs []storage.Difference, stale []string) []module.Change {
 	before, after := shownDifferences(diffs)
 	for _, option := range stale {
 		before[option], after[option] = "(another secret)", "(secret)"
@@ -300,14 +297,14 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 		before[key.option] = "(no key)"
 	}
 	var impact module.Impact
-	notice := remountNotice(have, diffs, stale)
+	notice := cmp.Or(remountNotice(have, diffs, stale), ownerNotice(have, withDifferences(have, diffs)))
 	if notice != "" {
 		impact.Warnings = []string{notice}
 	}
 	impact.Switch("storage "+a.ID, before["disable"] != "1", after["disable"] != "1")
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
-		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: options},
+		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: fieldsAfter(diffs)},
 		Before: before, After: after, Predicted: w.forecast, Impact: impact,
 		Apply: func(ctx context.Context, t module.Target) error {
 			err := entryUpdate{actor, diffs, stale, key}.apply(ctx, t, a)
@@ -316,7 +313,7 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, sta
 			}
 			return err
 		},
-	}}, nil
+	}}
 }
 
 func shownDifferences(diffs []storage.Difference) (before, after map[string]any) {
@@ -333,11 +330,8 @@ func shownDifferences(diffs []storage.Difference) (before, after map[string]any)
 }
 
 func optionsOf(diffs []storage.Difference, more []string) string {
-	var out []string
-	for _, d := range diffs {
-		out = append(out, d.Option)
-	}
-	return strings.Join(append(out, more...), ", ")
+	options := lists.Map(diffs, func(d storage.Difference) string { return d.Option })
+	return strings.Join(append(options, more...), ", ")
 }
 
 // fixed refuses what Proxmox cannot change: the type, and what a storage was made with.
@@ -383,19 +377,6 @@ func (w *world) fixed(a storageArgs, have config.Section, diffs []storage.Differ
 
 func orNothing(text string) string { return cmp.Or(text, "not set") }
 
-// nameSome names the users of a storage, a few of them.
-func nameSome(users []storage.Reference) string {
-	const few = 5
-	var out []string
-	for i, u := range users {
-		if i == few {
-			return fmt.Sprintf("%s and %d more", strings.Join(out, ", "), len(users)-few)
-		}
-		out = append(out, u.String())
-	}
-	return strings.Join(out, ", ")
-}
-
 // planRemoval takes an entry away, unless somebody needs it.
 func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]module.Change, error) {
 	if a.ID == "local" {
@@ -420,10 +401,10 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 // usersOf says which guests, other storages and backup jobs name a storage.
 func (w *world) usersOf(id string) (saw []string) {
 	if users := storage.References(w.Drives, id); len(users) > 0 {
-		saw = append(saw, "used by "+nameSome(users))
+		saw = append(saw, "used by "+humanize.Few(lists.Map(users, storage.Reference.String), 5))
 	}
 	for _, other := range w.Storages {
-		if base, _, ok := strings.Cut(other.Values["base"], ":"); ok && base == id {
+		if strings.HasPrefix(other.Values["base"], id+":") {
 			saw = append(saw, "base of storage "+other.ID)
 		}
 	}

@@ -33,12 +33,11 @@ fi`
 func (w *world) checkPath(
 	ctx context.Context, t module.Target, a storageArgs, have config.Section, diffs []storage.Difference,
 ) error {
-	options, activates := forecast.Fields{}, have.ID == ""
+	activates := have.ID == ""
 	for _, d := range diffs {
-		options[d.Option] = d.Want
 		activates = activates || slices.Contains([]string{"nodes", "disable", "content", "is_mountpoint"}, d.Option)
 	}
-	then := config.Section{Type: a.Type, ID: a.ID, Values: options.Over(have.Values)}
+	then := config.Section{Type: a.Type, ID: a.ID, Values: fieldsAfter(diffs).Over(have.Values)}
 	dir, kind := then.Values["path"], "folder"
 	if own := storage.OwnMount(then); own != "" {
 		dir, kind = own, "share"

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -67,6 +68,9 @@ func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
 			site.Storages = edited(site.Storages, s.ID, c.Action, s.Options)
 		} else if job, _ := forecast.Value[forecast.Object](c); job.Kind == backupJobKind {
 			fields, _ := forecast.Value[forecast.Fields](c) // a removal has none
+			if c.Action == module.Create {
+				site.Backups = append(slices.Clip(site.Backups), config.Section{Type: "vzdump", ID: job.Key})
+			}
 			site.Backups = edited(site.Backups, job.Key, c.Action, fields)
 		}
 	}
@@ -113,6 +117,11 @@ func withGuests(site storage.Site, earlier members.Guests) *storage.Site {
 	}
 	site.Pools = pools
 	return &site
+}
+
+// guest finds a guest by its ID.
+func (w *world) guest(id int) (pve.Guest, bool) {
+	return lists.Find(w.Guests, func(g pve.Guest) bool { return g.ID == strconv.Itoa(id) })
 }
 
 // look reads the world from the first node that may be acted on and whose /etc/pve answers.

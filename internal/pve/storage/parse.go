@@ -65,13 +65,29 @@ func (r Reference) Storage() string {
 	return id
 }
 
+// Content is the content type that the storage must allow for the guest to start; "" for an unused disk.
+func (r Reference) Content() string {
+	if strings.Contains(r.Volume, ":iso/") {
+		return "iso"
+	}
+	switch strings.TrimRight(r.Key, "0123456789") {
+	case "unused":
+		return ""
+	case "hookscript", "cicustom":
+		return "snippets"
+	case "rootfs", "mp":
+		return "rootdir"
+	}
+	return "images"
+}
+
 func (r Reference) String() string { return fmt.Sprintf("guest %d (%s %s)", r.Guest, r.Key, r.Volume) }
 
 // driveLine is a line of grep over all configs of guests: the file, the option, and the volume.
 var driveLine = lazy.Compile(`^/etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf:\s*([a-z]+\d*)\s*:\s*` +
-	`(?:file=|volume=)?([A-Za-z][A-Za-z0-9._-]*:|/)([^,\s]+)(.*)$`)
+	`(?:file=|volume=|user=|meta=|network=|vendor=)?([A-Za-z][A-Za-z0-9._-]*:|/)([^,\s]+)(.*)$`)
 
-// ParseReferences reads the drives of all guests' configs, in snapshots too, as grep prints them.
+// ParseReferences reads the drives and snippets of all guests' configs, in snapshots too, as grep prints them.
 // Those of devices and folders of a node are the paths.
 func ParseReferences(text []byte) (volumes, paths []Reference) {
 	for line := range strings.Lines(string(text)) {
@@ -83,7 +99,7 @@ func ParseReferences(text []byte) (volumes, paths []Reference) {
 		if err != nil || id == 0 {
 			continue
 		}
-		r := Reference{Guest: id, Node: m[1], Key: m[4], Volume: m[5] + m[6], Replicate: true}
+		r := Reference{Guest: id, Node: m[1], Key: m[4], Volume: m[5] + m[6], Replicate: !strings.HasPrefix(m[6], "snippets/")}
 		if options := config.ParseProperties(m[7], ""); options["replicate"] != "" && !config.Bool(options["replicate"]) || options["media"] == "cdrom" {
 			r.Replicate = false
 		}

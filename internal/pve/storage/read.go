@@ -54,7 +54,7 @@ var probe = frame.Command(probeTimeout+frame.GuestSeconds*time.Second,
 	pve.UsersFile.Read("users"),
 	KeysRead,
 	frame.Read{Name: "drives", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: frame.Grep(
-		`-E '^ *(`+diskkey.All+`|vmstate)[0-9]*:'`,
+		`-E '^ *(`+diskkey.All+`|vmstate|hookscript|cicustom)[0-9]*:'`,
 		"/etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf",
 	)},
 )
