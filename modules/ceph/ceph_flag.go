@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 //go:embed ceph_flag.md
@@ -70,6 +71,14 @@ func cephFlag() module.Module {
 				return nil, err
 			}
 		}
+		if len(changes) > 0 && args.Ensure != "absent" && args.Flag == "pause" { // all reads and writes stop
+			stops, err := moves.Stops(ctx, t, w.From, moves.OnCeph)
+			if err != nil {
+				return nil, err
+			}
+			changes[0].Risk = module.RiskDisruptive
+			changes[0].Impact.Stops = stops
+		}
 		return w.done(t, changes)
 	}))
 }
@@ -110,9 +119,6 @@ func (w *world) flag(a flagArgs) []module.Change {
 	if !wanted {
 		c.Action, c.Summary = module.Delete, fmt.Sprintf("unset %s on %s", a.Flag, where)
 		c.Undoes = []string{c.ID}
-	}
-	if a.Flag == "pause" && wanted {
-		c.Risk = module.RiskDisruptive // all reads and writes stop
 	}
 	if a.Temporary {
 		c.Undo = &module.Undo{Host: actor, Summary: fmt.Sprintf("unset %s on %s", a.Flag, where), State: a.Flag + " is set on " + where, Command: transport.Command{

@@ -287,6 +287,11 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 		if parts[part].Rule != "" {
 			rule, _ = w.ruleOf(part, s)
 		}
+		_, minSize := w.sizes(name, s)
+		needsPlaces := !p.Erasure && (minSize > p.MinSize || rule != w.RuleOf(p))
+		if needsPlaces && !w.hasAtLeast("change pool "+part, minSize, rule) {
+			continue
+		}
 		if after, ok := w.admitsSettings(p, diff, rule); ok {
 			c := w.setPool(part, parts[part], diff)
 			c.Intent = loads{after}

@@ -237,12 +237,14 @@ func (w *world) setPool(name string, want ceph.Wanted, diff []ceph.Setting) modu
 	argv := []string{"pveceph", "pool", "set", name}
 	before, after := map[string]any{}, map[string]any{}
 	risk := module.RiskNone
+	var final string
 	for _, d := range diff {
 		argv = append(argv, "--"+d.Option, d.Value)
 		before[d.Option], after[d.Option] = d.Before, d.After
 		switch {
 		case d.Lowered:
 			risk = module.RiskDestructive
+			final = "the loss of redundancy in pool " + name
 		case d.Option == "crush_rule" && risk == module.RiskNone:
 			risk = module.RiskDisruptive // the pool's data moves
 		}
@@ -255,6 +257,7 @@ func (w *world) setPool(name string, want ceph.Wanted, diff []ceph.Setting) modu
 	w.writes = append(w.writes, precheck.Put(actor, "pool "+name, path, parameters(argv[4:])))
 	return module.Change{
 		ID: actor + "/" + kindPool + "/" + name, Host: actor, Action: module.Update, Risk: risk, Summary: "change pool " + name, Before: before, After: after,
+		Final: final,
 		Apply: func(ctx context.Context, t module.Target) error {
 			if lowersFloor {
 				floor := []string{"pveceph", "pool", "set", name, "--pg_num_min", strconv.Itoa(*want.PGsMin)}

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -25,6 +26,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 	"github.com/sourcegraph/conc"
 )
@@ -230,6 +232,14 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 			return nil, err
 		}
 	}
+	if next.restart && len(args.Guests) > 0 {
+		listed := func(_ *guest.Site, g guest.Guest) bool {
+			return g.Node == host && slices.Contains(args.Guests, g.SID())
+		}
+		if next.stops, err = moves.Stops(ctx, t, host, listed); err != nil {
+			return nil, err
+		}
+	}
 	changes := changesOf(host, s, args, next)
 	if !next.restart {
 		return changes, nil
@@ -299,6 +309,7 @@ type decision struct {
 	reasons             []string
 	predicted           string
 	expected            expect.Reboot
+	stops               []module.Stop
 	own                 bool // pxrun runs on the node
 	cycle               bool // a hang may end in a power cycle
 }
@@ -361,7 +372,8 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			Summary: "reboot " + host + ": " + strings.Join(d.reasons, "; "),
 			Facts:   []any{len(d.reasons), map[string]any{"running": s.Running, "next": next}},
 			Before:  map[string]any{"kernel": s.Running}, After: map[string]any{"kernel": next},
-			Apply: func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d) },
+			Impact: module.Impact{Stops: d.stops},
+			Apply:  func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d) },
 		}
 		if d.predicted != "" {
 			c.Summary, c.Before, c.After = "reboot "+host+" if the installed packages require it", nil, nil
