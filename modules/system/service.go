@@ -217,6 +217,9 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		} else if u.own {
 			login.OwnUnit(t, a.AllowLost, &changes[i], step.verb, unit)
 		}
+		if err == nil && step.change.Risk == module.RiskDisruptive {
+			err = guardGuests(ctx, t, &changes[i], unit)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -1,12 +1,19 @@
 package system
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // clusterUnits carry the cluster's membership and the guard that resets a node. Stopping one on a node with active HA
@@ -93,4 +100,50 @@ func (a serviceArgs) refuse(host, verb string, r transport.Result) error {
 
 func (a serviceArgs) no(host, verb, saw, want, look, fix string) error {
 	return &module.Refusal{Host: host, Gate: verb + " " + a.unit(), Saw: saw, Want: want, Look: look, Fix: fix}
+}
+
+var (
+	// cephUnit matches Ceph's daemons, and the targets and slices that contain them.
+	cephUnit = lazy.Compile(`^(ceph\.target|ceph-(osd|mon|mgr|mds)(\.target|@.*)|system-ceph.x2d(osd|mon|mgr|mds)\.slice)$`)
+	// guestUnit matches the units whose stop takes the network, the disks or the processes from a node's guests.
+	// multipathd and iscsid are not among them: the kernel keeps their maps and sessions.
+	guestUnit = lazy.Compile(`^((networking|openvswitch-switch|open-iscsi|pve-guests|lxc|lxcfs|pve-container@.*)\.service|qemu\.slice)$`)
+)
+
+// dependsOn reports whether a guest needs a guestUnit of its node.
+func dependsOn(g guest.Guest, unit string) bool {
+	switch unit {
+	case "lxc.service", "lxcfs.service", fmt.Sprintf("pve-container@%d.service", g.ID):
+		return g.Kind == guest.CT
+	case "qemu.slice":
+		return g.Kind == guest.VM
+	}
+	return !strings.Contains(unit, "@")
+}
+
+// guardGuests refuses to stop or restart a unit that guests need. If that problem is accepted, the change names the guests.
+func guardGuests(ctx context.Context, t module.Target, c *module.Change, unit string) error {
+	r := &module.Refusal{Host: c.Host, Gate: c.Summary, Want: "no interruption of guests", Look: "systemctl status " + unit}
+	var err error
+	switch {
+	case cephUnit.MatchString(unit):
+		c.Impact.Stops, _ = moves.Stops(ctx, t, c.Host, moves.OnCeph) // refused even if the guests are unknown
+		r.Saw = "the task does not ask Ceph whether these daemons may stop, and acts on its hosts at the same time. Guests on Ceph may freeze"
+		r.Fix = "after an update, use a ceph_restart task or the runbook rolling_restart. " +
+			"Otherwise, use the runbook maintenance or rolling_reboot, which take one node at a time and wait for Ceph"
+	case !guestUnit.MatchString(unit) || t.Host().Node == nil:
+		return nil
+	case forecast.Of(t).On(c.Host).May(forecast.Drains):
+		c.Predicted = "an earlier task drains the node"
+		return nil
+	default:
+		c.Impact.Stops, err = moves.Stops(ctx, t, c.Host, func(_ *guest.Site, g guest.Guest) bool { return g.Node == c.Host && dependsOn(g, unit) })
+		if err == nil && len(c.Impact.Stops) == 0 {
+			return nil
+		}
+		r.Saw = "guests on this node would stop, or lose their bridges or disks"
+		r.Fix = "migrate the guests away first, with the runbook maintenance or a drain task. " +
+			"To apply network settings, use a network task or ifreload -a, which keep the guests on their bridges"
+	}
+	return accept.Essential(t, unit, r)
 }

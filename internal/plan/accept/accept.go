@@ -56,3 +56,11 @@ func RefuseProblem(t module.Target, policy checks.Policy, p checks.Problem, r *m
 	t.Record(r.Host, Excused(module.Reading{Gate: r.Gate, Saw: r.Saw, Want: r.Want}, p, why))
 	return nil
 }
+
+// Essential refuses to stop a unit or to remove a package that a node needs, unless that problem is accepted.
+func Essential(t module.Target, subject string, r *module.Refusal) error {
+	if refusals := RefuseProblem(t, PolicyOf(t), checks.Problem{Check: "essential", Node: r.Host, Subject: subject}, r); refusals != nil {
+		return refusals
+	}
+	return nil
+}

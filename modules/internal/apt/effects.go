@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -81,23 +82,19 @@ func ParseSimulation(out string) Effects {
 	return e
 }
 
-// keyPackages are what makes a host a Proxmox node. Their removal takes the node apart (reference §7.3).
-var keyPackages = []string{"proxmox-ve", "pve-manager", "qemu-server", "pve-cluster", "corosync", "pve-ha-manager", "pve-container", "libpve-common-perl"}
+// nodePackages are the packages that apt would remove, and that a node needs. An upgrade protects the same list.
+func (e Effects) nodePackages() []string { return lists.Filter(e.Removes, packages.MakesNode) }
 
 // Refuse is a refusal when apt would take the node apart, nil otherwise.
-func (e Effects) Refuse(host, gate string) error {
-	var lost []string
-	for _, name := range e.Removes {
-		if slices.Contains(keyPackages, name) {
-			lost = append(lost, name)
-		}
-	}
+func (e Effects) Refuse(host, gate string) *module.Refusal {
+	lost := e.nodePackages()
 	if len(lost) == 0 {
 		return nil
 	}
 	return &module.Refusal{
 		Host: host, Gate: gate, Saw: "apt would remove " + strings.Join(lost, ", "), Want: "no Proxmox VE package removed",
 		Look: "apt-get -s -o Debug::NoLocking=1 install … and the enabled repositories",
+		Fix:  "remove the package that causes this from the task. To take a node out of the cluster, use the runbook retire_node",
 	}
 }
 

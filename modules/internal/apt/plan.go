@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -36,8 +37,10 @@ type Request struct {
 
 // refuse says no to effects that take the node apart, or that Judge does not accept.
 func (r Request) refuse(ctx context.Context, t module.Target, host, gate string, e Effects) error {
-	if err := e.Refuse(host, gate); err != nil {
-		return err
+	if refusal := e.Refuse(host, gate); refusal != nil {
+		if err := accept.Essential(t, strings.Join(e.nodePackages(), ":"), refusal); err != nil {
+			return err
+		}
 	}
 	if err := r.guard(ctx, t, host, gate, e); err != nil || r.Judge == nil {
 		return err
