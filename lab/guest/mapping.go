@@ -2,6 +2,8 @@ package guest
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,6 +38,20 @@ func (a *actor) mappingOf(conf *Config, key string) mapping {
 		}
 	}
 	return m
+}
+
+// findMappings fails if the mapping of a device has no entry for the node (qemu-server, PCI.pm, USB.pm and Virtiofs.pm).
+func (a *actor) findMappings(conf *Config) error {
+	for _, key := range slices.Sorted(maps.Keys(conf.Values)) {
+		isMapped := strings.HasPrefix(key, "virtiofs") || pvecfg.Properties(conf.Values[key])["mapping"] != ""
+		if !isMapped {
+			continue
+		}
+		if m := a.mappingOf(conf, key); !slices.Contains(m.nodes, a.name) {
+			return fmt.Errorf("%s: device mapping not found for '%s'", key, m.name)
+		}
+	}
+	return nil
 }
 
 // unmapped are the devices whose mapping has no entry for a node.

@@ -99,6 +99,9 @@ func (a *actor) lacks(k *kind, key, value string) string {
 	case "lxc.cgroup2.cpuset.cpus":
 		return unless(!slices.ContainsFunc(listed(value), func(n int) bool { return !a.hasCPU(n) }), "Failed to set cpuset.cpus to %s", value)
 	case "net":
+		if opts["tag"]+opts["trunks"] != "" && a.isPlainVNet(opts["bridge"]) {
+			return "vm vlans are not allowed on vnet " + opts["bridge"]
+		}
 		mtu, _ := strconv.Atoi(opts["mtu"])
 		for _, i := range a.m.Interfaces() {
 			if i.Name == opts["bridge"] && mtu > cmp.Or(i.MTU, 1500) && (k == ct || strings.HasPrefix(value, "virtio")) {
@@ -118,6 +121,13 @@ func (a *actor) lacks(k *kind, key, value string) string {
 		return unless(value == "" || a.grants("/etc/sub"+words[0]+"id", words[2], words[3]), "new%sidmap: range not allowed", words[0])
 	}
 	return ""
+}
+
+// isPlainVNet reports whether a bridge is a VNet that is not VLAN-aware (pve-network, Zones/Plugin.pm, tap_plug).
+func (a *actor) isPlainVNet(bridge string) bool {
+	vnets, _ := a.view.ReadFile("/etc/pve/sdn/vnets.cfg") // without the file there is no VNet
+	filtering, _ := a.m.FS.ReadFile("/sys/class/net/" + bridge + "/bridge/vlan_filtering")
+	return strings.Contains(string(vnets), "vnet: "+bridge+"\n") && strings.HasPrefix(string(filtering), "0")
 }
 
 func (h *Host) hasCPU(n int) bool { return n < h.m.CPUs() }

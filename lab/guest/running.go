@@ -317,6 +317,9 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	if err := a.findMedia(ctx, k, id, c); err != nil {
 		return err
 	}
+	if err := a.findMappings(c); err != nil {
+		return err
+	}
 	if err := a.provides(k, id, c, o.incoming != ""); err != nil {
 		return err
 	}
@@ -393,8 +396,27 @@ func (a *actor) activate(ctx context.Context, k *kind, c *Config, moved func(str
 		if err := a.reach(ctx, all, sid); err != nil {
 			return err
 		}
+		if err := checkContent(k, all[sid], d); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// checkContent fails if a storage does not allow the content type of a volume (qemu-server, check_volume_storage_type).
+// A container's subvolume is mounted without that check (pve-container, __mountpoint_mount).
+func checkContent(k *kind, s *storage, d drive) error {
+	content := k.diskType
+	if strings.Contains(d.file, ":iso/") {
+		content = "iso"
+	}
+	switch {
+	case s.holds(content), strings.Contains(d.file, "subvol-"):
+		return nil
+	case k == ct:
+		return fmt.Errorf("storage '%s' does not support containers", s.id)
+	}
+	return fmt.Errorf("storage '%s' does not support content-type '%s'", s.id, content)
 }
 
 // findVolumes fails if a local storage lacks a volume of the guest, as after HA has moved only its config.

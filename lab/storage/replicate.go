@@ -324,10 +324,7 @@ func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 	if err != nil {
 		return err
 	}
-	if len(disks) == 0 {
-		return fmt.Errorf("command 'pvesr prepare-local-job %s' failed: exit code 255", j.id)
-	}
-	target.dropReplicas(g.id, disks)
+	target.dropReplicas(g.id, disks) // also if no disk is left (pve-manager, prepare_local_job)
 	for _, d := range disks {
 		s, err := c.enabled(d.storage, j.target())
 		if err != nil {

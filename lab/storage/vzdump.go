@@ -203,7 +203,7 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 		if e.full {
 			return errors.New("backup write data failed: command error: write_data upload error: pipelined request failed: No space left on device (os error 28)")
 		}
-		e.backups = append(e.backups, b)
+		e.add(b, n.retention(s, values))
 		return nil
 	}
 	name := b.fileName() + map[string]string{"zstd": ".zst", "gzip": ".gz", "1": ".lzo", "lzo": ".lzo"}[values["compress"]]
@@ -216,38 +216,5 @@ func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g 
 			return err
 		}
 	}
-	return n.prune(v, s, g, values)
-}
-
-// prune keeps the newest backups of a guest, as many as keep-last says; the other ways of counting are not modelled.
-func (n *Node) prune(v *vfs.View, s pvetool.Section, g guestConfig, values map[string]string) error {
-	rule := cmp.Or(values["prune-backups"], s.Values["prune-backups"])
-	if most := s.Values["maxfiles"]; rule == "" && most != "" && n.n.Release().Major() < 9 {
-		rule = "keep-last=" + most
-	}
-	keep := 0
-	for _, part := range perl.List(rule) {
-		if number, ok := strings.CutPrefix(part, "keep-last="); ok {
-			keep, _ = strconv.Atoi(number)
-		}
-	}
-	if keep == 0 || values["remove"] == "0" {
-		return nil
-	}
-	items, err := n.itemsOf(v, s, "backup")
-	if err != nil {
-		return err
-	}
-	items = slices.DeleteFunc(items, func(i item) bool { return i.vmid != g.id || i.protected })
-	slices.SortFunc(items, func(a, b item) int { return int(b.ctime - a.ctime) })
-	for _, old := range items[min(keep, len(items)):] {
-		path, err := volumePath(s, strings.TrimPrefix(old.volid, s.ID+":"))
-		if err != nil {
-			return err
-		}
-		if err := v.Remove(path); err != nil {
-			return err
-		}
-	}
-	return nil
+	return n.prune(v, s, g.id, n.retention(s, values))
 }
