@@ -36,7 +36,8 @@ const (
 )
 
 type sdnArgs struct {
-	Include []string `hcl:"include_pending,optional" doc:"API paths of undeclared pending changes to apply." example:"[\"/cluster/sdn/zones/old\"]"`
+	Include    []string `hcl:"include_pending,optional" doc:"API paths of undeclared pending changes to apply." example:"[\"/cluster/sdn/zones/old\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Guests that may lose their VNet." example:"[\"guest 100\"]"`
 	flows.Override
 }
 
@@ -105,6 +106,9 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		s.Forecast = view.Coming
 	}
 	if err := readyForReload(ctx, s, view.Nodes, conf); err != nil {
+		return nil, err
+	}
+	if err := s.CheckUsers(ctx, "its VNet", a.AllowInUse, conf.strands); err != nil {
 		return nil, err
 	}
 	applied := map[string]string{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -168,6 +169,17 @@ func (c sdnConfig) vnetsOn(node string) []string {
 	return c.matching("vnets/*", func(vnet object.Values) bool {
 		zone, exists := c.objects[sdn+"/zones/"+vnet["zone"]]
 		return exists && covers(zone, node)
+	})
+}
+
+// strands reports whether a pending change removes a guest's VNet from its node, or the VLANs that the guest uses in it.
+func (c sdnConfig) strands(g guest.Guest) bool {
+	return slices.ContainsFunc(g.Cards, func(card guest.Card) bool {
+		at := sdn + "/vnets/" + card.Bridge
+		vnet := c.objects[at]
+		changes := c.pending[at] != "" || c.pending[sdn+"/zones/"+vnet["zone"]] != ""
+		rejectsTag := card.Tagged && vnet["vlanaware"] != "1"
+		return changes && (rejectsTag || !slices.Contains(c.vnetsOn(g.Node), card.Bridge))
 	})
 }
 

@@ -80,6 +80,26 @@ func TestWhatSDNNeedsOfTheNodes(t *testing.T) {
 	}.Run(t, sdnApply(), includeZone, workingSDN)
 }
 
+func TestAGuestKeepsItsVNet(t *testing.T) {
+	const refusal = "guest 100 would not start without its VNet"
+	vnet := func(fields string) canned.Fact {
+		return canned.Says(`sdn/vnets `, `[{"vnet":"lan","zone":"here",`+fields+`}]`)
+	}
+	onNodes := func(nodes string) canned.Fact {
+		return zoneWith(`"state":"changed","pending":{"nodes":"` + nodes + `"}`)
+	}
+	removed, plain := vnet(`"state":"deleted"`), vnet(`"state":"changed","vlanaware":1,"pending":{"vlanaware":"deleted"}`)
+	canned.Table{
+		"the VNet is removed":      {Given: removed, Refused: refusal},
+		"that is accepted":         {Given: removed, Args: `allow_in_use = ["guest 100"]`, Plans: "apply"},
+		"the zone leaves the node": {Given: onNodes("pve2"), Refused: refusal},
+		"it leaves another node":   {Given: onNodes("pve1"), Plans: "apply"},
+		"no VLANs, and no tag":     {Given: plain, Plans: "apply"},
+		"no VLANs, but a tag":      {Given: canned.All(plain, canned.Guest(100, "pve1", "net0: virtio,bridge=lan,tag=5")), Refused: refusal},
+	}.Run(t, sdnApply(), `include_pending = ["/cluster/sdn/zones/here", "/cluster/sdn/vnets/lan"]`,
+		workingSDN, canned.Guest(100, "pve1", "net0: virtio,bridge=lan"))
+}
+
 func TestAnAvailableZoneDoesNotProveTheReload(t *testing.T) {
 	ends := func(result string) canned.Fact {
 		return canned.After("set /cluster/sdn", canned.Read("sdn_reload", newReload+" 65000002 "+result))

@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -196,7 +195,7 @@ func nodesAfter(step reconcile.Step) (nodes []string) {
 
 func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string, step reconcile.Step) error {
 	if step.Action != module.Create {
-		return k.checkUsers(ctx, s, allowed, step)
+		return CheckUsers(ctx, s, k.file+"/"+step.Want.Key, allowed, step)
 	}
 	switch offered, err := k.offered(ctx, s); {
 	case err != nil:
@@ -209,39 +208,17 @@ func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string,
 	return nil
 }
 
-// checkUsers refuses to take the entry of its node from a guest.
-func (k kind) checkUsers(ctx context.Context, s *reconcile.Session, allowed []string, step reconcile.Step) error {
+// CheckUsers refuses to take the entry of its node from a guest. name has the form "pci/gpu" or "directory/media".
+func CheckUsers(ctx context.Context, s *reconcile.Session, name string, allowed []string, step reconcile.Step) error {
 	before, after := nodesAfter(reconcile.Step{Have: step.Have}), nodesAfter(step)
 	lost := lists.Without(before, after...)
 	if step.Action == "" || len(lost) == 0 {
 		return nil
 	}
-	site, _, err := guest.ReadWhole(ctx, s.Node, s.Conn)
-	if err != nil {
-		return err
-	}
-	if why := site.Missing("configs"); why != "" {
-		return s.Refuse(why, "the configurations of all guests", "make sure that /etc/pve is readable")
-	}
-	var users []string
-	for _, g := range site.Guests {
-		name, earlier := fmt.Sprint("guest ", g.ID), forecast.Of(s.Target)
-		uses := slices.ContainsFunc(g.Mapped, func(d guest.Device) bool { return d.Mapping == k.file+"/"+step.Want.Key })
-		switch {
-		case !uses || slices.Contains(allowed, name) || !step.Want.Absent && !slices.Contains(lost, g.Node):
-		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
-			s.Forecast = cmp.Or(s.Forecast, "an earlier task may remove the mapping from "+name)
-		default:
-			users = append(users, name)
-		}
-	}
-	if users == nil {
-		return nil
-	}
-	r := s.Refuse(strings.Join(users, ", ")+" would not start without the mapping", "no guest that uses a removed entry",
-		"remove the device from the guest first, with an earlier task")
-	permit.Offer(r, permit.List("allow_in_use", users...))
-	return r
+	return s.CheckUsers(ctx, "the mapping", allowed, func(g guest.Guest) bool {
+		uses := slices.ContainsFunc(g.Mapped, func(d guest.Device) bool { return d.Mapping == name })
+		return uses && (step.Want.Absent || slices.Contains(lost, g.Node))
+	})
 }
 
 // withBlocks adds the entries to imported tasks.

@@ -16,6 +16,8 @@ type Card struct {
 	MAC, Bridge string
 	// Addresses are the static ones of a container, or those that cloud-init gives a VM.
 	Addresses []netip.Addr
+	// Tagged says that the card has a VLAN tag or trunks.
+	Tagged bool
 
 	option    string
 	unplugged bool
@@ -31,6 +33,7 @@ func cardsOf(values map[string]string) (cards []Card) {
 		}
 		parts := config.ParseProperties(values[key]+","+values["ipconfig"+strings.TrimPrefix(key, "net")], "model")
 		card := Card{Bridge: parts["bridge"], option: key, unplugged: parts["link_down"] == "1"}
+		card.Tagged = parts["tag"]+parts["trunks"] != ""
 		for _, value := range parts { // a VM has it under the name of its model
 			if mac, err := net.ParseMAC(value); err == nil && len(mac) == 6 {
 				card.MAC = mac.String()

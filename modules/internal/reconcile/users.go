@@ -1,0 +1,42 @@
+package reconcile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+)
+
+// CheckUsers refuses a change that takes something from guests that need it to start, such as "the mapping".
+// allowed is the task's argument allow_in_use.
+func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string, loses func(guest.Guest) bool) error {
+	site, _, err := guest.ReadWhole(ctx, s.Node, s.Conn)
+	if err != nil {
+		return err
+	}
+	if why := site.Missing("configs"); why != "" {
+		return s.Refuse(why, "the configurations of all guests", "make sure that /etc/pve is readable")
+	}
+	var users []string
+	for _, g := range site.Guests {
+		name, earlier := fmt.Sprint("guest ", g.ID), forecast.Of(s.Target)
+		switch {
+		case !loses(g) || slices.Contains(allowed, name):
+		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
+			s.Forecast = cmp.Or(s.Forecast, "an earlier task may remove "+what+" from "+name)
+		default:
+			users = append(users, name)
+		}
+	}
+	if users == nil {
+		return nil
+	}
+	r := s.Refuse(strings.Join(users, ", ")+" would not start without "+what, "no guest that needs what the change removes",
+		"change or remove the guest's device first, with an earlier task")
+	return permit.With(r, permit.List("allow_in_use", slices.Concat(allowed, users)...))
+}
