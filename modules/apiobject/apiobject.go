@@ -42,6 +42,8 @@ type args struct {
 	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. Changes are detected only if the API returns them."`
 	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API requires in every update."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters to unset."`
+
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Guests or other users that may lose a storage or a mapping, as the error message names them." example:"[\"guest 100\"]"`
 	object.Presence
 	flows.Override
 }
@@ -202,7 +204,7 @@ func kindOf(a args) reconcile.Kind[args] {
 			Name: name, Noun: "object", Path: a.Path,
 			List: func(ctx context.Context, s *reconcile.Session) (object.Objects, error) { return read(ctx, s, a) },
 		},
-		Known: known, CreateAtItem: true, Lost: "its settings", Claim: claimed, Check: checkSyncJob,
+		Known: known, CreateAtItem: true, Lost: lostWith(a.Path), Claim: claimed, Check: checkStep,
 		Wants: func(a args, o object.Object) []object.Object {
 			o.Key = a.Path
 			for field, p := range a.Values {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -17,17 +18,20 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/pxrun/pxrun/modules/mapping"
 )
 
 var (
 	haPath    = lazy.Compile(`/cluster/ha/(resources|rules|groups)/([^/]+)$`)
 	guestPath = lazy.Compile(`^/nodes/[^/]+/(?:qemu|lxc)/(\d+)/config$`)
+	// dataPath matches Ceph's pools, file systems and OSDs, volumes and backups, local pools, and snapshots.
+	dataPath = lazy.Compile(`^/nodes/[^/]+/(ceph|storage|disks|(qemu|lxc)/\d+/snapshot)/`)
 )
 
 // haTimeout is how long the HA manager may be idle while a move is due.
 const haTimeout = 5 * time.Minute
 
-// noteImpact adds to a change what it makes Proxmox VE stop, unplug or move.
+// noteImpact adds to a change what it makes Proxmox VE stop, unplug, move or destroy.
 func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Change) error {
 	ofGuest := guestPath.FindStringSubmatch(a.Path)
 	if ofGuest == nil && !haPath.MatchString(a.Path) && a.Path != "/cluster/options" {
@@ -46,11 +50,39 @@ func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Cha
 	}
 	id, _ := strconv.Atoi(ofGuest[1]) // digits
 	d, err := guest.ReadDetail(ctx, s.Node, s.Conn, id)
-	if err == nil && d.Running() {
+	if err != nil {
+		return err
+	}
+	if d.Running() {
 		config := guestconf.Config{Kind: d.Kind, File: guest.File{Current: d.Current}}
 		guestconf.NoteInterruptions(c, d.Guest, config, set, a.Remove)
 	}
-	return err
+	site, _, err := guest.ReadWhole(ctx, s.Node, s.Conn, id)
+	if err != nil {
+		return err
+	}
+	listed, _ := site.Guest(id) // with its replication jobs
+	guestconf.NoteLosses(c, listed, site.Storages, set, a.Remove)
+	return nil
+}
+
+// lostWith is what the deletion of an object destroys.
+func lostWith(apiPath string) string {
+	switch {
+	case dataPath.MatchString(apiPath):
+		return "all its data"
+	case strings.HasPrefix(apiPath, "/cluster/replication/"):
+		return "its replicas"
+	}
+	return "its settings"
+}
+
+// checkStep gives the change of an object the checks that are specific to its kind.
+func checkStep(ctx context.Context, s *reconcile.Session, a args, step reconcile.Step) error {
+	if name, ok := strings.CutPrefix(a.Path, "/cluster/mapping/"); ok {
+		return mapping.CheckUsers(ctx, s, strings.Replace(name, "dir/", "directory/", 1), a.AllowInUse, step)
+	}
+	return checkSyncJob(ctx, s, a, step)
 }
 
 func noteHA(ctx context.Context, t module.Target, a args, have object.Values, c *module.Change) error {

@@ -256,6 +256,8 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 	if env.Running {
 		guestconf.NoteInterruptions(&c, g, have, edit.Set, edit.Delete)
 	}
+	listed, _ := p.Guest(g.ID) // only the site's list has the guest's replication jobs
+	guestconf.NoteLosses(&c, listed, p.Storages, edit.Set, edit.Delete)
 	return c
 }
 
