@@ -136,6 +136,9 @@ func (c Change) guestProblem(old Interface) (checks.Diagnosis, bool) {
 	case lost != 0:
 		p.Saw = fmt.Sprintf("would no longer carry the VLAN %d", lost)
 		p.Fix = "make sure that the guests do not use a removed VLAN, or " + p.Fix
+	case c.New.inheritedMTU(now) < c.Old.inheritedMTU(old):
+		p.Saw = "would get a lower MTU, which drops larger packets, and keeps a guest with a larger mtu option from starting"
+		p.Fix = "lower the MTU in the guests and use the override, or " + p.Fix
 	case moves:
 		p.Saw = move.String()
 		p.Fix += "; if the VLAN change is intended, check that the switch carries the guests' network in the new VLAN, and use the override"
