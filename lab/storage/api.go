@@ -59,7 +59,7 @@ func entryObject(c config, s pvetool.Section) pvetool.Object {
 	return o
 }
 
-// declareWrites gives the API the parameters of pvesm add and pvesm set. Only those programs make the changes.
+// declareWrites gives the API the parameters of pvesm add and pvesm set. Only the program adds a storage.
 func (n *Node) declareWrites() {
 	types := map[string]map[string]pvetool.Option{}
 	for name, k := range kinds {
@@ -73,8 +73,12 @@ func (n *Node) declareWrites() {
 	do := func(context.Context, pvetool.Request) (any, error) {
 		return nil, errors.New("this call is not simulated: use pvesm")
 	}
+	set := func(ctx context.Context, r pvetool.Request) (any, error) {
+		delete(r.Options.Values, "output-format")
+		return nil, n.set(ctx, r.Proc, pvetool.Options{Positional: []string{r.Path["storage"]}, Values: r.Options.Values})
+	}
 	n.n.API().Handle(pvetool.Route{Verb: "create", Path: "/storage", Options: create, Types: types, Do: do})
-	n.n.API().Handle(pvetool.Route{Verb: "set", Path: "/storage/{storage}", Options: updateOptions(), Types: types, Do: do})
+	n.n.API().Handle(pvetool.Route{Verb: "set", Path: "/storage/{storage}", Options: updateOptions(), Types: types, Do: set})
 }
 
 // indexOptions choose among the storages of a node, contentOptions among what one holds.

@@ -24,7 +24,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
+	"github.com/pxrun/pxrun/modules/storage"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -76,7 +78,7 @@ func (a *poolArgs) Members(task string) (pool string, guests []int) {
 
 func pool() module.Module {
 	return reconcile.Define(module.Spec{Summary: "Declare a resource pool and its members", Doc: poolDoc}, reconcile.Kind[poolArgs]{
-		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls,
+		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls, Review: reviewBackups,
 		Import: alsoUnset(
 			object.Arg{Name: "guests", Value: cty.EmptyTupleVal},
 			object.Arg{Name: "storages", Value: cty.EmptyTupleVal},
@@ -96,6 +98,15 @@ func pool() module.Module {
 			}
 		},
 	})
+}
+
+// reviewBackups names what new members do to backups: a job that selects a pool also prunes the backups of its guests.
+func reviewBackups(ctx context.Context, s *reconcile.Session, a poolArgs, changes []module.Change) ([]module.Change, error) {
+	if len(changes) == 0 || a.Guests == nil && !a.Release {
+		return changes, nil
+	}
+	forecast.Add(&changes[0], forecast.Pool{Name: cmp.Or(a.ID, s.Target.Task()), Guests: a.Guests})
+	return changes, storage.CheckChange(ctx, s.Target, nil, &changes[0])
 }
 
 // listPools reads user.cfg: the API needs a call for each pool, and hides members that do not exist.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 	"github.com/pxrun/pxrun/modules/mapping"
+	"github.com/pxrun/pxrun/modules/storage"
 )
 
 var (
@@ -33,6 +35,15 @@ const haTimeout = 5 * time.Minute
 
 // noteImpact adds to a change what it makes Proxmox VE stop, unplug, move or destroy.
 func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Change) error {
+	fields, _ := forecast.Carried[forecast.Fields](*c)
+	switch parent := path.Dir(a.Path); {
+	case parent == "/storage" && c.Action != module.Create:
+		forecast.Add(c, forecast.Storage{ID: path.Base(a.Path), Options: fields})
+		return storage.CheckChange(ctx, s.Target, a.AllowInUse, c)
+	case parent == "/cluster/backup":
+		forecast.Add(c, forecast.Object{Kind: "backup_job", Key: path.Base(a.Path)})
+		return storage.CheckChange(ctx, s.Target, nil, c)
+	}
 	ofGuest := guestPath.FindStringSubmatch(a.Path)
 	if ofGuest == nil && !haPath.MatchString(a.Path) && a.Path != "/cluster/options" {
 		return nil

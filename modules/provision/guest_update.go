@@ -17,8 +17,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
+	"github.com/pxrun/pxrun/modules/storage"
 )
 
 // planUpdate plans what makes an existing guest as declared. marked says that its creation is not finished.
@@ -450,6 +452,10 @@ func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {
 	}
 	if g.Pool != "" {
 		c.Before = map[string]string{"pool": g.Pool}
+	}
+	forecast.Add(&c, forecast.Pool{Name: pool, Guests: []int{g.ID}, KeepsOthers: true})
+	if err := storage.CheckChange(p.ctx, p.t, nil, &c); err != nil {
+		return nil, err
 	}
 	return []module.Change{c}, p.require("", p.lacksPool(pool))
 }

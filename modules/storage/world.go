@@ -57,6 +57,9 @@ func newWorld(t module.Target, view *members.View, site *storage.Site) *world {
 
 // withSettings is a copy of a site, in which earlier tasks have changed or removed its storages and backup jobs.
 func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
+	for _, pool := range forecast.Each[forecast.Pool](earlier) {
+		site.Pools = withPool(site.Pools, pool)
+	}
 	for c := range earlier.All() {
 		if s, ok := forecast.Value[forecast.Storage](c); ok {
 			if c.Action == module.Delete {
@@ -75,6 +78,18 @@ func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
 		}
 	}
 	return &site
+}
+
+// withPool is a copy of the pools, in which guests have moved to one of them.
+func withPool(pools map[string][]int, p forecast.Pool) map[string][]int {
+	then := map[string][]int{}
+	for name, ids := range pools {
+		if name != p.Name || p.KeepsOthers {
+			then[name] = lists.Without(ids, p.Guests...)
+		}
+	}
+	then[p.Name] = append(then[p.Name], p.Guests...)
+	return then
 }
 
 func edited(sections []config.Section, id string, action module.Action, set forecast.Fields) []config.Section {

@@ -48,6 +48,14 @@ const (
 // Object is the object of a kind that a change adds, changes or removes. Kind is the name of its collection.
 type Object struct{ Kind, Key string }
 
+// Pool is a resource pool with the guests that a change puts into it.
+type Pool struct {
+	Name   string
+	Guests []int
+	// KeepsOthers is false if all other guests leave the pool.
+	KeepsOthers bool
+}
+
 // Destroyed is the ID of a guest that a change destroys.
 type Destroyed int
 

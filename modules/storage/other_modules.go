@@ -1,0 +1,70 @@
+package storage
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/reconcile"
+)
+
+// CheckChange gives the checks of storage and backup_job to another module's change of a storage, a backup job or the
+// members of a pool. allowed is the task's argument allow_in_use.
+func CheckChange(ctx context.Context, t module.Target, allowed []string, c *module.Change) error {
+	s, err := reconcile.Open(ctx, t, c.Summary)
+	if err != nil {
+		return err
+	}
+	w, err := recentWorld(ctx, s)
+	if err != nil {
+		return err
+	}
+	edit, _ := forecast.Carried[forecast.Storage](*c)
+	if have, there := w.Storage(edit.ID); there {
+		if err := w.checkUsers(ctx, t, storageArgs{ID: edit.ID, AllowInUse: allowed}, have, differencesOf(c.Action, edit.Options)); err != nil {
+			return err
+		}
+	}
+	then := withSettings(*w.Site, forecast.Own(0, *c))
+	var unprotected []string
+	for _, g := range w.Guests {
+		if isBackedUp(w.Site, g) && !isBackedUp(then, g) {
+			unprotected = append(unprotected, g.ID)
+		}
+	}
+	if unprotected != nil {
+		c.Impact.Off = "the backups of guest " + strings.Join(unprotected, ", ")
+	}
+	// A plan cannot list the backups on a storage that it adds itself, and must still be applicable.
+	if module.Performing(t) && !slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool { return c.Final != "" }) {
+		return nil
+	}
+	for _, entry := range w.Storages {
+		if err := w.declarePruning(ctx, t, entry.ID, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// differencesOf returns what a change does to a storage. The users of a removed storage lose it as if it were disabled.
+func differencesOf(action module.Action, options forecast.Fields) (diffs []storage.Difference) {
+	if action == module.Delete {
+		options = forecast.Fields{"disable": "1"}
+	}
+	for option, value := range options {
+		diffs = append(diffs, storage.Difference{Option: option, Want: value})
+	}
+	return diffs
+}
+
+func isBackedUp(site *storage.Site, g pve.Guest) bool {
+	return slices.ContainsFunc(site.Backups, func(job config.Section) bool {
+		return job.Values["enabled"] != "0" && len(storage.Covered(job, []pve.Guest{g}, site.Pools)) > 0
+	})
+}
