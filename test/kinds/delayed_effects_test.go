@@ -1,0 +1,397 @@
+package kinds_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/storage"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// inUseSetup gives the cluster what its guests need.
+const inUseSetup = `
+pveceph pool create vm --pg_num 8 --add_storages 1
+pveceph pool create scratch --pg_num 8
+pvesm set shared-disks --content images,rootdir,iso,snippets
+mkdir -p /srv/shared-disks/template/iso /srv/shared-disks/snippets /srv/shared-disks/vault /srv/spare /srv/media /srv/other
+touch /srv/shared-disks/template/iso/tools.iso /srv/shared-disks/template/iso/old.iso
+echo '#!/bin/sh' >/srv/shared-disks/snippets/hook.sh; chmod +x /srv/shared-disks/snippets/hook.sh
+pvesm add dir vault --path /srv/shared-disks/vault --shared 1 --content backup --prune-backups keep-daily=7
+pvesm add dir spare --path /srv/spare --content images --nodes pve1
+zfs create tank/media; zfs snapshot tank/media@monday; zfs create tank/empty
+pvesh create /cluster/mapping/dir --id media --map node=pve1,path=/srv/media --map node=pve2,path=/srv
+pvesh create /cluster/sdn/zones --zone dmz --type simple
+pvesh create /cluster/sdn/vnets --vnet front --zone dmz --vlanaware 1
+pvesh create /cluster/sdn/vnets --vnet idle --zone dmz
+pvesh set /cluster/sdn`
+
+// inUseJobs protects the guests. The job "brief" keeps only one backup.
+const inUseJobs = `
+pvesh create /pools --poolid test; pvesh create /pools --poolid plain
+qm set 111 --scsi5 local-zfs:1; qm set 111 --delete scsi5
+ha-manager add vm:110 --state started
+ha-manager rules add node-affinity home --resources vm:110 --nodes pve1:2,pve2:1
+pvesr create-local-job 111-0 pve2 --schedule 'sun 04:00'; pvesr run --id 111-0
+pvesh create /cluster/backup --id nightly --schedule 02:00 --storage vault --pool prod
+pvesh create /cluster/backup --id brief --schedule 03:00 --storage vault --pool test --prune-backups keep-last=1`
+
+var inUseGuests = []guest.Spec{
+	{ID: 110, Name: "web", Pool: "prod", Disks: []guest.Disk{{Storage: "vm", SizeGiB: 1}}},
+	{ID: 111, Name: "db", Disks: []guest.Disk{{Storage: "local-zfs", SizeGiB: 1}, {Storage: "local-zfs", SizeGiB: 1}}},
+	{
+		ID: 112, Name: "files", Type: "lxc", Pool: "prod",
+		Disks:   []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}, {Storage: "local-lvm", SizeGiB: 1}},
+		Options: map[string]string{"net0": "name=eth0,bridge=vmbr7,ip=dhcp,type=veth", "mp1": "/tank/media,mp=/media"},
+	},
+	{
+		ID: 113, Name: "player", Pool: "lab", Snapshots: []string{"before"}, Disks: []guest.Disk{{Storage: "shared-disks", SizeGiB: 1}},
+		Options: map[string]string{
+			"net0": "virtio=BC:24:11:00:01:13,bridge=front,tag=5", "net1": "virtio=BC:24:11:00:02:13,bridge=vmbr7,mtu=1500",
+			"ide2": "shared-disks:iso/tools.iso,media=cdrom", "virtiofs0": "media", "hookscript": "shared-disks:snippets/hook.sh",
+		},
+	},
+}
+
+// clusterInUse has HA, Ceph, replication, and five days of backups. Its guests run on pve1.
+type clusterInUse struct{ *site }
+
+func newClusterInUse(t *testing.T) clusterInUse {
+	s := newFittedSite(t, 3, []string{"Ceph", "ZFS", "shared storage"}, func(spec *lab.Spec, f *lab.Formed) {
+		f.Guests = nil
+		for i := range spec.Hosts {
+			spec.Hosts[i].Bridges = []string{"vmbr7", "vmbr8"}
+		}
+	})
+	t.Cleanup(s.close)
+	s.shell("ceph osd unset noscrub" + inUseSetup)
+	for _, g := range inUseGuests {
+		g.Running = true
+		require.NoError(t, s.lab.AddGuest(t.Context(), "pve1", g))
+	}
+	for _, b := range []storage.Backup{{Kind: "vm", ID: 110}, {Kind: "ct", ID: 112}} {
+		for days := 1; days <= 5; days++ {
+			b.Time = s.lab.TimeOfDay().AddDate(0, 0, -days)
+			require.NoError(t, s.lab.Storage().PutBackup("pve1", "/srv/shared-disks/vault", b))
+		}
+	}
+	s.shell(inUseJobs)
+	<-time.After(30 * time.Second) // HA takes over
+	return clusterInUse{s}
+}
+
+// runJobs runs each backup job and each replication job once. A job may fail.
+func (c clusterInUse) runJobs() {
+	var jobs []map[string]any
+	require.NoError(c.t, json.Unmarshal([]byte(c.shell("pvesh get /cluster/backup --output-format json")), &jobs))
+	script := "pvesr run --id 111-0 || true\n"
+	for _, job := range jobs {
+		script += vzdumpOf(job) + " || true\n"
+	}
+	c.shell(script)
+}
+
+// vzdumpOf is the command of a backup job.
+func vzdumpOf(job map[string]any) string {
+	command := "vzdump"
+	for _, option := range []string{"storage", "pool", "vmid", "all", "exclude", "remove", "mode"} {
+		if value, set := job[option]; set {
+			command += fmt.Sprintf(" --%s %v", option, value)
+		}
+	}
+	if keep, set := job["prune-backups"].(map[string]any); set {
+		var parts []string
+		for name, count := range keep {
+			parts = append(parts, fmt.Sprintf("%s=%v", name, count))
+		}
+		command += " --prune-backups " + strings.Join(parts, ",")
+	}
+	return command
+}
+
+// restartGuests stops and starts each running guest, and returns the failures.
+func (c clusterInUse) restartGuests() (failures []error) {
+	ctx, guests := c.t.Context(), c.lab.Guests()
+	places := guests.Places()
+	for _, id := range slices.Sorted(maps.Keys(places)) {
+		node, sid := places[id][0], fmt.Sprint("vm:", id)
+		if id == 112 {
+			sid = "ct:112"
+		}
+		require.NoError(c.t, guests.Shutdown(ctx, node, sid, 0))
+		if err := guests.Start(ctx, node, sid); err != nil && len(guests.Where(id)) == 0 { // HA may be faster
+			failures = append(failures, fmt.Errorf("%s: %w", sid, err))
+		}
+	}
+	return failures
+}
+
+// declareEdit writes tasks, each as "MODULE ARGUMENTS". accepted is added to the last one.
+func (c clusterInUse) declareEdit(edit, accepted string) {
+	tasks := strings.Split(edit, " THEN ")
+	tasks[len(tasks)-1] += "; " + accepted
+	var text string
+	for i, task := range tasks {
+		name, arguments, _ := strings.Cut(task, " ")
+		label := fmt.Sprint("edit", i)
+		for _, g := range inUseGuests {
+			if strings.HasPrefix(arguments, fmt.Sprint("id = ", g.ID)) {
+				label = g.Name
+			}
+		}
+		text += fmt.Sprintf("task %q %q {\n%s\n}\n", strings.TrimSuffix(name, ";"), label, strings.ReplaceAll(arguments, "; ", "\n"))
+	}
+	c.declare(text)
+}
+
+// apply applies an edit and runs the jobs. It requires that the plan has named each stop and each loss, and that the
+// running guests can still start. It returns the plan, and whether any guest has stopped or any data is gone.
+func (c clusterInUse) apply(t *testing.T, edit string) (plan string, harmed bool) {
+	c.declareEdit(edit, "")
+	before, outages := admin.Observe(c.lab), len(c.lab.Guests().Outages())
+	code, plan := c.run("apply", "site", "--auto-approve", "-i", c.dir)
+	assert.Zero(t, code, "%s\n%s", edit, plan)
+	c.runJobs()
+	var announced admin.Announced
+	announced.AddPlan(plan)
+	assert.Empty(t, announced.Unnamed(before), "%s\n%s", edit, plan)
+	harmed = len(before.Lost())+len(admin.Downtimes(c.lab.Guests().Outages()[outages:])) > 0
+	c.shell("cd /srv/shared-disks/vault/dump; rm -f *.vma *.tar") // the next edit's jobs would prune today's backups
+	assert.Empty(t, c.restartGuests(), "%s\n%s", edit, plan)
+	return plan, harmed
+}
+
+var (
+	printedOverride = regexp.MustCompile(`override:? .*?(\w+ = (?:\[.*?\]|true|".*?")|--accept[ =]\S+)`)
+	nothingIsLost   = regexp.MustCompile(`Cannot be undone +nothing`)
+)
+
+func namesLoss(plan string) bool {
+	return strings.Contains(plan, "Cannot be undone") && !nothingIsLost.MatchString(plan)
+}
+
+// refuse requires that an edit is refused. It returns the override that the refusal prints, or "".
+func (c clusterInUse) refuse(t *testing.T, edit string) (override string) {
+	c.declareEdit(edit, "")
+	code, out := c.run("plan", "site", "-v", "-i", c.dir)
+	assert.Equal(t, engine.ExitRefused, code, "%s\n%s", edit, out)
+	assert.NotContains(t, out, "rename_from", edit)
+	if m := printedOverride.FindStringSubmatch(strings.Join(strings.Fields(out), " ")); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+func inUse(t *testing.T, story func(t *testing.T, c clusterInUse)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { story(t, newClusterInUse(t)) })
+}
+
+func TestScenarioHarmfulEditsAreRefused(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		for _, edit := range forbiddenEdits {
+			assert.Empty(t, c.refuse(t, edit), edit)
+		}
+		for _, edit := range acceptableEdits {
+			override, args := c.refuse(t, edit), []string{"plan", "site", "-i", c.dir}
+			if !assert.NotEmpty(t, override, edit) {
+				continue
+			}
+			if strings.HasPrefix(override, "--") {
+				args = append(args, strings.Fields(override)...)
+			} else {
+				c.declareEdit(edit, override)
+			}
+			code, out := c.run(args...)
+			assert.Zero(t, code, "%s with %s\n%s", edit, override, out)
+		}
+	})
+}
+
+func TestScenarioHarmlessEditsNameNoLoss(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		for _, edit := range harmlessEdits {
+			plan, harmed := c.apply(t, edit)
+			assert.Contains(t, plan, "\nPlan: ", "%s changes nothing", edit)
+			assert.False(t, harmed || namesLoss(plan), "%s\n%s", edit, plan)
+		}
+	})
+}
+
+func TestScenarioAnEditNamesTheGuestsThatLoseTheirBackupJob(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		for _, edit := range []string{
+			`pool id = "prod"; guests = [112]`,
+			`pool id = "prod"; release_members = true` + absent,
+			`pool id = "plain"; guests = [110]; take_from = ["prod"]`,
+			`vm id = 110; pool = "plain"`,
+			apiEdit + `"/cluster/backup/nightly"` + absent,
+		} {
+			c.declareEdit(edit, "")
+			assert.Regexp(t, `Turned off +the backups of guest 110`, c.expect(0, "plan", "site", "-i", c.dir), edit)
+		}
+	})
+}
+
+// Each list needs a cluster of its own. Its edits harm different things, or each harms more than the one before.
+func TestScenarioHarmfulEditsAreNamed(t *testing.T) {
+	for name, edits := range namedEdits {
+		t.Run(name, func(t *testing.T) {
+			inUse(t, func(t *testing.T, c clusterInUse) {
+				for _, edit := range edits {
+					plan, harmed := c.apply(t, edit)
+					assert.True(t, harmed, "%s has no effect\n%s", edit, plan)
+				}
+			})
+		})
+	}
+}
+
+const (
+	apiEdit    = `api_object path = `
+	absent     = `; ensure = "absent"`
+	applySDN   = ` THEN sdn_apply`
+	onPve1     = `hosts = ["pve1"]; `
+	dbConfig   = apiEdit + `"/nodes/pve1/qemu/111/config"; `
+	mapPve2    = `map {; node = "pve2"; path = "/srv"; }`
+	homeRule   = `ha_rule name = "home"; type = "node-affinity"; resources = ["vm:110"]; `
+	nightlyJob = `backup_job id = "nightly"; schedule = "02:00"; storage = "vault"; `
+	briefJob   = `backup_job id = "brief"; schedule = "03:00"; storage = "vault"; `
+)
+
+// forbiddenEdits are refused, and only another edit helps.
+var forbiddenEdits = []string{
+	`vm id = 110; template = true`,
+	`vm id = 111; disk "scsi1" { ensure = "absent" }`,
+	`vm id = 111; disk "scsi1" { size = "512M" }`,
+	`vm id = 111; disk "scsi1" { storage = "local-lvm" }`,
+	`vm id = 110; nic "net0" { bridge = "vmbr9" }`,
+	`vm id = 110; cdrom "ide2" { image = "shared-disks:iso/missing.iso" }`,
+	`vm id = 110; device "virtiofs0" { mapping = "missing" }`,
+	`container id = 112; nic "net0" { bridge = "vmbr9" }`,
+	`container id = 112; unprivileged = false`,
+	`container id = 112; rootfs { size = "512M" }`,
+	`image storage = "shared-disks"; name = "tools.iso"` + absent,
+	`image storage = "shared-disks"; name = "hook.sh"; type = "snippets"` + absent,
+	`storage id = "shared-disks"; path = "/srv/other"`,
+	`ceph_pool name = "vm"; destroy = "vm"` + absent,
+	`vm id = 110; options = { hookscript = "shared-disks:snippets/missing.sh" }`,
+	`container id = 112; mount "mp2" {; volume = "/srv/missing"; path = "/mnt/missing"; }`,
+	`storage id = "local-lvm"` + absent,
+	`network ` + onPve1 + `bridge "vmbr7" { ensure = "absent" }`,
+	`storage id = "local-zfs"; pool = "tank/empty"`,
+	`ceph_osd ids = [0]` + absent,
+	`service ` + onPve1 + `name = "pve-cluster"; state = "stopped"`,
+	`service ` + onPve1 + `name = "corosync"; state = "stopped"`,
+	`service ` + onPve1 + `name = "watchdog-mux"; state = "stopped"`,
+	apiEdit + `"/cluster/ha/resources/vm:110"; values = { state = "stopped" }`,
+}
+
+// acceptableEdits are refused, and pass with the override that the refusal prints.
+var acceptableEdits = []string{
+	`vm id = 110; cores = 512`,
+	`vm id = 111; allow_blank = ["local-zfs:*"]; disk "scsi2" {; storage = "local-lvm"; size = "1G"; }`,
+	`vm id = 113; nic "net0" { bridge = "idle" }`,
+	`storage id = "local-lvm"; disable = true`,
+	`storage id = "local-lvm"; nodes = ["pve2"]`,
+	`storage id = "local-lvm"; content = ["images"]`,
+	`storage id = "shared-disks"; content = ["rootdir", "iso", "snippets"]`,
+	`storage id = "shared-disks"; content = ["images", "snippets"]`,
+	`storage id = "vm"; nodes = ["pve2", "pve3"]`,
+	`storage id = "local-zfs"; nodes = ["pve1"]`,
+	`storage id = "vault"; disable = true`,
+	`storage id = "vault"; content = ["iso"]`,
+	`service name = "ceph.target"; state = "restarted"`,
+	`service ` + onPve1 + `name = "networking"; state = "restarted"`,
+	`network ` + onPve1 + `bridge "vmbr7" { mtu = 1400 }`,
+	`network ` + onPve1 + `bridge "vmbr7" { vlan_aware = true }`,
+	`mapping_dir name = "media"` + absent,
+	`mapping_dir name = "media"; ` + mapPve2,
+	`service ` + onPve1 + `name = "pve-guests"; state = "stopped"`,
+	`package names = ["qemu-server"]; state = "absent"`,
+	`package names = ["pve-container"]; state = "absent"`,
+	`package names = ["pve-qemu-kvm"]; state = "absent"`,
+	`package names = ["ceph-osd"]; state = "absent"`,
+	`package names = ["zfsutils-linux"]; state = "absent"`,
+	`pool id = "prod"` + absent,
+	`ceph_pool name = "vm"; size = 2`,
+	`ceph_pool name = "vm"; min_size = 1`,
+	`zfs_dataset ` + onPve1 + `name = "tank/media"; allow_destroy = ["tank/media"]` + absent,
+	`zfs_dataset ` + onPve1 + `name = "tank/media"; properties = { mountpoint = "/mnt/moved" }`,
+	`file ` + onPve1 + `path = "/srv/shared-disks/images"; state = "absent"; recursive = true`,
+	apiEdit + `"/storage/local-lvm"` + absent,
+	apiEdit + `"/storage/local-lvm"; values = { disable = 1 }`,
+	apiEdit + `"/storage/local-lvm"; values = { nodes = "pve2" }`,
+	apiEdit + `"/storage/local-lvm"; values = { content = "images" }`,
+	apiEdit + `"/cluster/mapping/dir/media"` + absent,
+	apiEdit + `"/cluster/mapping/dir/media"; values = { map = ["node=pve2,path=/srv"] }`,
+	apiEdit + `"/cluster/sdn/vnets/front"` + absent + applySDN,
+	apiEdit + `"/cluster/sdn/vnets/front"; remove = ["vlanaware"]` + applySDN,
+	apiEdit + `"/cluster/sdn/zones/dmz"; values = { nodes = "pve2" }` + applySDN,
+}
+
+// harmlessEdits build on each other.
+var harmlessEdits = []string{
+	`storage id = "vault"; prune_backups = "keep-daily=14"`,
+	`storage id = "local-zfs"; nodes = ["pve1", "pve2"]`,
+	`storage id = "local-zfs"; content = ["images"]`,
+	`storage id = "spare"; disable = true`,
+	nightlyJob + `pool = "prod"; prune_backups = "keep-daily=20,keep-weekly=4"`,
+	briefJob + `pool = "test"; enabled = false`,
+	apiEdit + `"/storage/vault"; values = { prune-backups = "keep-daily=30" }`,
+	apiEdit + `"/cluster/backup/nightly"; values = { prune-backups = "keep-daily=30,keep-weekly=4" }`,
+	apiEdit + `"/storage/local-lvm"; values = { nodes = "pve1,pve2" }`,
+	apiEdit + `"/cluster/sdn/zones/dmz"; values = { nodes = "pve1,pve2" }` + applySDN,
+	dbConfig + `values = { onboot = 1 }`,
+	`replication guest = 111; target = "pve2"; rate = 50`,
+	`vm id = 111; disk "scsi1" { ssd = true }`,
+	`vm id = 110; disk "scsi0" { options = { replicate = false } }`,
+	`vm id = 111; pool = "prod"`,
+	`container id = 112; mount "mp0" { backup = true }`,
+	`pool id = "lab"; guests = []`,
+	`mapping_dir name = "media"; map {; node = "pve1"; path = "/srv/media"; }`,
+	`network ` + onPve1 + `bridge "vmbr8" { ensure = "absent" }`,
+	homeRule + `nodes = { pve1 = 2, pve3 = 1 }; strict = true`,
+	`ha_resource resources = ["vm:110"]; max_restart = 3`,
+	`ha_resource resources = ["vm:110"]` + absent,
+	`ceph_pool name = "vm"; autoscale = "off"`,
+	`ceph_flag flag = "noout"`,
+	`zfs_dataset ` + onPve1 + `name = "tank/media"; properties = { compression = "zstd" }`,
+}
+
+// namedEdits stop a guest or lose data, and the plan says so.
+var namedEdits = map[string][]string{
+	"modules": {
+		`storage id = "vault"; prune_backups = "keep-daily=5"`,
+		nightlyJob + `pool = "prod"; prune_backups = "keep-daily=4"`,
+		`pool id = "test"; guests = [110]; take_from = ["prod"]`,
+		briefJob + `guests = [112]`,
+		`vm id = 111; disk "scsi1" { options = { replicate = false } }`,
+		`replication guest = 111; target = "pve2"` + absent,
+		`vm id = 111; name = "db"; disk "scsi1" { ensure = "absent" }`,
+		`move_disk guest = 110; disk = "scsi0"; storage = "shared-disks"; delete_source = true`,
+		`zfs_dataset ` + onPve1 + `name = "tank/empty"; allow_destroy = ["tank/empty"]` + absent,
+		`vm id = 113; memory = 256; restart = true`,
+		`container id = 112; state = "stopped"`,
+		`ha_resource resources = ["vm:110"]; state = "disabled"`,
+	},
+	"API": {
+		apiEdit + `"/storage/vault"; values = { prune-backups = "keep-daily=5" }`,
+		apiEdit + `"/cluster/backup/nightly"; values = { prune-backups = "keep-daily=4" }`,
+		`vm id = 110; pool = "test"`,
+		apiEdit + `"/cluster/backup/brief"; values = { vmid = "112" }; remove = ["pool"]`,
+		dbConfig + `remove = ["unused0"]`,
+		dbConfig + `values = { scsi1 = "local-zfs:vm-111-disk-1,replicate=0,size=1G" }`,
+	},
+}
