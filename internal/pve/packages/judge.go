@@ -55,7 +55,7 @@ func (o Objections) Except(about ...string) Objections {
 // nodePackages are what makes a host a Proxmox VE node. Without one of them it is none any more (reference §7.3).
 var nodePackages = []string{
 	"proxmox-ve", "pve-manager", "pve-cluster", "pve-ha-manager", "pve-container", "pve-qemu-kvm", "qemu-server", "corosync", "libpve-common-perl",
-	"libpve-storage-perl", "libpve-access-control", "pve-firewall", "ceph-mon", "ceph-osd", "ceph-mgr", "ceph-mds",
+	"libpve-storage-perl", "libpve-access-control", "pve-firewall", "ceph-mon", "ceph-osd", "ceph-mgr", "ceph-mds", "zfsutils-linux",
 }
 
 const simulate = "apt-get -s -o Debug::NoLocking=1 dist-upgrade"
