@@ -173,7 +173,8 @@ func (c clusterInUse) apply(t *testing.T, edit string) (plan string, harmed bool
 }
 
 var (
-	printedOverride = regexp.MustCompile(`override:? .*?(\w+ = (?:\[.*?\]|true|".*?")|--accept[ =]\S+)`)
+	printedOverride = regexp.MustCompile(`override:? .*?(\w+ = (?:\[.*?\]|true|".*?"))`)
+	printedProblem  = regexp.MustCompile(`problem: (\S+)`)
 	nothingIsLost   = regexp.MustCompile(`Cannot be undone +nothing`)
 )
 
@@ -181,16 +182,19 @@ func namesLoss(plan string) bool {
 	return strings.Contains(plan, "Cannot be undone") && !nothingIsLost.MatchString(plan)
 }
 
-// refuse requires that an edit is refused. It returns the override that the refusal prints, or "".
+// refuse requires that an edit is refused. It returns the argument or the flags that accept the refusal, or "".
 func (c clusterInUse) refuse(t *testing.T, edit string) (override string) {
 	c.declareEdit(edit, "")
 	code, out := c.run("plan", "site", "-v", "-i", c.dir)
 	assert.Equal(t, engine.ExitRefused, code, "%s\n%s", edit, out)
 	assert.NotContains(t, out, "rename_from", edit)
+	for _, m := range printedProblem.FindAllStringSubmatch(out, -1) {
+		override += "--accept " + m[1] + " "
+	}
 	if m := printedOverride.FindStringSubmatch(strings.Join(strings.Fields(out), " ")); m != nil {
 		return m[1]
 	}
-	return ""
+	return override
 }
 
 func inUse(t *testing.T, story func(t *testing.T, c clusterInUse)) {
@@ -312,18 +316,18 @@ var acceptableEdits = []string{
 	`storage id = "local-zfs"; nodes = ["pve1"]`,
 	`storage id = "vault"; disable = true`,
 	`storage id = "vault"; content = ["iso"]`,
-	`service name = "ceph.target"; state = "restarted"`,
+	`service ` + onPve1 + `name = "ceph.target"; state = "restarted"`,
 	`service ` + onPve1 + `name = "networking"; state = "restarted"`,
 	`network ` + onPve1 + `bridge "vmbr7" { mtu = 1400 }`,
 	`network ` + onPve1 + `bridge "vmbr7" { vlan_aware = true }`,
 	`mapping_dir name = "media"` + absent,
 	`mapping_dir name = "media"; ` + mapPve2,
 	`service ` + onPve1 + `name = "pve-guests"; state = "stopped"`,
-	`package names = ["qemu-server"]; state = "absent"`,
-	`package names = ["pve-container"]; state = "absent"`,
-	`package names = ["pve-qemu-kvm"]; state = "absent"`,
-	`package names = ["ceph-osd"]; state = "absent"`,
-	`package names = ["zfsutils-linux"]; state = "absent"`,
+	`package ` + onPve1 + `names = ["qemu-server"]; state = "absent"`,
+	`package ` + onPve1 + `names = ["pve-container"]; state = "absent"`,
+	`package ` + onPve1 + `names = ["pve-qemu-kvm"]; state = "absent"`,
+	`package ` + onPve1 + `names = ["ceph-osd"]; state = "absent"`,
+	`package ` + onPve1 + `names = ["zfsutils-linux"]; state = "absent"`,
 	`pool id = "prod"` + absent,
 	`ceph_pool name = "vm"; size = 2`,
 	`ceph_pool name = "vm"; min_size = 1`,
