@@ -15,5 +15,5 @@ func TestABackupJobWaitsForTheEndOfARecovery(t *testing.T) {
 		"it has ended":       {Args: enable, Plans: "nightly"},
 		"the job is removed": {Args: `ensure = "absent"`, Given: open, Plans: "nightly"},
 	}.Run(t, apiObject(), `path = "/cluster/backup/nightly"`, canned.Says(`read what is in progress`, ""),
-		canned.Says(`get /cluster/backup/nightly`, `{"id":"nightly","enabled":0}`))
+		canned.Says("vzdump.conf", ""), canned.Says(`get /cluster/backup/nightly`, `{"id":"nightly","enabled":0}`))
 }

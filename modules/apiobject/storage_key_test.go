@@ -20,6 +20,7 @@ func TestTheKeyOfAStorageStays(t *testing.T) {
 		"no key":          {Args: absent, Given: plain, Plans: "remove"},
 		"only a file":     {Args: absent, Given: plain, Then: canned.Fails("far.enc", ""), Fails: refusal},
 		"external Ceph":   {Args: absent, Given: canned.Says("/storage/far", `{"type":"rbd","monhost":"a"}`), Refused: refusal},
-	}.Run(t, apiObject(), `path = "/storage/far"`, canned.Says("/storage/far", `{"type":"pbs","encryption-key":"aa:bb"}`))
+	}.Run(t, apiObject(), `path = "/storage/far"`, canned.Says("vzdump.conf", ""),
+		canned.Says("/storage/far", `{"type":"pbs","encryption-key":"aa:bb"}`))
 	require.True(t, holdsKey("aa:bb", secret.New(`{"data":"eA==", "fingerprint":"AA:BB"}`)))
 }
