@@ -454,8 +454,9 @@ func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {
 		c.Before = map[string]string{"pool": g.Pool}
 	}
 	forecast.Add(&c, forecast.Pool{Name: pool, Guests: []int{g.ID}, KeepsOthers: true})
-	if err := storage.CheckChange(p.ctx, p.t, nil, &c); err != nil {
+	if err := p.require("", p.lacksPool(pool)); err != nil {
 		return nil, err
 	}
-	return []module.Change{c}, p.require("", p.lacksPool(pool))
+	err := storage.CheckChange(p.ctx, p.t, nil, &c)
+	return []module.Change{c}, err
 }
