@@ -31,6 +31,26 @@ func TestStoredFactsDigest(t *testing.T) {
 	require.NoError(t, saved.Same(&now))
 }
 
+// The server decides from a saved plan. Older plans lack the field, and must still apply.
+func TestStoredPermanentEffect(t *testing.T) {
+	const text = `{"format":1,"created":"2026-11-22T01:02:03Z","runbook":"site","source":"s",
+		"tasks":[{"step":"site/motd","module":"file","hosts":[{"host":"web","changes":[
+		{"id":"web/motd","host":"web","summary":"change the greeting","action":"update","before":"a","after":"b"%s}]}]}],
+		"digest":"10d0c81a9724bb3974a7bae08ebeaf338cbc4d2b39c103b4c65d82c4417d92ec"}`
+	older, err := engine.LoadPlan(strings.NewReader(strings.Replace(text, "%s", "", 1)))
+	require.NoError(t, err)
+	require.Empty(t, older.Tasks[0].Hosts[0].Changes[0].Loss())
+
+	var now engine.Plan
+	require.NoError(t, json.Unmarshal([]byte(strings.Replace(text, "%s", `,"impact":{"permanent":"larger disks"}`, 1)), &now))
+	require.NoError(t, older.Same(&now))
+	var file strings.Builder
+	require.NoError(t, now.Save(&file, nil))
+	saved, err := engine.LoadPlan(strings.NewReader(file.String()))
+	require.NoError(t, err)
+	require.Equal(t, "larger disks", saved.Tasks[0].Hosts[0].Changes[0].Loss())
+}
+
 // As 42e63911 stores them.
 func TestStoredFollowUpNotes(t *testing.T) {
 	const change = `{"token":"T","step":"site/conf","run":"01RUN","at":"pve2","limit":["pve1"]}`

@@ -158,7 +158,7 @@ func (s *drawnSite) pxrun(end int, args ...string) (int, string) {
 	defer labkit.Limit(s.t)()
 	judge := admin.Watch(s.t, args, s.lab)
 	code := cli.Main(args, streams)
-	judge(out.String())
+	judge(code, out.String())
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }

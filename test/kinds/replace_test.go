@@ -101,7 +101,7 @@ func (s *site) watched(modules module.Registry, on func(text string, stop func()
 		Signals: func(to chan<- os.Signal) func() { signals = to; return func() {} },
 		Environ: []string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()},
 	})
-	judge(out.String())
+	judge(code, out.String())
 	return code, out.String()
 }
 

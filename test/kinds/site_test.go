@@ -152,7 +152,7 @@ func (s *site) run(args ...string) (int, string) {
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
 	judge := admin.Watch(s.t, args, s.lab)
 	code := cli.Main(args, streams)
-	judge(out.String())
+	judge(code, out.String())
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }

@@ -119,7 +119,7 @@ func (c *controller) main(args []string, out io.Writer) int {
 	}
 	judge := admin.Watch(c.n.t, args, c.n.labs...)
 	code := cli.Main(args, streams)
-	judge(output.String())
+	judge(code, output.String())
 	return code
 }
 

@@ -135,7 +135,7 @@ func (c *controller) asked(answer string, args ...string) (int, string) {
 		Modules: builtIn, Send: c.send, Signals: c.Listen,
 	})
 	c.Processes.Wait()
-	judge(both.String())
+	judge(code, both.String())
 	return code, both.String()
 }
 

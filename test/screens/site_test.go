@@ -104,7 +104,7 @@ func (s *site) runOn(out *terminal, status int, line string) screen {
 	defer labkit.Limit(s.t)()
 	judge := admin.Watch(s.t, strings.Fields(line), s.lab)
 	got := cli.Main(strings.Fields(line), s.streams(out))
-	judge(out.String())
+	judge(got, out.String())
 	require.Equal(s.t, status, got, "pxrun %s\n%s", line, out)
 	return screen{s, out.String()}
 }

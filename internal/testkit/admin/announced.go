@@ -23,7 +23,7 @@ const (
 var (
 	stopsRow  = regexp.MustCompile(`What stops +(.*(?:\n {20}.*)*)`)
 	lossesRow = regexp.MustCompile(`Cannot be undone +(.*(?:\n {20}.*)*)`)
-	rawRow    = regexp.MustCompile(`Not known +whether the commands in`)
+	rawRow    = regexp.MustCompile(`Not known +whether the commands in|This plan is incomplete from`)
 	stopGroup = regexp.MustCompile(`([^;]*?) for (?:at most )?(?:about ((?:\d+ (?:h|min|s)\b ?)+)|an unknown time)`)
 	guestName = regexp.MustCompile(`\b(?:vm|ct) (\d+)`)
 	moreStops = regexp.MustCompile(`(\d+) more$`)
@@ -36,7 +36,7 @@ type Announced struct {
 	// unnamed has an entry for each guest that a shortened row only counts.
 	unnamed []time.Duration
 	losses  string
-	// rawCommands says that a plan has commands of the site, whose effects pxrun cannot know.
+	// rawCommands says that a plan has commands or script code of the site, whose effects pxrun cannot know.
 	rawCommands bool
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -41,26 +42,36 @@ var runningCommands = []string{"apply", "resume", "maintenance", "release", "run
 // planTotal is the line that ends the tasks of a plan.
 var planTotal = regexp.MustCompile(`(?m)^(Plan: |No changes\.)`)
 
-// Watch observes labs before a command line. The result takes the command's output, and fails the test if the run
+// disturbedExits end a run that was cut off or interrupted, or that restarts its own controller.
+var disturbedExits = []int{engine.ExitUnreachable, engine.ExitRestarting, engine.ExitInterrupted}
+
+// Watch observes labs before a command line. The result takes the command's exit code and output, and fails the test if the run
 // has stopped a guest or lost data that its plan did not name. A command that prints no plan is not judged.
-func Watch(tb testing.TB, args []string, labs ...*lab.Lab) (judge func(output string)) {
+func Watch(tb testing.TB, args []string, labs ...*lab.Lab) (judge func(exit int, output string)) {
 	if len(args) == 0 || !slices.Contains(runningCommands, args[0]) || slices.Contains(args, "tick") {
-		return func(string) {}
+		return func(int, string) {}
 	}
 	baselines := lists.Map(labs, Observe)
-	return func(output string) {
+	return func(exit int, output string) {
 		tb.Helper()
-		if !planTotal.MatchString(output) {
+		if slices.Contains(disturbedExits, exit) || !planTotal.MatchString(output) {
 			return
 		}
 		var a Announced
 		a.AddPlan(output)
 		for _, before := range baselines {
+			if len(labs) > 1 && !before.isNamedIn(output) { // another run may work on that cluster
+				continue
+			}
 			if unnamed := a.Unnamed(before); len(unnamed) > 0 {
 				tb.Errorf("the plan did not announce this:\n  %s\npxrun %s\n%s", strings.Join(unnamed, "\n  "), strings.Join(args, " "), output)
 			}
 		}
 	}
+}
+
+func (b Baseline) isNamedIn(output string) bool {
+	return b.judged && slices.ContainsFunc(b.lab.Spec().Hosts, func(h lab.HostSpec) bool { return strings.Contains(output, h.Name) })
 }
 
 // Unnamed lists the guests that have stopped and the data that is gone since the baseline, as far as no plan has named them.

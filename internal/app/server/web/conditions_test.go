@@ -38,3 +38,19 @@ func TestAPlanShowsItsConditionsAsText(t *testing.T) {
 	assert.NotContains(t, page, condition)
 	assert.NotContains(t, page, "nothing to do")
 }
+
+func TestAPlanListsEachKindOfLoss(t *testing.T) {
+	changes := []module.Change{
+		{Summary: "harmless"},
+		{Summary: "convert", Final: "first loss"},
+		{Summary: "grow", Impact: module.Impact{Permanent: "second loss"}},
+		{Summary: "third loss", Risk: module.RiskDestructive},
+	}
+	plan := &engine.Plan{Tasks: []engine.TaskPlan{{Hosts: []engine.HostPlan{{Condition: "if so", Changes: changes}}}}}
+	summary, err := New(nil, nil).render(report.NewPlanPage(plan), "plan-summary")
+	require.NoError(t, err)
+	for _, want := range []string{"first loss, if so", "second loss, if so", "third loss, if so"} {
+		assert.Contains(t, summary, want)
+	}
+	assert.NotContains(t, summary, "harmless")
+}
