@@ -36,6 +36,8 @@ type Streams struct {
 	// Root is where init looks for the files of a Proxmox VE node: "/", or "" for nowhere.
 	Root string
 	Now  func() time.Time
+	// PollPause is the shortest pause between two checks of something that a run waits for; usually 0.
+	PollPause time.Duration
 	// ReadSecret reads a line from the terminal without showing it. It calls prompt once the echo is off.
 	ReadSecret func(prompt func() error) (string, error)
 	// DiscardTyped drops what was typed at the terminal and not read yet; may be nil.

@@ -142,6 +142,8 @@ type Config struct {
 	SiteTasks rights.Site
 	// Clock is the engine's time. Default: the system's.
 	Clock Clock
+	// PollPause is the shortest pause between two checks of a condition. With 0, each wait chooses its own pace.
+	PollPause time.Duration
 }
 
 // PausePoint is where a run waits for an approval.

@@ -323,6 +323,7 @@ func (t *target) waitFor(ctx context.Context, c module.Condition, told *event.Wa
 			return fmt.Errorf("timed out after %s waiting until %s: %w", humanize.Span(timeout), c.Name, last)
 		}
 		t.reportWait(ctx, &progress, last, t.e.cfg.Clock.Now().Sub(began))
+		pause = max(pause, t.e.cfg.PollPause)
 		if err := t.e.cfg.Clock.Sleep(limited, pause); err != nil {
 			if ctx.Err() != nil {
 				return fmt.Errorf("waiting until %s: %w", c.Name, context.Cause(ctx))

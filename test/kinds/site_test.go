@@ -162,7 +162,7 @@ func (s *site) streams(out *testkit.Transcript) cli.Streams {
 	return cli.Streams{
 		Modules: builtIn.With(s.modules...), In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state(), s.agent()}, s.env...),
-		Signals: func(chan<- os.Signal) func() { return func() {} },
+		Signals: func(chan<- os.Signal) func() { return func() {} }, PollPause: labkit.PollPause,
 		Send: func(_ context.Context, _ secret.String, title, body string) error {
 			_, err := fmt.Fprintln(&s.sent, title, body)
 			return err

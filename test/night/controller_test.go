@@ -106,7 +106,7 @@ func (c *controller) main(args []string, out io.Writer) int {
 	streams := cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
 		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
-		Now:     time.Now, Dial: c.Dial, Send: c.send, Spawn: c.spawn, Signals: c.Listen,
+		Now:     time.Now, Dial: c.Dial, Send: c.send, Spawn: c.spawn, Signals: c.Listen, PollPause: labkit.PollPause,
 	}
 	if m := c.on; m != nil {
 		streams.Modules, streams.Boot, streams.Hostname = registryWith(upgrade.AllOn(m.read)), booter{m, c}, m.name

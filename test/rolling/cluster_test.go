@@ -33,9 +33,17 @@ type shape struct {
 	out     int      // how many nodes may be out at once
 	current int      // how many nodes, the last ones, have nothing to do
 	rtt     time.Duration
+	eager   bool    // pxrun polls at its real pace, instead of labkit.PollPause
 	speed   float64 // of the lab's time outside of a bubble; 0 is that of real time
 	events  bool    // the first run writes events instead of text
 	more    string  // blocks of the site's file
+}
+
+func (s shape) pollPause() time.Duration {
+	if s.eager {
+		return 0
+	}
+	return labkit.PollPause
 }
 
 // behind is how many nodes, the first ones, are to be upgraded.

@@ -38,6 +38,7 @@ const turnOverhead = 3 * time.Second
 func TestOneOfThirtyTwoNodes(t *testing.T) {
 	s := large(1, 1)
 	s.rtt, s.events = 5*time.Millisecond, true
+	s.eager = true
 	turns, err := turn.All(upgradeLarge(t, s))
 	require.NoError(t, err)
 	require.Len(t, turns, 1)

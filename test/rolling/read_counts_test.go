@@ -14,6 +14,7 @@ func TestScenarioAnUndrainedUpgradeKeepsItsBudgetOfReads(t *testing.T) {
 	})
 	onSmallSite(t, site, func(w *world, c *controller) {
 		require.NoError(w.t, w.lab.AddUpdates(nil, "pve-docs=9.9.1"))
+		w.shape.eager = true
 		recorded := w.recordScripts("pve3")
 		code, out := c.upgrade()
 		require.Zero(w.t, code, out)

@@ -132,7 +132,7 @@ func (c *controller) asked(answer string, args ...string) (int, string) {
 	judge := admin.Watch(c.w.t, args, c.w.lab)
 	code := cli.Main(slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
 		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
-		Modules: builtIn, Send: c.send, Signals: c.Listen,
+		Modules: builtIn, Send: c.send, Signals: c.Listen, PollPause: c.w.shape.pollPause(),
 	})
 	c.Processes.Wait()
 	judge(code, both.String())

@@ -73,6 +73,8 @@ type Controller struct {
 	// Clock is the engine's clock. Jobs runs background jobs on hosts. The zero values of both use the system's time.
 	Clock engine.Clock
 	Jobs  detach.Runner
+	// PollPause is that of engine.Config.
+	PollPause time.Duration
 
 	// LoadCache is nil unless the site is loaded for each of several clusters.
 	LoadCache *LoadCache

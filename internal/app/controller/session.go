@@ -224,6 +224,7 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.FindOffline = presence.FindOffline
 	cfg.Facts = engine.Facts{Probes: []transport.Command{pve.FactsProbe()}, Gather: pve.Facts}
 	cfg.Clock = s.c.Clock
+	cfg.PollPause = s.c.PollPause
 	cfg.Detach = s.c.Jobs.Run    // runs a background job on a host
 	cfg.AtWork = s.c.Jobs.AtWork // lists the background jobs that are still running
 }

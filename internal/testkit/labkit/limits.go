@@ -23,3 +23,10 @@ func Limit(t testing.TB) (stop func()) {
 	timer := time.AfterFunc(Patience, func() { t.Errorf("it has not ended after %s of simulated time", Patience) })
 	return func() { timer.Stop() }
 }
+
+// PollPause is the pace of simulated runs. Most of their commands are polls, which pxrun begins ten times as fast.
+const PollPause = time.Second
+
+// HidePrograms is for the TestMain of a simulation. Without PATH, pxrun finds no program of this machine, such as ssh.
+// The results then depend only on what Go's cache can see.
+func HidePrograms() { _ = os.Unsetenv("PATH") }
