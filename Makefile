@@ -14,8 +14,8 @@ build: ## build the binary ./pxrun
 	@$(PLAIN) GOGC=off GOMAXPROCS=$(COMPILER_THREADS) $(GO) build -p $(PROCESSORS) $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
 
 package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS, VERSION, MAINTAINER
-	$(PLAIN) $(GO) build $(STAMP) -trimpath -ldflags '$(LDFLAGS)' -o '$(DIST)/pxrun' .
-	$(PLAIN) GOOS= GOARCH= $(GO) run -trimpath ./tools/pack -version '$(VERSION)' -out '$(DIST)' '$(DIST)/pxrun'
+	$(PLAIN) $(GO) build $(STAMP) -ldflags '$(LDFLAGS)' -o '$(DIST)/pxrun' .
+	$(PLAIN) GOOS= GOARCH= $(GO) run ./tools/pack -version '$(VERSION)' -out '$(DIST)' '$(DIST)/pxrun'
 	@rm '$(DIST)/pxrun'
 
 release: ## build packages, archives, an image and an apt repository in dist/release; takes SIGNING_KEY=FILE, VERSION, MAINTAINER
@@ -33,7 +33,8 @@ ifdef PACKAGES
 else
 	@$(CHECK) -skip '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(ALL)) || failed=1; \
 	PXRUN_TEST_QUICK=1 $(CHECK) -skip '^TestScenario' $(LAB_MODULES) || failed=1; \
-	$(CHECK) -run $(MAIN) $(MAIN_STORIES) && [ -z "$$failed" ]
+	$(CHECK) -run $(MAIN) ./cli || failed=1; \
+	$(SIMULATE) -run $(MAIN) $(MAIN_SIMULATED) && [ -z "$$failed" ]
 endif
 
 scenarios: stories simulations ## run all other stories on the lab
@@ -43,17 +44,17 @@ stories:
 	$(CHECK) -run '^TestScenario' $(filter-out $(STORIES) $(LAB_MODULES),$(call having,^func TestScenario,'*_test.go')) && [ -z "$$failed" ]
 
 simulations:
-	@$(CHECK) -skip $(MAIN) -parallel $(THREADS) $(SIMULATED)
+	@$(SIMULATE) -skip $(MAIN) -parallel $(THREADS) $(SIMULATED)
 
 race: ## run the quick tests of what has goroutines, with the race detector
-	$(RACE) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)
-	$(RACE) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -run '$(CONCURRENT_STORIES)' ./test/night
+	$(RACE) $(NEW_PATH) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)
+	$(RACE) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -tags nomanual -run '$(CONCURRENT_STORIES)' ./test/night
 
 mutants: ## remove each listed safeguard in turn, and want a test of its package to fail; takes TOPICS
 	$(PLAIN) $(GO) run ./tools/mutants $(TOPICS)
 
 soak: ## run everything, as long as it takes or FOR=30m: all tests, most with the race detector, new mixes of faults, fuzzing
-	$(RACE) PLAIN='$(PLAIN)' GO='$(GO)' tools/soak.sh $(FOR)
+	$(RACE) $(NEW_PATH) PLAIN='$(PLAIN)' GO='$(GO)' tools/soak.sh $(FOR)
 
 lint: ## check formatting and suspicious code, in what is new since the first release; needs shellcheck
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \

@@ -1,3 +1,5 @@
+//go:build !nomanual
+
 // Package docs embeds the manual for pxrun docs.
 package docs
 

@@ -26,36 +26,32 @@ MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAG
 MAIN := '$(subst $() ,|,$(MAIN_JOBS))'
 # The packages that have such a test. Linking one of the others would take seconds, and run nothing.
 MAIN_NAMES := $(foreach job,$(MAIN_JOBS),$(firstword $(subst /, ,$(job))))
-MAIN_STORIES = $(filter $(STORIES),$(call having,$(subst $() ,\|,$(MAIN_NAMES)),$(STORIES:%='%/*_test.go')))
+MAIN_SIMULATED = $(filter $(SIMULATED),$(call having,$(subst $() ,\|,$(MAIN_NAMES)),$(SIMULATED:%='%/*_test.go')))
 # Their tests on the lab are left to `make scenarios`.
 LAB_MODULES = $(call having,labkit\.,'modules/*_test.go')
 
-# The program is built without cgo, and so are the tests: everything is compiled once, and without tables for debuggers. The compiler and the tests take a
+# All targets and all clones share one compilation: without paths, cgo or tables for debuggers. The compiler and the tests take a
 # quarter less time when their garbage is collected less often. `make lint` has `go vet`.
-export GOFLAGS := $(GOFLAGS) -gcflags=all=-dwarf=false
+export GOFLAGS := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 unexport PXRUN_LAB
-# The demo and the checks share one compilation without inlining, which saves a quarter of the time. Go's runtime and its
-# internal packages keep it, because tests spend their time there. `make build`, packages and releases are fully optimised.
-# Keep the patterns few: the go command compiles each one again for every dependency of every test.
-NO_INLINING := '-gcflags=all=-l -dwarf=false' -gcflags=runtime=-dwarf=false -gcflags=internal/...=-dwarf=false
-demo demo-night quick test stories simulations e2e e2e-vm accept mutants lint generate expected api verify: GOFLAGS += $(NO_INLINING)
-# The race detector needs its own compilation, and makes each call costly. There, the libraries and the lab keep their inlining.
-race: GOFLAGS += '-gcflags=work=-l -dwarf=false' -gcflags=./lab/...=-dwarf=false
 PLAIN := CGO_ENABLED=0 GOGC=800 GOMEMLIMIT=1GiB
 TEST  := test -vet=off $(TESTFLAGS)
 # Most tests wait for simulated nodes, so more of them run at once than there are processors.
 # Simulated time has its own limits, so the time-out is wide enough for a busy machine.
 PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
 WAITING := 2
-# `make test` mostly compiles, and compilers that share a processor need more time.
-test: WAITING := 1
 MANY   = -short -p $$(($(PROCESSORS) + $(WAITING))) -parallel 8 -timeout 1h
 # Packages run side by side, on one thread each: a second one costs a lab much processor time.
 # End-to-end tests and the soak use all processors.
 THREADS ?= $(if $(PACKAGES),$(PROCESSORS),1)
 # With few processors, whole packages keep them busy, and more threads for each compiler only add overhead.
 COMPILER_THREADS := $(shell echo $$((($(PROCESSORS) + 1) / 2)))
-CHECK = $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
+# Go's cache cannot see the programs that a test runs, but it notes that the test has read PATH to find them. With a new PATH
+# for each run, such a test is never cached.
+NEW_PATH := PATH="$$PATH:/nonexistent/$(shell date +%s).$$$$"
+CHECK = $(PLAIN) $(NEW_PATH) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY)
+# The simulations run no programs (labkit.HidePrograms), and are built without the manual.
+SIMULATE = $(PLAIN) GOMAXPROCS=$(THREADS) $(GO) $(TEST) $(MANY) -tags nomanual
 
 # Where goroutines share state. The race detector needs a C compiler, and a program with it sleeps a second before it ends, unless told not to.
 CONCURRENT := ./engine/... ./internal/remote/... ./internal/pve/lease ./lua/... \

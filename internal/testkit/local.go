@@ -69,6 +69,7 @@ func (l *Local) Run(ctx context.Context, c transport.Command) (transport.Result,
 	if c.Script != "" {
 		argv = append([]string{"/bin/sh", "-c", c.Script, "sh"}, c.Argv...)
 	}
+	_ = os.Getenv("PATH") // Go's test cache notes this, as it does for a program that is started by its name
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = l.environment(c)
 	cmd.Stdin = bytes.NewReader(c.Stdin)

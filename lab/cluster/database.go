@@ -78,7 +78,7 @@ func (i *inode) clone() *inode {
 // lookup finds an inode by its path, "/" being the root.
 func (d *database) lookup(p string) *inode {
 	at := d.root
-	for p != "" { // An iterator would allocate where inlining is off.
+	for p != "" {
 		var part string
 		part, p, _ = strings.Cut(p, "/")
 		if part == "" {

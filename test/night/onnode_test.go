@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -79,7 +80,10 @@ func (n *night) install(m *computer) *computer {
 	m.controller, m.owner, m.units, m.booted = n.laptop("root"), n, map[string]service.Resume{}, m.boot()
 	m.on = m
 	m.edit(`env = "(PAGER|CHAT)_URL"`, func(match string) string {
-		return fmt.Sprintf(`command = ["echo", "generic://mail.invalid/%s"]`, strings.ToLower(match[7:len(match)-5]))
+		name := strings.ToLower(match[7 : len(match)-5])
+		file := filepath.Join(filepath.Dir(m.site), name+".secret")
+		require.NoError(n.t, os.WriteFile(file, []byte("generic://mail.invalid/"+name), 0o600))
+		return fmt.Sprintf("file = %q", file)
 	})
 	if m.timer {
 		m.startTimer()

@@ -6,11 +6,14 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 )
 
 func TestMain(m *testing.M) {
 	debug.SetTraceback("all") // an upgrade that hangs ends in a panic of its watch
 	giveWay()
+	labkit.HidePrograms()
 	os.Exit(m.Run())
 }
 

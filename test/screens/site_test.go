@@ -35,6 +35,7 @@ var builtIn = module.NewRegistry(modules.All()...)
 
 func TestMain(m *testing.M) {
 	time.Local = time.UTC
+	labkit.HidePrograms()
 	m.Run()
 }
 
