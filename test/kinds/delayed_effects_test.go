@@ -333,6 +333,7 @@ var acceptableEdits = []string{
 	`ceph_pool name = "vm"; min_size = 1`,
 	`zfs_dataset ` + onPve1 + `name = "tank/media"; allow_destroy = ["tank/media"]` + absent,
 	`zfs_dataset ` + onPve1 + `name = "tank/media"; properties = { mountpoint = "/mnt/moved" }`,
+	`file ` + onPve1 + `path = "/srv/media"; state = "absent"`,
 	`file ` + onPve1 + `path = "/srv/shared-disks/images"; state = "absent"; recursive = true`,
 	apiEdit + `"/storage/local-lvm"` + absent,
 	apiEdit + `"/storage/local-lvm"; values = { disable = 1 }`,

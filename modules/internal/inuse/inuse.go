@@ -14,7 +14,7 @@ import (
 
 // Use is one reference to a path or device.
 type Use struct {
-	// Kind is mount, swap, loop, crypt, key, storage-key, export, storage, guest or account.
+	// Kind is mount, swap, loop, crypt, key, storage-key, export, storage, mapping, guest or account.
 	// It is "unknown" for storages and guests that cannot be read.
 	Kind string
 	// Name is that of the user, such as "storage local". Saw tells the use in a sentence.
@@ -40,6 +40,7 @@ var endings = map[string]string{
 	"key":     "switch the ZFS data set to another key file with zfs change-key or zfs set keylocation",
 	"export":  "remove %s from /etc/exports or /etc/exports.d, and run exportfs -r",
 	"storage": "remove the storage %s, or remove this node from the storage's node list",
+	"mapping": "remove %s from its directory mapping",
 	"guest":   "remove the path from the configuration of guest %s and from the guest's snapshots",
 	"account": "remove the account %s, or give it another home directory with usermod -d",
 	"unknown": "start or repair pve-cluster.service",

@@ -37,6 +37,8 @@ var node = map[string]string{
 	"guests": `/etc/pve/local/lxc/100.conf:mp0: /srv/media,mp=/mnt/free
 /etc/pve/local/lxc/101.conf:lxc.mount.entry = /srv/raw srv none bind 0 0
 /etc/pve/local/qemu-server/102.conf:scsi1: file=/dev/disk/by-id/ata-G,size=1T
+/etc/pve/mapping/directory.cfg:	map node=pve1,path=/srv/mapped
+/etc/pve/mapping/directory.cfg:	map path=/mnt/free,node=pve2
 `,
 	"keys":    "tank\tnone\ntank/a\tfile:///mnt/stick/a key\ntank/b\tprompt\n",
 	"exports": "/etc/exports:\"/nfs/a b\" *(ro)\n/etc/exports.d/zfs.exports:/mnt/free *(rw)\n",
@@ -103,6 +105,7 @@ func TestWhoUsesAFile(t *testing.T) {
 		"/mnt/between/on/hop":        "storage linked",
 		"/loop/f":                    "",
 		"/home":                      "account ann, account anna",
+		"/srv/mapped":                "mapping /srv/mapped",
 		"/srv/raw":                   "guest 101",
 		"/var/lib/vz/images/1/d.raw": "storage local",
 		"/var/lib/vz/cds/old.iso":    "",

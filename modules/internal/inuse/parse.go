@@ -182,6 +182,17 @@ func (h *Host) addGuests(text string) {
 	}
 }
 
+var mappingLine = lazy.Compile(`(?m)/directory\.cfg:\s*map\s+(.*)`)
+
+// addMappings reads the entries of directory mappings, each behind the name of its file. A VM does not start without its directory.
+func (h *Host) addMappings(text, node string) {
+	for _, m := range mappingLine.FindAllStringSubmatch(text, -1) {
+		if entry := config.ParseProperties(m[1], ""); entry["node"] == node {
+			h.add("mapping", entry["path"], entry["path"], folder, "a directory mapping offers %s to guests")
+		}
+	}
+}
+
 // storageFolders are where a storage keeps each kind of content, unless content-dirs says otherwise.
 var storageFolders = [][2]string{
 	{"images", "images"}, {"rootdir", "private"}, {"backup", "dump"}, {"iso", "template/iso"}, {"vztmpl", "template/cache"},

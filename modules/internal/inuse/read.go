@@ -31,7 +31,7 @@ func grepAll(name, pattern, files string) frame.Read {
 }
 
 func pathReads() []frame.Read {
-	guests := grepAll("guests", `^[^#].*[ =]/`, "/etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf")
+	guests := grepAll("guests", `^[^#].*[ =]/`, "/etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf /etc/pve/mapping/directory.cfg")
 	guests.Pmxcfs = true
 	return []frame.Read{
 		{Name: "mounts", Seconds: readSeconds, Command: "cat /proc/self/mountinfo"},
@@ -100,6 +100,7 @@ func parse(a frame.Answers) (*Host, error) {
 	if text := a.Text("storages"); len(text) > 0 || h.mountOf("/etc/pve").point == "/etc/pve" {
 		node, _, _ := strings.Cut(strings.TrimSpace(string(a.Text("node"))), ".")
 		h.addStorages(text, node)
+		h.addMappings(string(a.Text("guests")), node)
 	}
 	if why := a.Missing("storages", "guests"); why != "" {
 		h.uses = append(h.uses, Use{Kind: "unknown", Name: "unknown", Saw: "a storage or a guest may use the path; pxrun cannot check this because " + why})
