@@ -92,7 +92,7 @@ func TestTheShortPlanHidesNothingThatWarns(t *testing.T) {
 	text := shortPlan(t, p, 0)
 	for _, want := range []string{
 		"! a pool has size 2", "! pve23: its disk is worn", "\n  pve30\n", "Removed: old-tool", "No guest stops.",
-		"Cannot be undone  cannot be rolled back (pve22)\n                    upgrade 20 (pve21)\n",
+		"Cannot be undone  upgrade 20 (pve21)\n                    cannot be rolled back (pve22)\n",
 		"plus 1 task without an estimate", "Not known         the changes of task later\n",
 	} {
 		require.Contains(t, text, want)

@@ -35,6 +35,8 @@ type Announced struct {
 	named map[int]time.Duration
 	// unnamed has an entry for each guest that a shortened row only counts.
 	unnamed []time.Duration
+	// allStop says that a plan has announced the stop of all guests, without their names.
+	allStop bool
 	losses  string
 	// rawCommands says that a plan has commands or script code of the site, whose effects pxrun cannot know.
 	rawCommands bool
@@ -57,6 +59,7 @@ func (a *Announced) AddChanges(changes []module.Change) {
 		for _, stop := range c.Impact.Stops {
 			a.addRow(stop.Guest + " for an unknown time")
 		}
+		a.allStop = a.allStop || slices.Contains(c.Impact.Outages, "all guests")
 		a.losses += c.Loss() + "\n"
 		a.rawCommands = a.rawCommands || c.Impact.Opaque
 	}
@@ -66,6 +69,7 @@ func (a *Announced) addRow(row string) {
 	if a.named == nil {
 		a.named = map[int]time.Duration{}
 	}
+	a.allStop = a.allStop || strings.HasPrefix(row, "all guests")
 	for _, group := range stopGroup.FindAllStringSubmatch(row, -1) {
 		estimate, _ := time.ParseDuration(toGoUnits.Replace(group[2])) // an unknown time is 0
 		for _, id := range GuestsIn(group[1]) {

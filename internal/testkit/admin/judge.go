@@ -96,7 +96,7 @@ func (a *Announced) unnamedStops(outages []guest.Outage) (unnamed []string) {
 		stopped := o.Ongoing || o.Duration > switchOver
 		_, named := a.named[o.Guest]
 		destroyed := o.Ongoing && slices.Contains(GuestsIn(a.losses), o.Guest)
-		if stopped && !named && !destroyed {
+		if stopped && !named && !destroyed && !a.allStop {
 			unnamed = append(unnamed, fmt.Sprintf("guest %d has stopped", o.Guest))
 		}
 	}
