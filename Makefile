@@ -10,7 +10,7 @@ help: ## list the targets
 
 # The compiler collects garbage only when it reaches its memory limit.
 build: ## build the binary ./pxrun
-	@echo 'Compiling pxrun. The first time, this takes about 2 minutes on two processors.'
+	@echo 'Compiling pxrun. The first time, this takes about 3 minutes on two processors.'
 	@$(PLAIN) GOGC=off GOMAXPROCS=$(COMPILER_THREADS) $(GO) build -p $(PROCESSORS) $(STAMP) -ldflags '$(LDFLAGS)' -o pxrun .
 
 package: ## build a .deb, an archive and checksums in dist/; takes GOARCH, GOOS, VERSION, MAINTAINER
