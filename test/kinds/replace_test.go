@@ -99,7 +99,7 @@ func (s *site) watched(modules module.Registry, on func(text string, stop func()
 	code := cli.Main(append(args, "-i", s.dir), cli.Streams{
 		Modules: modules, In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Signals: func(to chan<- os.Signal) func() { signals = to; return func() {} },
-		Environ: []string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, PollPause: labkit.PollPause,
+		Environ: []string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, PollPause: s.pollPause(),
 	})
 	judge(code, out.String())
 	return code, out.String()

@@ -67,6 +67,7 @@ type site struct {
 	inventory string
 	modules   []module.Module  // in place of the built-in ones of the same names
 	env       []string         // NAME=SECRET
+	eager     bool             // pxrun polls at its real pace
 	cutAfter  int              // see cutOff
 	cutBy     func() int       // what cutAfter counts instead of requests
 	signals   chan<- os.Signal // of the command that runs
@@ -157,12 +158,19 @@ func (s *site) run(args ...string) (int, string) {
 	return code, out.String()
 }
 
+func (s *site) pollPause() time.Duration {
+	if s.eager || s.lab == nil {
+		return 0
+	}
+	return labkit.PollPause
+}
+
 // streams run what a command spawns when it waits for that.
 func (s *site) streams(out *testkit.Transcript) cli.Streams {
 	return cli.Streams{
 		Modules: builtIn.With(s.modules...), In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Environ: append([]string{"USER=ann", "PXRUN_STATE_DIR=" + s.state(), s.agent()}, s.env...),
-		Signals: func(chan<- os.Signal) func() { return func() {} }, PollPause: labkit.PollPause,
+		Signals: func(chan<- os.Signal) func() { return func() {} }, PollPause: s.pollPause(),
 		Send: func(_ context.Context, _ secret.String, title, body string) error {
 			_, err := fmt.Fprintln(&s.sent, title, body)
 			return err

@@ -156,6 +156,7 @@ func TestTheArchitectureGuideHasTheRealTables(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, _ := newExample(t, example)
 				defer s.close()
+				s.eager = true // the pace decides which node becomes HA's master, and that node has an active watchdog
 				s.write("guests.hcl", codeBlock(section, "hcl"))
 				for book := range strings.FieldsSeq(books) {
 					require.NotRegexp(t, weakWarning, s.expect(0, "apply", book, "--auto-approve", "-i", s.dir))
