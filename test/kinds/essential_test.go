@@ -62,5 +62,9 @@ func TestScenarioTasksThatInterruptGuests(t *testing.T) {
 		onPve1 := `hosts = ["pve1"]`
 		h.declare(taskOf("drain", "d", onPve1) + service("networking", "restarted") + taskOf("release", "r", onPve1))
 		h.apply(0, "site")
+		h.shellOn("pve1", "qm create 103 --memory 256 && qm start 103")
+		h.declare("rolling \"nodes\" {\nover = [cluster.lab.pve1]\n" + taskOf("drain", "d") +
+			taskOf("service", "s", `name = "networking"`, `state = "restarted"`) + taskOf("release", "r") + "}")
+		h.apply(0, "site")
 	})
 }
