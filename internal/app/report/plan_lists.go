@@ -34,7 +34,7 @@ func ListsOf(p *engine.Plan) PlanLists {
 				l.Repairs = withItem(l.Repairs, PlanItem{Text: c.Text(), Detail: c.Repair}, c.Host)
 			}
 			if loss := c.Loss(); loss != "" {
-				if len(t.Hosts) < len(t.On) { // a step for the whole cluster, on whichever node it is made
+				if c.Final != "" && len(t.Hosts) < len(t.On) { // a step for the whole cluster, on whichever node it is made
 					c.Host = ""
 				}
 				l.Final = withItem(l.Final, PlanItem{Text: withCondition(headline(loss), c.condition)}, c.Host)
