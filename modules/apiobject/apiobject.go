@@ -92,6 +92,9 @@ func (a *args) Validate() error {
 			return schema.At("path", fmt.Errorf("%s %s", a.Path, u.why))
 		}
 	}
+	if _, set := a.Values["delete"]; set {
+		return schema.At("values", errors.New("delete is not a field of the object: list the fields to unset in the argument remove"))
+	}
 	for _, field := range a.Remove {
 		if _, set := a.Values[field]; set {
 			return schema.At("remove", fmt.Errorf("%s is both set and listed for removal", field))

@@ -110,8 +110,8 @@ func noteHA(ctx context.Context, t module.Target, a args, have object.Values, c 
 	after := edited(before, own, have, a.Remove)
 	for _, r := range after.Resources {
 		was, _ := before.Resource(r.SID)
-		if g, there := before.Guest(r.SID); there && r.Stops() && !was.Stops() {
-			if err := refuseStop(ctx, t, guest.Named(g), c); err != nil {
+		if g, there := before.Guest(r.SID); there && r.State != was.State && r.State != "ignored" {
+			if err := refuseState(ctx, t, guest.Named(g), r.Stops() && !was.Stops(), c); err != nil {
 				return err
 			}
 		}
@@ -120,13 +120,19 @@ func noteHA(ctx context.Context, t module.Target, a args, have object.Values, c 
 	return edit.Foresee(ctx, t, c)
 }
 
-// refuseStop refuses to have the HA manager stop a guest that runs.
-func refuseStop(ctx context.Context, t module.Target, g guest.Guest, c *module.Change) error {
+// refuseState refuses to have the HA manager stop a guest that runs, or take a guest from a node that is down.
+func refuseState(ctx context.Context, t module.Target, g guest.Guest, stops bool, c *module.Change) error {
 	site, err := moves.Again(ctx, t, c.Host, g.Node)
 	if err != nil {
 		return err
 	}
-	if running, known := site.Runs(g); !site.Online(g.Node) || known && !running {
+	if !site.Online(g.Node) {
+		return &module.Refusal{
+			Gate: c.Summary, Saw: "the guest's node is down, so HA may recover the guest from an old replica", Want: "no loss of data",
+			Fix: "use an ha_resource task, which checks the guest's replicas",
+		}
+	}
+	if running, known := site.Runs(g); !stops || known && !running {
 		return nil
 	}
 	return &module.Refusal{

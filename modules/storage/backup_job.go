@@ -181,22 +181,16 @@ var backupJobs = reconcile.NewPlanner(reconcile.Kind[backupJobArgs]{
 })
 
 func reviewBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs, changes []module.Change) ([]module.Change, error) {
-	if len(changes) == 0 || a.Ensure == "absent" {
-		return changes, nil
+	if len(changes) == 0 {
+		return nil, nil
 	}
-	job := "backup job " + cmp.Or(a.ID, s.Target.Task())
-	if yes, err := held.Back(ctx, s.Target, job, held.BackupJob(a.Storage, a.Guests)...); yes || err != nil {
-		return nil, err
+	if a.Ensure != "absent" {
+		job := "backup job " + cmp.Or(a.ID, s.Target.Task())
+		if yes, err := held.Back(ctx, s.Target, job, held.BackupJob(a.Storage, a.Guests)...); yes || err != nil {
+			return nil, err
+		}
 	}
-	// A plan cannot list the backups on a storage that it adds itself, and must still be applicable.
-	if approved := module.SituationOf(s.Target).Approved; len(approved) > 0 && approved[0].Action == module.Create && approved[0].Final == "" {
-		return changes, nil
-	}
-	w, err := recentWorld(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	return changes, w.declarePruning(ctx, s.Target, a.Storage, &changes[0])
+	return changes, CheckChange(ctx, s.Target, nil, &changes[0])
 }
 
 // repeatedKeys is the value of a listed job that names the options which its section has more than once.

@@ -13,8 +13,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
 
-// CheckChange gives the checks of storage and backup_job to another module's change of a storage, a backup job or the
-// members of a pool. allowed is the task's argument allow_in_use.
+// CheckChange checks what any module's change of a storage, a backup job or the members of a pool does to guests
+// and their backups. allowed is the task's argument allow_in_use.
 func CheckChange(ctx context.Context, t module.Target, allowed []string, c *module.Change) error {
 	s, err := reconcile.Open(ctx, t, c.Summary)
 	if err != nil {
@@ -41,7 +41,8 @@ func CheckChange(ctx context.Context, t module.Target, allowed []string, c *modu
 		c.Impact.Off = "the backups of guest " + strings.Join(unprotected, ", ")
 	}
 	// A plan cannot list the backups on a storage that it adds itself, and must still be applicable.
-	if module.Performing(t) && !slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool { return c.Final != "" }) {
+	approved := module.SituationOf(t).Approved
+	if module.Performing(t) && len(approved) > 0 && approved[0].Final == "" {
 		return nil
 	}
 	for _, entry := range w.Storages {

@@ -8,6 +8,8 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -36,25 +38,33 @@ func (w *world) declarePruning(ctx context.Context, t module.Target, id string, 
 		}
 		fallbacks = lists.AppendNew(fallbacks, string(r.Stdout))
 	}
-	for _, fallback := range fallbacks {
-		for _, g := range w.Guests {
-			if storage.ShortensRetention(w.Site, then, id, g, fallback) {
-				guests = lists.AppendNew(guests, g.ID)
-			}
+	for _, g := range w.Guests {
+		shortens := func(fallback string) bool { return storage.ShortensRetention(w.Site, then, id, g, fallback) }
+		if slices.ContainsFunc(fallbacks, shortens) && hasBackups(ctx, t, s, g) {
+			guests = append(guests, g.ID)
 		}
-	}
-	if len(guests) == 0 {
-		return nil
-	}
-	if found, err := w.readAges(ctx, t, backupJobArgs{Storage: id}, s); err == nil {
-		guests = slices.DeleteFunc(guests, func(guest string) bool {
-			number, _ := strconv.Atoi(guest)
-			return found.newest[number].Volume == ""
-		})
 	}
 	if len(guests) > 0 {
 		c.Risk = module.RiskDestructive
 		c.Final = "a shorter retention deletes older backups on storage " + id + " at the next backup of guest " + humanize.Few(guests, 10)
 	}
 	return nil
+}
+
+// hasBackups asks the guest's own node, because each node has its own backups on a local storage.
+func hasBackups(ctx context.Context, t module.Target, s config.Section, g pve.Guest) bool {
+	if len(storage.NodesOf(s, []string{g.Node})) == 0 {
+		return false
+	}
+	newest, _ := module.Remember(t, "backups "+s.ID+" "+g.Node, module.UntilWrite, func() (map[int]storage.Backup, error) {
+		all, err := members.Read(ctx, t, g.Node, func(ctx context.Context, node string, conn transport.Conn) ([]storage.Backup, error) {
+			return storage.ReadBackups(ctx, conn, node, s.ID)
+		})
+		if err != nil {
+			return nil, nil //nolint:nilerr,nilnil // the failure is remembered, so that a hung storage is asked once
+		}
+		return storage.Newest(all), nil
+	})
+	id, _ := strconv.Atoi(g.ID) // digits
+	return newest == nil || newest[id].Volume != ""
 }

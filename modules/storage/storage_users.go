@@ -39,7 +39,7 @@ func (w *world) checkUsers(ctx context.Context, t module.Target, a storageArgs, 
 	return module.Refusals{permit.With(&module.Refusal{
 		Gate: gateOf(a.ID), Saw: "the change of " + optionsOf(diffs, nil) + " takes the storage from " + strings.Join(users, ", "),
 		Want: "a storage that its guests, their HA nodes and replicas, and its backup jobs can use as before",
-		Fix:  "keep the setting, or first move the disks, eject the images and change the jobs and HA rules that need the storage",
+		Fix:  "keep the setting, or first move the disks and delete their unused originals, eject the images and change the jobs and HA rules that need the storage",
 	}, permit.List("allow_in_use", slices.Concat(a.AllowInUse, users)...))}
 }
 

@@ -241,10 +241,43 @@ func TestScenarioAnEditNamesTheGuestsThatLoseTheirBackupJob(t *testing.T) {
 			`pool id = "plain"; guests = [110]; take_from = ["prod"]`,
 			`vm id = 110; pool = "plain"`,
 			apiEdit + `"/cluster/backup/nightly"` + absent,
+			nightlyJob + `guests = [112]`,
 		} {
 			c.declareEdit(edit, "")
 			assert.Regexp(t, `Turned off +the backups of guest 110`, c.expect(0, "plan", "site", "-i", c.dir), edit)
 		}
+	})
+}
+
+func TestScenarioARetentionIsJudgedByTheBackupsThatItWouldPrune(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		plan := func(edit string) string {
+			c.declareEdit(edit, "")
+			return c.expect(0, "plan", "site", "-i", c.dir)
+		}
+		const local = `storage id = "local"; prune_backups = "keep-last=1"`
+		require.NoError(t, c.lab.AddGuest(t.Context(), "pve2", guest.Spec{ID: 120}))
+		assert.False(t, namesLoss(plan(local)))
+		require.NoError(t, c.lab.Storage().PutBackup("pve2", "/var/lib/vz", storage.Backup{Kind: "vm", ID: 120, Time: c.lab.TimeOfDay()}))
+		assert.Contains(t, strings.Join(strings.Fields(plan(local)), " "), "next backup of guest 120")
+
+		// Without its job, a guest gets the storage's retention.
+		assert.False(t, namesLoss(plan(`backup_job id = "nightly"`+absent)))
+		c.shell("pvesh set /cluster/backup/nightly --prune-backups keep-daily=30")
+		assert.True(t, namesLoss(plan(`backup_job id = "nightly"`+absent)))
+	})
+}
+
+func TestScenarioTheAPIIsNoWayAroundAGuard(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		c.declareEdit(dbConfig+`values = { delete = "unused0" }`, "")
+		c.expect(engine.ExitInvalid, "plan", "site", "-i", c.dir)
+
+		c.shell("qm migrate 111 pve2 --online --with-local-disks; ha-manager add vm:111 --state ignored")
+		c.lab.Machine("pve2").PowerOff()
+		<-time.After(time.Minute)
+		c.declareEdit(apiEdit+`"/cluster/ha/resources/vm:111"; values = { state = "started" }`, "")
+		assert.Contains(t, c.expect(engine.ExitRefused, "plan", "site", "-i", c.dir, "--accept", "offline:pve2"), "ha_resource")
 	})
 }
 

@@ -13,28 +13,26 @@ import (
 // fallback is the retention in vzdump.conf. A job's own retention replaces that of its storage, which replaces the
 // fallback. Each job prunes all backups of its guests, whoever made them (pve-manager 9.2, VZDump.pm).
 func ShortensRetention(now, then *Site, id string, g pve.Guest, fallback string) bool {
-	before, manualBefore := now.retentions(id, g, fallback)
-	after, manualAfter := then.retentions(id, g, fallback)
-	if len(before) == 0 { // only backups by hand have pruned so far
-		before = append(before, manualBefore)
-		after = append(after, manualAfter)
-	}
-	return slices.ContainsFunc(after, func(rule string) bool {
+	before := now.retentions(id, g, fallback)
+	return slices.ContainsFunc(then.retentions(id, g, fallback), func(rule string) bool {
 		return !slices.ContainsFunc(before, func(old string) bool { return !keepsLess(rule, old) })
 	})
 }
 
-// retentions returns the retention of each job that backs a guest up to a storage, and that of a backup by hand.
-func (s *Site) retentions(id string, g pve.Guest, fallback string) (jobs []string, manual string) {
+// retentions returns the retention of each job that backs a guest up to a storage. Without a job, only backups by hand prune.
+func (s *Site) retentions(id string, g pve.Guest, fallback string) (jobs []string) {
 	entry, _ := s.Storage(id)
-	manual = cmp.Or(ownRetention(entry), fallback, "keep-all=1")
+	manual := cmp.Or(ownRetention(entry), fallback, "keep-all=1")
 	for _, job := range s.Backups {
 		prunes := job.Values["storage"] == id && job.Values["enabled"] != "0" && job.Values["remove"] != "0"
 		if prunes && len(Covered(job, []pve.Guest{g}, s.Pools)) > 0 {
 			jobs = append(jobs, cmp.Or(ownRetention(job), manual))
 		}
 	}
-	return jobs, manual
+	if jobs == nil {
+		return []string{manual}
+	}
+	return jobs
 }
 
 // ownRetention is the retention of a storage or a job. Proxmox VE 8 still reads maxfiles.
