@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// verdict collects the errors with which the judge would fail a test.
-type verdict struct {
+// judgement collects the errors with which the judge would fail a test.
+type judgement struct {
 	testing.TB
 	errors string
 }
 
-func (v *verdict) Errorf(format string, args ...any) { v.errors += fmt.Sprintf(format, args...) }
+func (v *judgement) Errorf(format string, args ...any) { v.errors += fmt.Sprintf(format, args...) }
 
 func TestScenarioTheLabJudgesAPlan(t *testing.T) {
 	const (
@@ -40,7 +40,7 @@ func TestScenarioTheLabJudgesAPlan(t *testing.T) {
 			{"ssh pve2 mv /etc/pve/nodes/pve1/qemu-server/111.conf /etc/pve/nodes/pve2/qemu-server/111.conf", "newest data", loses + "vm 111 loses data"},
 			{"systemctl stop ceph-osd@0; sleep 30; ceph osd purge 0 --yes-i-really-mean-it --force", "OSD osd.0", loses + "the destruction of osd.0"},
 		} {
-			v := &verdict{TB: t}
+			v := &judgement{TB: t}
 			judge := admin.Watch(v, []string{"apply"}, c.lab)
 			c.shell(row.script)
 			judge(engine.ExitDone, total+row.plan)
@@ -53,7 +53,7 @@ func TestScenarioTheLabJudgesAPlan(t *testing.T) {
 			assert.Equal(t, row.seen == "", finding == "", row.script)
 		}
 
-		v := &verdict{TB: t}
+		v := &judgement{TB: t}
 		judge := admin.Watch(v, []string{"apply"}, c.lab)
 		_, err := c.lab.AddFault(lab.Fault{Kind: "power-off", Target: "pve1"})
 		require.NoError(t, err)
