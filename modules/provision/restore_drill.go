@@ -133,11 +133,14 @@ func (d *drill) change() module.Change {
 		undoes = append(undoes, old.changeID())
 		stale = append(stale, fmt.Sprintf("%d on %s", old.id, old.node))
 	}
+	var impact module.Impact
 	if len(stale) > 0 {
-		after["first_removes"] = "what interrupted drills have left: " + strings.Join(stale, ", ")
+		leftovers := "what interrupted drills have left: " + strings.Join(stale, ", ")
+		after["first_removes"] = leftovers
+		impact.Permanent = "the removal of " + leftovers
 	}
 	c := module.Change{
-		ID: d.copy.changeID(), Host: d.copy.node, Action: module.Run, Imperative: true, After: after,
+		ID: d.copy.changeID(), Host: d.copy.node, Action: module.Run, Imperative: true, After: after, Impact: impact,
 		Summary: fmt.Sprintf("restore guest %d as %s on %s without network, check the copy, and remove it", d.Guest, name, d.copy.node),
 		Facts:   []any{name, d.Limit}, Undoes: slices.Compact(undoes),
 		Undo: &module.Undo{
