@@ -80,8 +80,9 @@ func (a *Announced) Unnamed(before Baseline) []string {
 	if !before.judged || a.rawCommands || before.lab.FaultsAdded() != before.faults {
 		return nil
 	}
-	outages := before.lab.Guests().Outages()[before.outages:]
-	unnamed := a.unnamedStops(outages)
+	existed := func(o guest.Outage) bool { return before.nodes[o.Guest] != "" } // a restore drill stops its own copy
+	outages := lists.Filter(before.lab.Guests().Outages()[before.outages:], existed)
+	unnamed := a.unnamedStops(outages, nodesOfGuests(before.lab))
 	for _, h := range before.Lost() {
 		if !a.namesLoss(h) {
 			unnamed = append(unnamed, fmt.Sprintf("%s %s of guest %d is gone", h.Kind, h.Name, h.Guest))
@@ -91,11 +92,11 @@ func (a *Announced) Unnamed(before Baseline) []string {
 	return slices.Compact(unnamed)
 }
 
-func (a *Announced) unnamedStops(outages []guest.Outage) (unnamed []string) {
+func (a *Announced) unnamedStops(outages []guest.Outage, nodesNow map[int]string) (unnamed []string) {
 	for _, o := range outages {
 		stopped := o.Ongoing || o.Duration > switchOver
 		_, named := a.named[o.Guest]
-		destroyed := o.Ongoing && slices.Contains(GuestsIn(a.losses), o.Guest)
+		destroyed := nodesNow[o.Guest] == "" && a.lossesMention(strconv.Itoa(o.Guest))
 		if stopped && !named && !destroyed && !a.allStop {
 			unnamed = append(unnamed, fmt.Sprintf("guest %d has stopped", o.Guest))
 		}
@@ -116,9 +117,11 @@ func (a *Announced) namesLoss(h storage.Holding) bool {
 	if h.Guest != 0 {
 		words = append(words, strconv.Itoa(h.Guest))
 	}
-	return slices.ContainsFunc(words, func(word string) bool {
-		return regexp.MustCompile(`\b` + regexp.QuoteMeta(word) + `\b`).MatchString(a.losses)
-	})
+	return slices.ContainsFunc(words, a.lossesMention)
+}
+
+func (a *Announced) lossesMention(word string) bool {
+	return regexp.MustCompile(`\b` + regexp.QuoteMeta(word) + `\b`).MatchString(a.losses)
 }
 
 // Lost lists the data of the baseline that is gone. A volume that has migrated with its guest may have a new name.
