@@ -266,13 +266,13 @@ func (f filling) inMaintenance() bool {
 	return slices.Contains(f.w.HA.Manager.Maintenance, f.node) || pendingMaintenance(f.w.HA, f.node) || f.w.HA.Manager.Nodes[f.node] == "maintenance"
 }
 
-// restartsOf lists the returning guests that stop for their migration. A planned drain already lists them, with estimates.
+// restartsOf lists the returning guests that stop for their migration. A planned drain already lists those that run, with estimates.
 func (f filling) restartsOf(returning ...guest.Guest) (stops []module.Stop) {
-	if f.drainPlanned {
-		return nil
-	}
 	for _, g := range returning {
-		if runs, _ := f.w.Runs(g); runs && g.Kind == guest.CT {
+		runs, _ := f.w.Runs(g)
+		startsFirst := !runs && !g.ByHA()
+		unlisted := startsFirst || runs && !f.drainPlanned
+		if unlisted && g.Kind == guest.CT {
 			stops = append(stops, module.Stop{Guest: g.String()})
 		}
 	}
