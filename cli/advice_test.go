@@ -51,11 +51,14 @@ const ofWithheld = "guest_tags pools forget backups restore_before unasked_clust
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
 var neverShown = map[string]string{
-	"vm":          "unprivileged " + ofMigrations,
-	"container":   "cloud_init boot_order " + ofMigrations,
+	"vm":          "unprivileged allow_in_use " + ofMigrations,
+	"container":   "cloud_init boot_order allow_in_use " + ofMigrations,
 	"api_object":  "restart overcommit " + ofMigrations,
 	"ha_resource": "restart overcommit " + ofMigrations,
 	"ha_rule":     "restart overcommit force shutdown_timeout " + ofMigrations,
+	// Like vm and container, they use storage.CheckChange only for changes of backups.
+	"pool":       "allow_in_use",
+	"backup_job": "allow_in_use",
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks allow", // allow as for power_off
 	"release": "restart target_storage with_local_disks ignore_options overcommit",

@@ -247,6 +247,7 @@ func returnBeside(t *testing.T, script, complaint string) (*labkit.Target, error
 		tgt.Must(host, script)
 		return p.Fail(255, "%s", complaint), true
 	})
+	tgt.Disturbed = true
 	return tgt, tgt.Apply(changes)
 }
 

@@ -380,7 +380,7 @@ func TestWhatCouldNotBeResumedAfterTheBootIsRefusedInThePlan(t *testing.T) {
 			require.Empty(t, m.takeUnits())
 		}
 		refused("--var token is sensitive", "--var", "token=abcdefgh")
-		m.edit(`command = .*pager"\]`, func(string) string { return `env = "PAGER_URL"` })
+		m.edit(`file = .*pager\.secret"`, func(string) string { return `env = "PAGER_URL"` })
 		refused("PAGER_URL is not set")
 		m.must("plan", "rolling_upgrade", "--arg", "reboot=never")
 		m.must("plan", "rolling_upgrade", "--limit", "pve2,pve3")

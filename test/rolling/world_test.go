@@ -8,10 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,6 +48,8 @@ type world struct {
 	folder string
 	watch  *watch
 	states int // state folders made
+	// stopsByHand counts the scripts with which the test itself has stopped a guest.
+	stopsByHand atomic.Int64
 }
 
 func newWorld(t *testing.T, s shape, seed uint64) *world {
@@ -76,8 +80,13 @@ func (w *world) files(host string) (*vfs.View, context.CancelFunc) {
 	return view, enough
 }
 
+var stopsGuest = regexp.MustCompile(`\b(qm|pct) (shutdown|stop|reboot)\b`)
+
 // on runs a script on a host as somebody who sits there does.
 func (w *world) on(host, script string) (string, int) {
+	if stopsGuest.MatchString(script) {
+		w.stopsByHand.Add(1)
+	}
 	var both bytes.Buffer
 	within, done := context.WithTimeout(w.t.Context(), 5*time.Minute)
 	defer done()
@@ -130,12 +139,15 @@ func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
 	flags := slices.Index(append(slices.Clone(args), "--"), "--")
 	judge := admin.Watch(c.w.t, args, c.w.lab)
+	stopsByHand := c.w.stopsByHand.Load()
 	code := cli.Main(slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
 		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
 		Modules: builtIn, Send: c.send, Signals: c.Listen, PollPause: c.w.shape.pollPause(),
 	})
 	c.Processes.Wait()
-	judge(code, both.String())
+	if c.w.stopsByHand.Load() == stopsByHand {
+		judge(code, both.String())
+	}
 	return code, both.String()
 }
 

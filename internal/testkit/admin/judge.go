@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -114,6 +115,9 @@ func (a *Announced) namesLoss(h storage.Holding) bool {
 	name, _, _ := strings.Cut(h.Name, " ")
 	owner, _, _ := strings.Cut(strings.Replace(name, "@", ":", 1), ":") // a storage or a data set
 	words := []string{h.Kind, h.Kind + "s", name, owner}
+	for parent := path.Dir(owner); strings.Contains(parent, "/"); parent = path.Dir(parent) {
+		words = append(words, parent)
+	}
 	if h.Guest != 0 {
 		words = append(words, strconv.Itoa(h.Guest))
 	}
@@ -136,7 +140,8 @@ func (b Baseline) Lost() (lost []storage.Holding) {
 		switchedOver := slices.ContainsFunc(outages, func(o guest.Outage) bool { return o.Guest == h.Guest && o.Node != nodes[h.Guest] })
 		migrated := switchedOver || nodes[h.Guest] != b.nodes[h.Guest]
 		renamed := h.Kind == "volume" && migrated && countVolumes(now, h.Guest) >= countVolumes(b.holdings, h.Guest)
-		if now[h] < copies && !renamed {
+		generated := strings.Contains(h.Name, "-cloudinit") // from the guest's config, at each start
+		if now[h] < copies && !renamed && !generated {
 			lost = append(lost, h)
 		}
 	}

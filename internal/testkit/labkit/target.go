@@ -30,6 +30,8 @@ import (
 type Target struct {
 	*testkit.Target
 	Lab *lab.Lab
+	// Disturbed exempts Apply from the lab's judgement. It is for a test that stops guests itself while changes are made.
+	Disturbed bool
 }
 
 // Password is root's on every node.
@@ -191,7 +193,10 @@ func (t *Target) Plan(m module.Module, src string) ([]module.Change, error) {
 // Apply makes changes one after the other. The test fails if they stop a guest or lose data that they have not named.
 func (t *Target) Apply(changes []module.Change) error {
 	t.TB.Helper()
-	before := admin.Observe(t.Lab)
+	var before admin.Baseline
+	if !t.Disturbed {
+		before = admin.Observe(t.Lab)
+	}
 	defer func() {
 		t.TB.Helper()
 		var announced admin.Announced

@@ -198,7 +198,7 @@ func TestScenarioPushesThatMustNotBeApplied(t *testing.T) {
 		},
 		"broken, then destructive, then empty": func(t *testing.T, w *world) {
 			w.push(w.commit("path ="), Failed, "does not load")
-			d := w.push(w.commit("path = \"/etc/debian_version\"\nstate = \"absent\""), Held, "destructive")
+			d := w.push(w.commit("path = \"/etc/debian_version\"\nstate = \"absent\""), Held, "cannot be undone")
 			assert.Equal(t, fleet.PlanReady, must(w.Fleet.Plan(d.Plan)).State)
 			d = w.push(w.commit("path = \"/etc/greeting\"\nstate = \"absent\""), Unchanged, "")
 			assert.Equal(t, "duplicate", w.send(d.Commit))
