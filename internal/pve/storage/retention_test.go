@@ -54,7 +54,9 @@ func TestShortensRetention(t *testing.T) {
 		"a job of other guests":     {now: retaining(all), then: retaining(all, keep("keep-last=3", "exclude", "100"))},
 		"a moved job":               {now: retaining(all, keep("keep-last=3", "storage", "old")), then: retaining(all, short), shorter: true},
 		"an enabled job":            {now: retaining(all, keep("keep-last=3", "enabled", "0")), then: retaining(all, short), shorter: true},
-		"a disabled job":            {now: retaining(short, long), then: retaining(short, keep("keep-last=30", "enabled", "0"))},
+		"a disabled job":            {now: retaining(short, long), then: retaining(short, keep("keep-last=30", "enabled", "0")), shorter: true},
+		"a removed job":             {now: retaining(short, long), then: retaining(short), shorter: true},
+		"a removed job, keep-all":   {now: retaining(all, short), then: retaining(all)},
 		"a job that never removes":  {now: retaining(all), then: retaining(all, keep("keep-last=3", "remove", "0"))},
 	} {
 		require.Equal(t, c.shorter, ShortensRetention(c.now, c.then, "nas", pve.Guest{ID: "100"}, c.fallback), name)
