@@ -67,6 +67,7 @@ type site struct {
 	inventory string
 	modules   []module.Module  // in place of the built-in ones of the same names
 	env       []string         // NAME=SECRET
+	disturbed bool             // another run changes the cluster meanwhile, so the lab cannot judge the plans
 	eager     bool             // pxrun polls at its real pace
 	cutAfter  int              // see cutOff
 	cutBy     func() int       // what cutAfter counts instead of requests
@@ -153,7 +154,9 @@ func (s *site) run(args ...string) (int, string) {
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
 	judge := admin.Watch(s.t, args, s.lab)
 	code := cli.Main(args, streams)
-	judge(code, out.String())
+	if !s.disturbed {
+		judge(code, out.String())
+	}
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }
