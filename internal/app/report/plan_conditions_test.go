@@ -145,6 +145,15 @@ func TestWhatStopsIsShortOnManyHosts(t *testing.T) {
 	require.Contains(t, whole.String(), "mon@pve100.service on pve100, restarted\n")
 }
 
+func TestALossOfDataIsNotAnInterruption(t *testing.T) {
+	for action, interrupts := range map[module.Action]bool{module.Create: false, module.Update: false, module.Run: true} {
+		c := module.Change{Action: action, Summary: "change nas", Risk: module.RiskDestructive, Final: "older backups"}
+		out := shortPlan(t, sitePlan(taskOf("storage", "nas", onHost("pve1", "", c))), 100)
+		require.Regexp(t, "Cannot be undone +older backups", out)
+		require.Equal(t, interrupts, strings.Contains(out, "may be interrupted"), out)
+	}
+}
+
 func TestAConditionCannotControlTheTerminalOrLeaveItsCodeBlock(t *testing.T) {
 	const condition = "if x == \"\x1b[2J\n```\n@all\""
 	plan := sitePlan(taskOf("service", "cron", onHost("pve1", condition, restartOf("cron.service")), onHost("pve2", condition)))

@@ -188,7 +188,8 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		if c.Impact.Opaque {
 			o.opaque = lists.AppendNew(o.opaque, name)
 		}
-		removal := c.Risk == module.RiskDestructive && c.Action == module.Delete // "Cannot be undone" has it
+		losesData := c.Action == module.Delete || c.Final != "" && c.Action != module.Run // a Run may also cut a node's power
+		removal := c.Risk == module.RiskDestructive && losesData                          // "Cannot be undone" has it
 		risky := c.Risk != module.RiskNone && !removal
 		named := len(c.Impact.Stops) > 0 || c.Impact.Unit != "" // guests and units have lines of their own
 		if (risky && !named) || c.Action == module.Reboot {
