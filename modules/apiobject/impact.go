@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	hamodules "github.com/pxrun/pxrun/modules/ha"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -37,7 +38,13 @@ const haTimeout = 5 * time.Minute
 func noteImpact(ctx context.Context, s *reconcile.Session, a args, c *module.Change) error {
 	fields, _ := forecast.Carried[forecast.Fields](*c)
 	switch parent := path.Dir(a.Path); {
-	case parent == "/storage" && c.Action != module.Create:
+	case parent == "/storage" && c.Action == module.Create:
+		added := *c // a copy, so that later tasks do not rely on options that the plan has not validated
+		added.Intent = forecast.Storage{ID: path.Base(a.Path), Options: fields}
+		err := storage.CheckChange(ctx, s.Target, nil, &added)
+		c.Impact = added.Impact
+		return err
+	case parent == "/storage":
 		forecast.Add(c, forecast.Storage{ID: path.Base(a.Path), Options: fields})
 		return storage.CheckChange(ctx, s.Target, a.AllowInUse, c)
 	case parent == "/cluster/backup":
@@ -117,6 +124,9 @@ func noteHA(ctx context.Context, t module.Target, a args, have object.Values, c 
 		}
 	}
 	edit := moves.Edit{Before: before, After: after, Nodes: before.KnownNodes(t.Cluster().Nodes), Timeout: haTimeout}
+	if err := hamodules.CheckRecovery(ctx, t, edit, c); err != nil {
+		return err
+	}
 	return edit.Foresee(ctx, t, c)
 }
 

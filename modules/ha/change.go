@@ -65,7 +65,6 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	if refusal := w.checkServices(t, steps, c.Impact.Migrations); refusal != nil {
 		return nil, module.Refusals{refusal}
 	}
-	const keepData = `bring the guest's node back online first. Until then, an ha_resource task with state = "ignored" keeps the guest on that node`
 	if err := w.declareLosses(ctx, t, c, w.recoveredByEdit, keepData); err != nil {
 		return nil, err
 	}

@@ -39,6 +39,18 @@ func (w *world) recoveredByEdit(g ha.Guest) bool {
 	return after != "" && after != w.recoveredAs(w.before, g)
 }
 
+const keepData = `bring the guest's node back online first. Until then, an ha_resource task with state = "ignored" keeps the guest on that node`
+
+// CheckRecovery refuses another module's edit of HA that recovers a guest from its replica, unless the loss is accepted.
+func CheckRecovery(ctx context.Context, t module.Target, e moves.Edit, c *module.Change) error {
+	site, err := moves.Read(ctx, t, c.Host)
+	if err != nil {
+		return err
+	}
+	w := &world{before: e.Before, State: e.After, nodes: e.Nodes, online: lists.Filter(e.Nodes, site.Online), actor: c.Host}
+	return w.declareLosses(ctx, t, c, w.recoveredByEdit, keepData)
+}
+
 // mayRunOn lists the guests of a node that are not known to be stopped.
 func (w *world) mayRunOn(node string) []ha.Guest {
 	return lists.Filter(w.Guests, func(g ha.Guest) bool { return g.Node == node && g.Running != "stopped" && !g.Template })

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -45,8 +46,12 @@ func CheckChange(ctx context.Context, t module.Target, allowed []string, c *modu
 	if module.Performing(t) && len(approved) > 0 && approved[0].Final == "" {
 		return nil
 	}
-	for _, entry := range w.Storages {
-		if err := w.declarePruning(ctx, t, entry.ID, c); err != nil {
+	affected := []string{edit.ID}
+	for _, job := range slices.Concat(w.Backups, then.Backups) {
+		affected = lists.AppendNew(affected, job.Values["storage"])
+	}
+	for _, id := range affected {
+		if err := w.declarePruning(ctx, t, id, c); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
+const prune, keepAll = "prune-backups", "keep-all=1"
+
 // defaultRetention prints the retention in a node's vzdump.conf, if there is one.
 var defaultRetention = transport.Command{
 	Script:  `sed -nE 's/^maxfiles: */prune-backups: keep-last=/; s/^prune-backups: *//p' /etc/vzdump.conf | tr '\n' ,`,
@@ -23,13 +25,20 @@ var defaultRetention = transport.Command{
 }
 
 // declarePruning marks a change of a storage or a backup job as final if it shortens the retention of backups that exist
-// on a storage. Backups that cannot be listed count as existing.
+// on a storage. Backups that cannot be listed count as existing, also those on a storage that is not added yet.
 func (w *world) declarePruning(ctx context.Context, t module.Target, id string, c *module.Change) error {
 	s, there := w.Storage(id)
-	if !there || storage.Rejects(s, "backup") || module.SituationOf(t).Comparing {
+	now := w.Site
+	then := withSettings(*now, forecast.Own(0, *c))
+	if added, _ := forecast.Carried[forecast.Storage](*c); !there && added.ID == id {
+		s = config.Section{ID: id, Type: added.Options["type"], Values: added.Options}
+		then.Storages = append(slices.Clip(then.Storages), s)
+		// Until now, this cluster has pruned nothing there.
+		now = &storage.Site{Storages: []config.Section{{ID: id, Values: map[string]string{prune: keepAll}}}}
+	}
+	if id == "" || storage.Rejects(s, "backup") || module.SituationOf(t).Comparing {
 		return nil
 	}
-	then := withSettings(*w.Site, forecast.Own(0, *c))
 	var fallbacks, guests []string
 	for _, node := range w.Actors { // a guest may be on any node when its job runs
 		r, err := members.Try(ctx, t, node, defaultRetention)
@@ -38,9 +47,19 @@ func (w *world) declarePruning(ctx context.Context, t module.Target, id string, 
 		}
 		fallbacks = lists.AppendNew(fallbacks, string(r.Stdout))
 	}
+	shortens := func(g pve.Guest) bool {
+		return slices.ContainsFunc(fallbacks, func(fallback string) bool { return storage.ShortensRetention(now, then, id, g, fallback) })
+	}
+	if !there {
+		// After a rebuild, the guests come later. Guest 0 stands for them.
+		if shortens(pve.Guest{ID: "0"}) || slices.ContainsFunc(w.Guests, shortens) {
+			// The run must match the plan's Final and Risk, but it can list the backups, and may find none.
+			c.Impact.Permanent = "the loss of any existing backups on storage " + id + " beyond the retention"
+		}
+		return nil
+	}
 	for _, g := range w.Guests {
-		shortens := func(fallback string) bool { return storage.ShortensRetention(w.Site, then, id, g, fallback) }
-		if slices.ContainsFunc(fallbacks, shortens) && hasBackups(ctx, t, s, g) {
+		if shortens(g) && hasBackups(ctx, t, s, g) {
 			guests = append(guests, g.ID)
 		}
 	}

@@ -125,7 +125,6 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 	}
 	w.forecast = cmp.Or(w.Coming, awaited(forecast.Of(t), a))
 	actor := w.Actor(a.Nodes)
-	const prune, keepAll = "prune-backups", "keep-all=1"
 	prunes := cmp.Or(a.wanted()[prune], keepAll) != keepAll || slices.Contains(a.Remove, prune)
 	if have.Values[prune] == keepAll && prunes {
 		if yes, err := held.Back(ctx, t, "the pruning of storage "+a.ID, held.Backups(a.ID)); err != nil {
@@ -153,7 +152,8 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 		params := precheck.Params(a.wanted(), nil)
 		params["storage"], params["type"] = []string{a.ID}, []string{a.Type}
 		precheck.Ask(t, precheck.Post(actor, gateOf(a.ID), "/storage", params))
-		return w.planCreation(a, actor), nil
+		changes = w.planCreation(a, actor)
+		return changes, w.declarePruning(ctx, t, a.ID, &changes[0])
 	}
 	if _, diffs := cutAddress(have.Type, diffs); len(diffs) > 0 {
 		write := precheck.Put(actor, gateOf(a.ID), api.Join("/storage", a.ID), precheck.Params(split(diffs)))

@@ -115,6 +115,43 @@ func TestAShorterRetentionIsFinal(t *testing.T) {
 	})
 }
 
+func TestARetentionOnANewStorageIsAPossibleLoss(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target, m := labTarget(t, 2), storageModule()
+		namesLoss := func(m module.Module, src string) bool {
+			changes, err := target.Plan(m, src)
+			require.NoError(t, err)
+			return changes[0].Loss() != ""
+		}
+		const backups = nas + "content = [\"backup\"]\n"
+		const job = "id = \"nightly\"\nschedule = \"02:30\"\nstorage = \"nas\"\n"
+		const short, all = `prune_backups = "keep-last=3"`, `prune_backups = "keep-all=1"`
+		require.True(t, namesLoss(m, backups+short))
+		require.False(t, namesLoss(m, backups))
+		require.False(t, namesLoss(m, nas+"content = [\"iso\"]\n"+short))
+
+		added, err := target.Plan(m, backups)
+		require.NoError(t, err)
+		target.Earlier = []module.Planned{traits.Planned("storage", forecast.Storages, added[0])}
+		require.True(t, namesLoss(backupJob(), job+"guests = [101]\n"+short))
+		require.True(t, namesLoss(backupJob(), job+"all = true\nexclude = [100, 101]\n"+short), "guests may be restored later")
+		require.False(t, namesLoss(backupJob(), job+"all = true\n"))
+		require.False(t, namesLoss(backupJob(), job+"all = true\n"+all))
+		target.Earlier = nil
+
+		target.Converge(m, backups)
+		target.Converge(backupJob(), job+"guests = [101]\n"+short)
+		target.Must("pve1", "pvesm remove nas")
+		require.True(t, namesLoss(m, backups), "a job is waiting for the storage")
+
+		target.Must("pve1", "pvesh delete /cluster/backup/nightly")
+		target.Must("pve2", "echo 'prune-backups: keep-last=1' >>/etc/vzdump.conf")
+		require.True(t, namesLoss(m, backups))
+		require.False(t, namesLoss(m, backups+all))
+	})
+}
+
 func TestANewLoginNeedsTheBackupGroups(t *testing.T) {
 	t.Parallel()
 	login := func(user string) config.Section {

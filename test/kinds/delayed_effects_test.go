@@ -281,6 +281,43 @@ func TestScenarioTheAPIIsNoWayAroundAGuard(t *testing.T) {
 	})
 }
 
+func TestScenarioAnAPIRuleDoesNotRecoverAReplica(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		c.shell("qm migrate 111 pve2 --online --with-local-disks; ha-manager add vm:111\n" +
+			"ha-manager rules add node-affinity tied --resources vm:111 --nodes pve2 --strict 1; sleep 60")
+		c.lab.Machine("pve2").PowerOff()
+		<-time.After(time.Minute)
+		const rule = apiEdit + `"/cluster/ha/rules/tied"; always = ["type"]`
+		plan := []string{"plan", "site", "-i", c.dir, "--accept", "offline:pve2"}
+		c.declareEdit(rule+`; values = { type = "node-affinity", comment = "db" }`, "")
+		assert.False(t, namesLoss(c.expect(0, plan...)))
+		for _, edit := range []string{absent, `; values = { type = "node-affinity", nodes = "pve1,pve2" }`} {
+			c.declareEdit(rule+edit, "")
+			assert.Contains(t, c.expect(engine.ExitRefused, plan...), "unreplicated_data:vm111", edit)
+			assert.Contains(t, c.expect(0, append(plan, "--accept", "unreplicated_data:vm111")...), "loses all data", edit)
+		}
+	})
+}
+
+// The job is planned before its storage exists, and again in the run, which finds the backups of the vault or none.
+func TestScenarioANewStorageMayHaveBackups(t *testing.T) {
+	inUse(t, func(t *testing.T, c clusterInUse) {
+		c.declareEdit(apiEdit+`"/storage/raw"; key = "storage"; `+
+			`values = { type = "dir", path = "/srv/raw", content = "backup", prune-backups = "keep-last=9" }`, "")
+		assert.True(t, namesLoss(c.expect(0, "plan", "site", "-i", c.dir)))
+
+		c.shell("pvesh delete /cluster/backup/nightly; pvesh delete /cluster/backup/brief; pvesm remove vault")
+		const edit = `storage id = %[1]q; type = "dir"; path = "/srv/shared-disks/%[1]s"; content = ["backup"] THEN ` +
+			`backup_job id = %[1]q; storage = %[1]q; schedule = "04:00"; guests = [110]; prune_backups = "keep-last=2"`
+		for _, id := range []string{"empty", "vault"} {
+			plan, _ := c.apply(t, fmt.Sprintf(edit, id))
+			assert.True(t, namesLoss(plan), plan)
+			left := strings.Count(c.shell("ls /srv/shared-disks/vault/dump"), "vzdump-qemu-110")
+			assert.Equal(t, id == "vault", left < 5, "%d of five backups are left", left)
+		}
+	})
+}
+
 // Each list needs a cluster of its own. Its edits harm different things, or each harms more than the one before.
 func TestScenarioHarmfulEditsAreNamed(t *testing.T) {
 	for name, edits := range namedEdits {
