@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 var hookStepsSchema = &hcl.BodySchema{Blocks: stepBlocks}
@@ -105,19 +107,45 @@ func (bu *builder) hooksDone() {
 	}
 }
 
-// drainingRunbooks take nodes out of service as the rolling upgrade does.
-var drainingRunbooks = []string{"major_upgrade", "maintenance", "rolling_reboot", "rolling_restart", "rollback"}
+var (
+	// drainingRunbooks take nodes out of service as the rolling upgrade does.
+	drainingRunbooks = strings.Fields("major_upgrade maintenance replace_node retire_node rollback rolling_reboot rolling_restart")
+	// singleNodeRunbooks are never between two nodes.
+	singleNodeRunbooks = strings.Fields("maintenance replace_node retire_node")
+	// equivalentSteps has, for each step of the upgrade, the names that it and its equivalents in those runbooks have in hook points.
+	equivalentSteps = []string{
+		"drain evacuate", "upgrade packages major_install", "reboot restart handover work power_off", "node_healthy verify", "release back", "nodes",
+	}
+)
 
-// warnOfSkippedHooks tells a site that guards its rolling upgrades with hooks that another such runbook has none.
+// warnOfSkippedHooks names each hook of the rolling upgrade that another runbook lacks, although that runbook has an equivalent point.
 func (bu *builder) warnOfSkippedHooks() {
-	first := func(runbook string) int {
-		return slices.IndexFunc(bu.l.decls.hooks, func(b *hcl.Block) bool { return b.Labels[0] == runbook })
+	if !slices.Contains(drainingRunbooks, bu.hooksOf) {
+		return
 	}
-	if i := first("rolling_upgrade"); i >= 0 && slices.Contains(drainingRunbooks, bu.hooksOf) && first(bu.hooksOf) < 0 {
-		b := bu.l.decls.hooks[i]
-		bu.l.report(diag.Warning("Hooks of another runbook", fmt.Sprintf(`The hooks of "rolling_upgrade" do not run in %[1]q, which has no hooks of its own. `+
-			`If you need the hooks there, declare them as hook %[1]q.`, bu.hooksOf), b.LabelRanges[0]))
+	hasHook := func(point string) bool { return len(bu.l.hooksAt(bu.hooksOf, point)) > 0 }
+	for _, b := range bu.l.decls.hooks {
+		points := bu.equivalentPoints(b.Labels[1])
+		if b.Labels[0] != "rolling_upgrade" || len(points) == 0 || slices.ContainsFunc(points, hasHook) {
+			continue
+		}
+		content, _, _ := b.Body.PartialContent(hookStepsSchema)
+		tasks := lists.Map(content.Blocks, func(step *hcl.Block) string { return cmp.Or(strings.Join(step.Labels, "."), step.Type) })
+		bu.l.report(diag.Warning("Hooks of another runbook", fmt.Sprintf(`The hook %q of "rolling_upgrade" (%s) does not run in %q. `+
+			`To prepare guests in every runbook, use the "before" and "after" blocks of a gate block. `+
+			`Otherwise declare hook %[3]q %q, which may be empty.`, b.Labels[1], strings.Join(tasks, ", "), bu.hooksOf, points[0]), b.LabelRanges[0]))
 	}
+}
+
+// equivalentPoints are the runbook's hook points that correspond to a point of the rolling upgrade.
+func (bu *builder) equivalentPoints(point string) []string {
+	if point == betweenNodes && slices.Contains(singleNodeRunbooks, bu.hooksOf) {
+		return nil
+	}
+	side, step, _ := strings.Cut(point, "_")
+	names := lists.First(lists.Map(equivalentSteps, strings.Fields), func(names []string) bool { return slices.Contains(names, step) })
+	points := lists.Map(names, func(name string) string { return side + "_" + name })
+	return lists.Filter(points, func(point string) bool { return slices.Contains(bu.points, point) })
 }
 
 // checkHooks reports hooks for runbooks that do not exist. Those of built-in runbooks that this document does not use are
