@@ -62,7 +62,8 @@ func (d siteDefaults) inheritedBy(runbook string) map[string]given {
 		// After a failed upgrade, pxrun suggests a rollback command. The rollback inherits further arguments, including the
 		// upgrade's overrides of safety checks, because pxrun would otherwise refuse that command.
 		neededByRollback := runbook == rollbacks.RunbookName && stock.Advised.Includes(name)
-		if policy || neededByRollback {
+		returnsGuests := runbook == "rolling_reboot" && name == "bring_home"
+		if policy || neededByRollback || returnsGuests {
 			g.from = fmt.Sprintf("defaults %q", rollbacks.UpgradeRunbook)
 			inherited[name] = g
 		}

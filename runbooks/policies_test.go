@@ -2,6 +2,7 @@ package runbooks_test
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -42,5 +43,26 @@ defaults "rolling_upgrade" { containers = "leave" }
 		require.False(t, diags.HasErrors(), diags.Error())
 		book, _ := doc.Runbook("maintenance")
 		require.Regexp(t, c.notes, strings.Join(engine.RollingBlocks(book.Steps)[0].Notes, " "), name)
+	}
+}
+
+func TestOnlyTheRebootInheritsBringHome(t *testing.T) {
+	const site = `cluster "lab" {
+  node "pve1" { address = "192.0.2.11" }
+}
+`
+	const balanced = `defaults "rolling_upgrade" { bring_home = "balanced" }` + "\n"
+	for _, c := range []struct{ runbook, more, want string }{
+		{"rolling_reboot", "", "never"},
+		{"rolling_reboot", balanced, "balanced"},
+		{"rolling_reboot", balanced + `defaults "rolling_reboot" { bring_home = "never" }`, "never"},
+		{"maintenance", balanced + `defaults "maintenance" { node = "pve1" }`, "moved"},
+	} {
+		doc, diags := load(t, site+c.more, runbooks.Options{Modules: module.NewRegistry(modules.All()...), Runbook: c.runbook})
+		require.False(t, diags.HasErrors(), diags.Error())
+		book, _ := doc.Runbook(c.runbook)
+		drain := engine.RollingBlocks(book.Steps)[0].Steps[0].(*engine.Task)
+		args, _, _ := drain.Args(engine.Scope{Host: &doc.Site.Hosts[0]})
+		require.Equal(t, c.want, reflect.Indirect(reflect.ValueOf(args)).FieldByName("BringHome").String(), c)
 	}
 }
