@@ -148,12 +148,18 @@ runbook "site" {
       tiebreaker = cluster.stretched.witness
     }
 
-    pool "vm" {
-      storage = true
-    }
+    pool "vm" {}
   }
 
-  # A guest for each site. Once created, it may run on any node.
+  # The witness does not get the storage, so a drain cannot migrate a guest there, with or without HA.
+  task "storage" "vm" {
+    type    = "rbd"
+    pool    = "vm"
+    content = ["images", "rootdir"]
+    nodes   = [for n in local.nodes : n if n.vars.site != "c"]
+  }
+
+  # A guest for each site. Once created, it may run on any node of sites a and b.
   task "vm" "guest_a" {
     id     = 100
     name   = "app-a"
