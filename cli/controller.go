@@ -27,6 +27,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 		}
 		if o.rehearsal == nil && len(r.Unsaved) == 0 { // otherwise the files may be temporary
 			a.scope.recordSite(c.CommandFlags(r), r.Cluster, len(doc.Site.Clusters))
+			a.scope.recordWholeSite(c.WholeSiteFlags(ctx, r))
 		}
 		net, err := a.network(ctx, doc, o, warn)
 		if err != nil {

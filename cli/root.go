@@ -205,6 +205,7 @@ func (a *app) look() report.Look { return a.lookOn(a.OutTerminal) }
 
 func (a *app) lookOn(terminal bool) report.Look {
 	l := report.Look{Unicode: a.utf8(), Lab: a.onLab.Load(), Place: a.place, CommandFlags: func() string { return a.commandFlags("") }}
+	l.WholeSite = a.scope.nameWholeSite
 	if terminal {
 		l.Color = !a.global.noColor && a.Env("NO_COLOR") == "" && a.Env("TERM") != "dumb"
 		l.Width = a.Width()

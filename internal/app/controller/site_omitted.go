@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rights"
@@ -51,14 +52,42 @@ func OmittedFilesHint(r Request, command string) string {
 	if len(files) == 0 {
 		return ""
 	}
-	var paths []string
-	for _, path := range r.Files {
+	paths := lists.Map(foldersOf(r.Files), shellescape.Quote)
+	return fmt.Sprintf("this command does not read %s.\n  Use: pxrun %s -i %s", strings.Join(files, ", "), command, strings.Join(paths, " -i "))
+}
+
+// foldersOf replaces each file by its folder.
+func foldersOf(paths []string) (folders []string) {
+	for _, path := range paths {
 		if isRegularFile(path) {
 			path = filepath.Dir(path)
 		}
-		paths = lists.AppendNew(paths, shellescape.Quote(realPath(path)))
+		folders = lists.AppendNew(folders, realPath(path))
 	}
-	return fmt.Sprintf("this command does not read %s.\n  Use: pxrun %s -i %s", strings.Join(files, ", "), command, strings.Join(paths, " -i "))
+	return folders
+}
+
+// WholeSiteFlags returns the -i flags of a request, and those that also read the files that it omits. An advised built-in runbook
+// needs these files for their gates, hooks and defaults. Both results are empty if no file is omitted, or if the files do not load together.
+func (c *Controller) WholeSiteFlags(ctx context.Context, r Request) (own, whole string) {
+	omitted := omittedFiles(r)
+	if len(omitted) == 0 {
+		return "", ""
+	}
+	paths := slices.Concat(r.Files, omitted)
+	// A folder that also holds another site, or a file of variables, cannot stand for the files.
+	if folders := foldersOf(r.Files); countSourceFiles(folders) == countSourceFiles(paths) {
+		paths = folders
+	}
+	_, problems, err := c.Read(ctx, Request{Files: paths, VarFiles: r.VarFiles, Vars: r.Vars}, WithoutSecrets)
+	if err != nil || problems.HasErrors() {
+		return "", ""
+	}
+	return SiteFlags(journal.Meta{Files: r.Files}), SiteFlags(journal.Meta{Files: paths})
+}
+
+func countSourceFiles(paths []string) int {
+	return len(slices.Concat(lists.Map(paths, sourceFiles)...))
 }
 
 // warnOfOmittedFiles warns once, also if the command works on several clusters.

@@ -31,5 +31,9 @@ func (l Look) Advice(text string) string {
 	if l.Lab {
 		flags += " --lab"
 	}
-	return suggest.Complete(text, flags)
+	text = suggest.Complete(text, flags)
+	if l.WholeSite != nil {
+		return l.WholeSite(text)
+	}
+	return text
 }

@@ -25,6 +25,8 @@ type Look struct {
 	Lab     bool // the hosts are those of the lab
 	// CommandFlags, if set, gives the flags with which a suggested command finds the site.
 	CommandFlags func() string
+	// WholeSite, if set, makes the suggested built-in runbooks read the site's files that the command has omitted.
+	WholeSite func(text string) string
 	// Mask, if set, hides secrets in the texts that a folded plan rearranges.
 	Mask func(string) string
 	// Place is repeated in a suggested resume.

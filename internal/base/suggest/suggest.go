@@ -62,6 +62,16 @@ func Restrict(text string, limit, upgradeArguments []string) string {
 	})
 }
 
+// ReplaceSite replaces the flags that name the site, in the commands of a text that start one of the runbooks.
+func ReplaceSite(text string, runbooks []string, from, to string) string {
+	return replaceFlags(text, func(c command) string {
+		if c.verb == "maintenance" || slices.Contains(runbooks, strings.TrimSpace(c.operand)) {
+			return strings.Replace(c.flags, from, to, 1)
+		}
+		return c.flags
+	})
+}
+
 func replaceFlags(text string, flagsOf func(command) string) string {
 	var out strings.Builder
 	for {
