@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+const noAlerts = `{"status": "success", "data": {"alerts": []}}`
+
 const someAlerts = `{"status": "success", "data": {"alerts": [
 	{"state": "firing", "labels": {"alertname": "Watchdog"}},
 	{"state": "firing", "labels": {"alertname": "DiskFull", "severity": "critical", "instance": "pve-1:9100"}},
@@ -25,9 +27,13 @@ func TestTheGateOfPrometheus(t *testing.T) {
 	const cut = -1
 	for name, c := range map[string]struct {
 		args, body, login, want string
+		health                  string // of the only rule; without it, the server does not list its rules
 		status                  int
 	}{
-		"quiet":         {body: `{"status": "success", "data": {"alerts": []}}`, want: "^pass: Prometheus has no alerts$"},
+		"quiet":         {body: noAlerts, want: "^pass: Prometheus has no alerts$"},
+		"restarted":     {health: "unknown", body: noAlerts, want: "retry: .* not evaluated the rule DiskFull"},
+		"evaluated":     {health: "ok", body: noAlerts, want: "^pass"},
+		"ignored rule":  {health: "unknown", args: `ignore = "Disk*"`, body: noAlerts, want: "^pass"},
 		"firing":        {want: "retry: Prometheus has alerts: DiskFull on pve-1:9100, Slow$"},
 		"pending":       {args: `pending = "true", labels = "severity=page"`, want: `retry: .*: Hot \(pending\)$`},
 		"ignored":       {args: `ignore = "Disk*, Slow"`, want: "^pass: .*[(]4 ignored"},
@@ -49,6 +55,8 @@ func TestTheGateOfPrometheus(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				switch {
+				case c.health != "" && r.URL.Path == "/api/v1/rules":
+					fmt.Fprintf(w, `{"status": "success", "data": {"groups": [{"rules": [{"name": "DiskFull", "health": %q}]}]}}`, c.health)
 				case c.status == cut || r.URL.Path != "/api/v1/alerts":
 					panic(http.ErrAbortHandler)
 				case r.Header.Get("Authorization") != c.login:

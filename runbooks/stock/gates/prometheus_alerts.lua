@@ -1,7 +1,7 @@
 -- Checks that Prometheus has no alerts.
 --
--- The script queries Prometheus from the controller, so the task needs `http = true`. It waits while an alert fires, and
--- while Prometheus does not respond. Alerts count even if they are silenced in Alertmanager.
+-- The task needs `http = true`. The script waits while an alert fires, and until Prometheus responds and has evaluated
+-- its rules. Silenced alerts count too.
 --
 -- `labels` selects the alerts to check, as in `severity=critical|page, team!=web, instance=pve*`. All conditions must
 -- match. `|` separates alternatives, `*` matches any text, and a missing label counts as an empty string.
@@ -11,7 +11,7 @@
 -- @arg url     the address of Prometheus, such as http://10.0.0.9:9090; if you list several addresses (comma-separated), all must respond
 -- @arg labels  conditions on labels, comma-separated; default: every alert counts
 -- @arg ignore  names of alerts to ignore, comma-separated; Watchdog, DeadMansSwitch and InfoInhibitor are always ignored
--- @arg pending if true, pending alerts (which are not `firing` yet) also block the run; default: false
+-- @arg pending if true, pending alerts also block the run; recommended, since restarting Prometheus makes alerts pending again; default: false
 -- @arg token   the name of the task's secret that is sent in the header Authorization; default: no login
 -- @arg scheme  the authentication scheme; with Basic, the secret is USER:PASSWORD in Base64; default: Bearer
 local words = require("pxrun.words")
@@ -54,12 +54,26 @@ local function counts(alert)
   return alert.state ~= "inactive"
 end
 
+-- After a restart, Prometheus lists no alerts of a rule until it has evaluated that rule.
+local function unevaluated_rule(api, options)
+  local rules = json.decode(http.get(api .. "rules?type=alert&exclude_alerts=true", options).body)
+  for _, group in ipairs(rules.data.groups) do
+    for _, rule in ipairs(group.rules) do
+      if rule.health == "unknown" and not fits(rule.name, ignored) then return rule.name end
+    end
+  end
+end
+
 local function alerts_of(url)
   local server = url:match("^https?://([^/]+)") or error("url must start with http:// or https://", 0)
   server = server:gsub("^.*@", "")
   local headers = {}
   if args.token then headers.Authorization = (args.scheme or "Bearer") .. " " .. secret(args.token) end
-  local answered, answer = pcall(http.get, url:gsub("/+$", "") .. "/api/v1/alerts", {headers = headers})
+  local api = url:gsub("/+$", "") .. "/api/v1/"
+  -- The rules come first, so that the alerts are newer than their evaluation. A proxy may pass on only the alerts.
+  local listed, rule = pcall(unevaluated_rule, api, {headers = headers})
+  if listed and rule then retry(server .. " has not evaluated the rule " .. rule .. " yet") end
+  local answered, answer = pcall(http.get, api .. "alerts", {headers = headers})
   if not answered then
     if tostring(answer):find("http = true", 1, true) then error(answer, 0) end
     retry(server .. " cannot be read: " .. tostring(answer):gsub("^.-http%.get: ", ""))
@@ -98,5 +112,5 @@ for url in args.url:gmatch("[^%s,]+") do
 end
 table.sort(found)
 if #found > 0 then retry("Prometheus has alerts: " .. words.some(found)) end
-if others > 0 then pass("Prometheus has no relevant alerts (" .. others .. " ignored)") end
+if others > 0 then pass("Prometheus has no relevant alerts (" .. others .. " ignored; pending alerts count only with the argument pending)") end
 pass("Prometheus has no alerts")
