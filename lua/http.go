@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -156,20 +158,20 @@ func (x *exchange) send(ctx context.Context, client http.Client) (Value, error) 
 	response, err := client.Do(x.request.WithContext(ctx))
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("no response from %s within %s", server, x.timeout)
+			return nil, fmt.Errorf("%w from %s within %s", outside.ErrNoResponse, server, x.timeout)
 		}
 		if whole, ok := errors.AsType[*url.Error](err); ok {
 			err = whole.Err
 		}
-		return nil, fmt.Errorf("request to %s: %w", server, err)
+		return nil, requestError(server, err)
 	}
 	defer func() { _ = response.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxBody+1))
 	switch {
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("incomplete response from %s within %s", server, x.timeout)
+		return nil, fmt.Errorf("%w from %s within %s, except an incomplete one", outside.ErrNoResponse, server, x.timeout)
 	case err != nil:
-		return nil, err
+		return nil, requestError(server, err)
 	case len(text) > maxBody:
 		return nil, fmt.Errorf("the response is larger than %s", size(maxBody))
 	}
@@ -178,6 +180,17 @@ func (x *exchange) send(ctx context.Context, client http.Client) (Value, error) 
 		headers[name] = response.Header.Get(name)
 	}
 	return map[string]Value{"status": response.StatusCode, "body": string(text), "headers": headers}, nil
+}
+
+// requestError tells a server that does not answer from a mistake, such as an unknown name or a wrong certificate.
+func requestError(server string, err error) error {
+	_, connectionFailed := errors.AsType[syscall.Errno](err)
+	closedEarly := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	lookup, lookupFailed := errors.AsType[*net.DNSError](err)
+	if connectionFailed || closedEarly || (lookupFailed && !lookup.IsNotFound) {
+		return fmt.Errorf("%w from %s: %w", outside.ErrNoResponse, server, err)
+	}
+	return fmt.Errorf("request to %s: %w", server, err)
 }
 
 // redirect decides whether to follow a server to another place.

@@ -29,7 +29,7 @@ func hostByName(env Environment) Func {
 				known = append(known, h.Name())
 			}
 			if slices.ContainsFunc(env.Excluded, func(h Host) bool { return h.Name() == name }) {
-				return nil, fmt.Errorf("--limit excludes %s", name)
+				return nil, fmt.Errorf("--limit excludes %s. To include that host, start a new run with --limit %s,%[1]s", name, strings.Join(known, ","))
 			}
 			return nil, fmt.Errorf("the site has no host %q.%s", name, diag.DidYouMean(name, known))
 		},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -100,7 +101,8 @@ func looking(t module.Target) func(ctx context.Context, host string) (transport.
 func changing(t module.Target) func(ctx context.Context, host string) (transport.Conn, error) {
 	return func(ctx context.Context, host string) (transport.Conn, error) {
 		if !t.Selected(host) {
-			return looking(t)(ctx, host)
+			conn, err := looking(t)(ctx, host)
+			return stoppingConn{conn, func(string) error { return excludedHost(t, host) }}, err
 		}
 		h, _ := t.Site().Host(host)
 		if c := t.Cluster(); c != nil && h.Cluster != "" && h.Cluster != c.Name && host != t.Host().Name {
@@ -108,6 +110,11 @@ func changing(t module.Target) func(ctx context.Context, host string) (transport
 		}
 		return t.Conn(ctx, host)
 	}
+}
+
+// excludedHost is the error of a change on a host outside --limit. A resume cannot widen the limit.
+func excludedHost(t module.Target, host string) error {
+	return fmt.Errorf("--limit excludes %s from the run. To include that host, start a new run with --limit %s,%[1]s", host, strings.Join(limitOf(t), ","))
 }
 
 // clusterOf is the cluster of the run, as scripts see it.

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
@@ -166,6 +167,9 @@ func (g *question) answer(ctx context.Context) (*lua.Verdict, error) {
 	result, err := g.script.Run(ctx, g.call)
 	if result.LeftOut {
 		return &lua.Verdict{Outcome: lua.Pass, Reading: "skipped, because this run sends no requests to the gate's server"}, nil
+	}
+	if errors.Is(err, outside.ErrNoResponse) {
+		return &lua.Verdict{Outcome: lua.Retry, Reading: err.Error()}, nil
 	}
 	if err == nil && result.Verdict == nil {
 		err = errNoVerdict

@@ -66,7 +66,11 @@ func TestAScriptLeavesAloneWhatTheSelectionLeavesOut(t *testing.T) {
 		l := labkit.New(t, 2, nil)
 		l.Limit = []string{"pve1"}
 		c := script(t, l, `self:write("/srv/x", "1") hosts({name = "pve2"})[1]:write("/srv/x", "1")`, "")
-		require.ErrorContains(t, c.Apply(t.Context(), l), "pve2: this script is read-only and cannot write /srv/x")
+		require.ErrorContains(t, c.Apply(t.Context(), l), "--limit pve1,pve2")
+		for _, src := range []string{`host("pve2"):run("touch /srv/x")`, `undo.run(host("pve2"), {"true"})`} {
+			require.ErrorContains(t, script(t, l, src, "").Apply(t.Context(), l), "--limit pve1,pve2")
+		}
+		require.NoError(t, script(t, l, `host("pve2"):query("test ! -e /srv/x")`, "").Apply(t.Context(), l))
 		require.Equal(t, "1", l.Must("pve1", "cat /srv/x"))
 	})
 }

@@ -159,7 +159,7 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 	r := undo.Request{Origin: undo.Origin{Key: u.ID, Always: u.Always, Steps: u.Steps}}
 	if u.Function == "" {
 		if !t.Selected(u.Host) {
-			return r, fmt.Errorf("--limit excludes %s from the run", u.Host)
+			return r, excludedHost(t, u.Host)
 		}
 		r.Origin.Kind, r.On = undo.Command, u.Host
 		r.Command = transport.Command{Script: u.Command.Script, Argv: u.Command.Argv, Timeout: u.Command.Timeout}
@@ -201,13 +201,21 @@ func listedValues(values map[string]lua.Value) string {
 	return " (" + strings.Join(pairs, ", ") + ")"
 }
 
+// expiringScript is the built-in script whose change ends by itself, so that a failure of its undo need not fail the run.
+const expiringScript = "pxrun:alertmanager_silence"
+
 // PayUndo calls a function of the task's script, with the task's arguments, secrets and permissions.
 func (a luaArgs) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error {
 	script, err := a.origin.compile(a.Script)
 	if err != nil {
 		return err
 	}
-	return callUndo(ctx, t, script, a.call(ctx, t, nil), o)
+	err = callUndo(ctx, t, script, a.call(ctx, t, nil), o)
+	if err != nil && a.Script == expiringScript {
+		t.Warn(o.Host, "the silence was not removed, and will expire by itself: "+err.Error())
+		return nil
+	}
+	return err
 }
 
 // Body is the script of a runbook, as far as its undos need it.

@@ -34,6 +34,9 @@ type Action struct {
 	Reads bool
 }
 
+// ErrNoResponse marks the failure of a request that may succeed later, because its server is down or is still starting.
+var ErrNoResponse = errors.New("no response")
+
 // HTTP is the action of a request.
 func HTTP(method, server string, changes bool) Action {
 	return Action{

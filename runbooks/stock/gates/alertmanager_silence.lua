@@ -14,7 +14,7 @@
 -- ```
 --
 -- pxrun removes the silence when the work on the node finishes or fails (see [hooks and undo](../guides/undo.md)). Until then, pxrun
--- renews the silence each time a third of its duration (`minutes`) has passed. If the machine that runs pxrun fails, the silence expires automatically.
+-- renews the silence each time a third of its duration (`minutes`) has passed. A silence that pxrun cannot remove expires, with a warning.
 -- To authenticate, give the task the secret `token` (a bearer token) or `authorization` (the whole Authorization header).
 --
 -- @arg url the address of Alertmanager; required
