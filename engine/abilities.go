@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/plan/watch"
@@ -37,6 +38,7 @@ type abilities interface {
 	module.Situated     // the task's place in the run, and its approved changes
 	module.Guarded      // whether a change may still begin
 	module.Gated        // the site's gate blocks
+	sitegate.Informed   // when and why a gate is asked
 	module.WallClock    // the time of day
 	watch.Continuation  // the run's time limits, and whether the task has an approval
 	accept.Informed     // the problems that the site and the command accept

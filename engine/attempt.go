@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -81,8 +82,8 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	r.warm(ctx, n, c, on)
 	changes, err := n.planPastHook(ctx, look, c)
-	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || n.needsGateCheck()) {
-		if err := look.checkGates(ctx); err != nil {
+	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || look.gateRole(c)&sitegate.Leaves != 0) {
+		if err := look.checkGates(ctx, c); err != nil {
 			return err
 		}
 		if err := n.pass(ctx, look, c, changes); err != nil {
@@ -93,7 +94,7 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	if err != nil {
 		return err
 	}
-	before, after, err := n.around(ctx, look, c, changes, r.owes(n))
+	before, after, err := n.enclose(ctx, look, c, changes, r.owes(n))
 	if err != nil {
 		return err
 	}
@@ -208,7 +209,8 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		r.records[n.index].acted.Store(true)
 	}
 	r.owe(n, c, false)
-	started := event.ChangeStarted{Change: shown, HookDue: n.task.After != nil, Raw: c.Impact.Opaque, Identities: act.identity}
+	hookDue := n.task.After != nil || act.gateRole(act.asked)&sitegate.Returns != 0
+	started := event.ChangeStarted{Change: shown, HookDue: hookDue, Raw: c.Impact.Opaque, Identities: act.identity}
 	if act.asked != nil {
 		started.Receipt = r.newReceipt(n, act.asked, c)
 		ctx = context.WithValue(ctx, receiptKey{}, started.Receipt)

@@ -65,6 +65,9 @@ type node struct {
 	// repaired says that a later task of its rolling block handles its failure.
 	repaired bool
 	nesting
+	// gates are the nodes of Task.Gates. For these, guards is the task that has them.
+	gates  []*node
+	guards *node
 
 	mu    sync.Mutex
 	hosts []string // once known; nil before
@@ -205,6 +208,9 @@ func (b *book) flatten(steps []Step, block *Rolling) {
 		switch s := s.(type) {
 		case *Task:
 			n := &node{task: s, spec: s.Module.Spec(), index: len(b.nodes), block: block, calls: map[callKey]*call{}}
+			for _, gate := range s.Gates {
+				n.gates = append(n.gates, &node{task: gate, spec: gate.Module.Spec(), index: n.index, guards: n, calls: map[callKey]*call{}})
+			}
 			b.nodes = append(b.nodes, n)
 			b.byTask[s] = n
 		case *Parallel:

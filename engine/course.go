@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -110,6 +111,10 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	slices.SortStableFunc(p.plan.Tasks, func(a, b TaskPlan) int { return index[a.Step] - index[b.Step] })
 	bp := BlockPlan{Name: block.Name, Order: hosts, Idle: idleOf(works), AtOnce: block.atOnce(len(hosts)), Soak: block.Soak}
 	p.planCourseAndWatch(ctx, block, &bp, hosts, works)
+	if held := p.e.refuseFailedChecks(p.b, block); len(held) > 0 {
+		bp.Refused = append(bp.Refused, held...)
+		bp.Error = strings.TrimSpace(bp.Error + "\n" + held.Error())
+	}
 	if block.Pause == BeforeHost || block.Pause == AfterFirst && len(bp.Order) > 1 {
 		bp.Impact.Excludes = append(bp.Impact.Excludes, "the wait for approval")
 	}

@@ -1,45 +1,119 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 )
 
-// A gate is a safety check of the site that must pass before a task continues, for example before a node is drained. Each
-// gate is itself a task (type node), which is only planned: it passes if its plan has no error. t.n is the task of a target t.
+// A gate is a safety check of the site that must pass before a node leaves service, and after it is back. Each gate is itself a
+// task (type node), which is only planned: it passes if its plan has no error. t.n is the task of a target t.
+//
+// A rolling block of a cluster has its gates as its first and last tasks. Any other task with a sitegate.Role is enclosed by
+// its gates here.
+
+// gateCall is one gate for one host and item.
+type gateCall struct {
+	*target // of the gate's node
+	item    *Item
+}
+
+// gateCalls lists the gates of the task. If a gate has invalid hosts or items, the error says so.
+func (t *target) gateCalls(gate *node) (all []gateCall, _ error) {
+	hosts, _, problems := t.e.hostsOf(t.b, gate, Scope{})
+	items, _, itemProblems := gate.evaluateItems(Scope{})
+	if problems = append(problems, itemProblems...); problems.HasErrors() {
+		return nil, problems
+	}
+	for _, host := range hosts {
+		for _, item := range items {
+			gateTarget := t.at(*t.b.host(host))
+			gateTarget.n = gate
+			gateTarget.acts = false // a gate may only read
+			all = append(all, gateCall{gateTarget, item})
+		}
+	}
+	return all, nil
+}
 
 // Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
-// item. A gate whose on_failure is Continue only warns. One with invalid hosts or items always fails.
+// item. One with invalid hosts or items always fails.
 func (t *target) Gates() (all []module.Gate) {
-	for _, task := range t.n.task.Gates {
-		n := &node{task: task, spec: task.Module.Spec(), calls: map[callKey]*call{}}
-		hosts, _, problems := t.e.hostsOf(t.b, n, Scope{})
-		items, _, itemProblems := n.evaluateItems(Scope{})
-		if problems = append(problems, itemProblems...); problems.HasErrors() {
-			all = append(all, module.Gate{Name: task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return problems }})
+	for _, gate := range t.n.gates {
+		calls, err := t.gateCalls(gate)
+		if err != nil {
+			all = append(all, module.Gate{Name: gate.task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return err }})
 		}
-		for _, host := range hosts {
-			for _, item := range items {
-				gateTarget := t.at(*t.b.host(host))
-				gateTarget.n = n
-				gateTarget.acts = false // a gate may only read
-				all = append(all, module.Gate{Name: task.Label, Host: host, Ask: func(ctx context.Context) error {
-					err := gateTarget.evaluateGate(ctx, item)
-					if err != nil && ctx.Err() == nil && task.OnFailure == Continue {
-						t.Warn(host, err.Error())
-						return nil
-					}
-					return err
-				}})
-			}
+		for _, g := range calls {
+			all = append(all, module.Gate{Name: gate.task.Label, Host: g.Host().Name, Tag: g.guestTag(), Ask: g.ask})
 		}
 	}
 	return all
 }
 
-func (n *node) needsGateCheck() bool { return n.drains() && len(n.task.Gates) > 0 }
+// GateQuestion implements sitegate.Informed.
+func (t *target) GateQuestion(host string) sitegate.Question {
+	q := sitegate.Question{Name: t.n.task.Gate}
+	if q.Name != "" && t.n.isInRollingBlock() {
+		q.Moment = sitegate.Back
+		if t.n.index < t.b.opening(t.n.block) {
+			q.Moment = sitegate.Leaving
+		}
+	}
+	block := cmp.Or(t.n.guards, t.n).block
+	rollsBack := block != nil && t.b.rollsBack(block)
+	q.Repairs = t.b.isRollback() || rollsBack && t.e.earlierTerms().Of(block.Name, host).Suspect
+	q.MayOpen = rollsBack || len(t.e.inherited()) > 0
+	return q
+}
+
+// gateRole is the role for which the task asks its gates itself. It is 0 if the task's rolling block asks them.
+func (t *target) gateRole(c *call) sitegate.Role {
+	blockAsks := t.n.isInRollingBlock() && !t.n.isDelegated() && t.b.rb.Cluster != nil
+	if c == nil || len(t.n.gates) == 0 || blockAsks {
+		return 0
+	}
+	return sitegate.RoleOf(c.args)
+}
+
+// checkGates returns the first failure among the gates of the hosts that are about to leave service.
+func (t *target) checkGates(ctx context.Context, c *call) error {
+	if t.gateRole(c)&sitegate.Leaves == 0 {
+		return nil
+	}
+	for _, host := range t.hosts {
+		if err := sitegate.Ask(ctx, t, host.Name, sitegate.Leaving); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// planGatesAfterReturn asks the gates once the task's hosts are back. Like an after hook, that stays due until it succeeds.
+func (t *target) planGatesAfterReturn(c *call, hasChanges bool, owed func(host string) bool) (changes []module.Change) {
+	if t.gateRole(c)&sitegate.Returns == 0 {
+		return nil
+	}
+	hosts := lists.Map(t.Gates(), func(g module.Gate) string { return g.Host })
+	for _, h := range t.hosts {
+		if !slices.Contains(hosts, h.Name) || !hasChanges && !owed(h.Name) {
+			continue
+		}
+		changes = append(changes, module.Change{
+			ID: h.Name + "/gates", Host: h.Name, Action: module.Run, Summary: "check the site's gates",
+			Imperative: true, Asks: true, Hook: module.After,
+			Apply: func(ctx context.Context, act module.Target) error {
+				return module.Untouched(sitegate.Ask(ctx, act, h.Name, sitegate.Back))
+			},
+		})
+	}
+	return changes
+}
 
 // drains reports whether the task takes the hosts of a rolling block out of service. Its module is then a module.Roller.
 func (n *node) drains() bool {
@@ -47,48 +121,57 @@ func (n *node) drains() bool {
 	return rolls
 }
 
-// checkGates returns the first failure among the gates of the host that is about to be drained. Only a drain task checks them here.
-func (t *target) checkGates(ctx context.Context) error {
-	if !t.n.needsGateCheck() {
-		return nil
-	}
-	for _, gate := range t.Gates() {
-		if gate.Host != t.Host().Name {
-			continue
-		}
-		if err := gate.Ask(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // runCheckBlocks fails unless the `check` blocks written inside the task allow its changes. It does not ask the site's gates.
 func (n *node) runCheckBlocks(ctx context.Context, t *target, c *call, changes []module.Change) error {
 	return n.pass(ctx, t, c, changes)
 }
 
-// evaluateGate checks one gate by planning the gate's task. It returns nil if the gate passes or is skipped.
-func (t *target) evaluateGate(ctx context.Context, item *Item) error {
-	ctx, cancel := t.n.timeout(ctx)
-	defer cancel()
-	host := &t.hosts[0]
-	if t.n.task.NeedsFacts {
-		if k, err := t.e.links.get(ctx, t.b.rb.Site, host.Name); err == nil {
-			_ = t.e.gather(ctx, k) // gather emits a warning, and an expression that needs the facts fails
-		}
+// guestTag is the tag of the gate's guests, or "" if the gate has none or is switched off.
+func (g gateCall) guestTag() string {
+	task := g.n.task
+	if task.KnownArgs == nil || !g.mayRunModule(g.n, g.n.spec.Name, g.Host().Name) {
+		return ""
 	}
-	scope := t.e.scope(t.b, t.n, host, item, nil)
-	t.e.gatherOtherFacts(ctx, t.b, t.n, scope)
-	c := t.n.callOf(scope)
-	switch {
-	case c.problems.HasErrors():
-		return c.problems
-	case c.unknown != "":
-		return errors.New(c.unknown)
-	case c.skip != "":
+	if selector, ok := task.KnownArgs(g.e.scope(g.b, g.n, &g.hosts[0], g.item, nil)).(sitegate.Selector); ok {
+		return selector.GuestTag()
+	}
+	return ""
+}
+
+// ask checks the gate by planning its task. A gate whose on_failure is Continue only warns.
+func (g gateCall) ask(ctx context.Context) error {
+	limited, cancel := g.n.timeout(ctx)
+	defer cancel()
+	c, err := g.evaluate(limited)
+	if c != nil {
+		_, err = g.n.plan(limited, g.target, c)
+	}
+	err = cause(limited, err)
+	if err != nil && ctx.Err() == nil && g.n.task.OnFailure == Continue {
+		g.Warn(g.Host().Name, err.Error())
 		return nil
 	}
-	_, err := t.n.plan(ctx, t, c)
-	return cause(ctx, err)
+	return err
+}
+
+// evaluate returns nil if the gate is skipped, or cannot be evaluated.
+func (g gateCall) evaluate(ctx context.Context) (*call, error) {
+	host := &g.hosts[0]
+	if g.n.task.NeedsFacts {
+		if k, err := g.e.links.get(ctx, g.b.rb.Site, host.Name); err == nil {
+			_ = g.e.gather(ctx, k) // gather emits a warning, and an expression that needs the facts fails
+		}
+	}
+	scope := g.e.scope(g.b, g.n, host, g.item, nil)
+	g.e.gatherOtherFacts(ctx, g.b, g.n, scope)
+	c := g.n.callOf(scope)
+	switch {
+	case c.problems.HasErrors():
+		return nil, c.problems
+	case c.unknown != "":
+		return nil, errors.New(c.unknown)
+	case c.skip != "":
+		return nil, nil //nolint:nilnil // the condition is false
+	}
+	return c, nil
 }

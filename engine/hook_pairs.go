@@ -139,9 +139,11 @@ func (b *book) taskOfUndo(p event.Pending) *node {
 	if p.Undo.Origin == nil {
 		return nil
 	}
-	for _, n := range b.nodes {
-		if n.declaredPath() == p.Undo.Origin.Task {
-			return n
+	for _, task := range b.nodes {
+		for _, n := range append([]*node{task}, task.gates...) {
+			if n.declaredPath() == p.Undo.Origin.Task {
+				return n
+			}
 		}
 	}
 	return nil

@@ -38,7 +38,9 @@ func (t *Task) hooks() []*Hook {
 }
 
 // hookModule is the module of the task's before and after hooks, as which later tasks see them.
-func (t *Task) hookModule() module.Module { return cmp.Or(t.Before, t.After).Module }
+func (t *Task) hookModule() module.Module {
+	return cmp.Or(t.Before, t.After, &Hook{Module: t.Module}).Module
+}
 
 // evaluateHooks makes the arguments of a task's hooks.
 func (n *node) evaluateHooks(s Scope, c *call) {
@@ -124,6 +126,18 @@ func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]modu
 	return changes, nil
 }
 
+// enclose returns what precedes and what follows a task's changes: its own hooks, and outside of those, its gates.
+func (n *node) enclose(
+	ctx context.Context, t *target, asked *call, changes []module.Change, owed func(host string) bool,
+) (before, after []module.Change, err error) {
+	if before, after, err = n.around(ctx, t, asked, changes, owed); err != nil {
+		return nil, nil, err
+	}
+	hasChanges := len(changes) > 0
+	gatesBefore, gatesAfter, err := t.planGateScripts(ctx, hasChanges)
+	return slices.Concat(gatesBefore, before), slices.Concat(after, gatesAfter, t.planGatesAfterReturn(asked, hasChanges, owed)), err
+}
+
 // around makes what the hooks of a task do before and after its changes. owed are hosts that were changed earlier in the run and
 // for which what comes afterwards has not been done yet.
 func (n *node) around(ctx context.Context, t *target, asked *call, changes []module.Change, owed func(host string) bool) (before, after []module.Change, err error) {
@@ -200,7 +214,11 @@ func (r *run) owes(n *node) func(host string) bool {
 func (e *Engine) owedBefore(n *node) func(host string) bool {
 	return func(host string) bool {
 		if run := e.hookLeftBy(n, host); run != "" {
-			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: "the \"after\" hook is still pending: run " + run + " did not complete it"})
+			what := "the \"after\" hook"
+			if n.task.After == nil {
+				what = "the check of the gates"
+			}
+			e.tell(context.Background(), n.task.Path, host, event.Warning{Text: what + " is still pending: run " + run + " did not complete it"})
 			return true
 		}
 		return e.cfg.Past != nil && slices.Contains(e.cfg.Past.Owed, event.Owed{Step: n.task.Path, Host: host})
@@ -209,7 +227,7 @@ func (e *Engine) owedBefore(n *node) func(host string) bool {
 
 // hookLeftBy is the earlier run that left the task's after hook due on a host, or "".
 func (e *Engine) hookLeftBy(n *node, host string) string {
-	if n.task.After == nil || e.cfg.DueHooks == nil {
+	if n.task.After == nil && len(n.gates) == 0 || e.cfg.DueHooks == nil {
 		return ""
 	}
 	return e.cfg.DueHooks()[event.Owed{Step: n.task.Path, Host: host}]

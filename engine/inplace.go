@@ -61,6 +61,13 @@ func (t *target) KeptInPlace(host string) bool {
 	return slices.Contains(t.e.packages.inPlace, t.inPlaceRecord(host))
 }
 
+// staysInPlace is KeptInPlace, but also counts the decisions of the plan that is being made.
+func (t *target) staysInPlace(host string) bool {
+	t.e.packages.mu.Lock()
+	defer t.e.packages.mu.Unlock()
+	return slices.Contains(slices.Concat(t.e.packages.inPlace, t.b.proposed.inPlace), t.inPlaceRecord(host))
+}
+
 // inPlaceRecord returns the value that says "the drain task of the current rolling block does not drain this host".
 // It is the zero value if there is no such task.
 func (t *target) inPlaceRecord(host string) expect.InPlace {

@@ -78,7 +78,7 @@ func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, 
 		return nil, err
 	}
 	if len(changes) > 0 && !p.onlyLooksForWork() && !t.isForGuess() {
-		if err := t.checkGates(ctx); err != nil {
+		if err := t.checkGates(ctx, c); err != nil {
 			return nil, err
 		}
 		if err := n.runCheckBlocks(ctx, t, c, changes); err != nil {
@@ -86,7 +86,7 @@ func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, 
 		}
 	}
 	afterHookPendingFromEarlierProcess := p.e.owedBefore(n)
-	beforeHookChanges, afterHookChanges, err := n.around(ctx, t, c, changes, afterHookPendingFromEarlierProcess)
+	beforeHookChanges, afterHookChanges, err := n.enclose(ctx, t, c, changes, afterHookPendingFromEarlierProcess)
 	return slices.Concat(beforeHookChanges, changes, afterHookChanges), err
 }
 

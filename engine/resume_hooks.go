@@ -59,8 +59,11 @@ func (p parts) returnToService() []*node { return lists.Filter(p.after, (*node).
 
 // unfinishedTasks applies the three conditions to one host. outOfService reads the host, so it is called only if needed.
 func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService func() bool) []*node {
-	if len(tasks.work) == 0 || (b.scripted && b.past == nil) {
+	if len(tasks.work) == 0 {
 		return nil
+	}
+	if b.scripted && b.past == nil {
+		return e.failedHookTasks(b, tasks, host)
 	}
 	hostProgress := e.earlierTerms().Of(tasks.work[0].block.Name, host)
 	startedButUnfinished := hostProgress.Open
@@ -75,7 +78,7 @@ func (e *Engine) unfinishedTasks(b *book, tasks parts, host string, outOfService
 	if leftByOtherRun := hostProgress.Unclosed; leftByOtherRun && outOfService() {
 		return b.incompleteHooksAndChecksAfter(tasks.work[0], tasks, host, outOfService)
 	}
-	return nil
+	return e.failedHookTasks(b, tasks, host)
 }
 
 // incompleteHooksAndChecksAfter returns the hooks and checks after the task firstChange that have not completed on the host.

@@ -260,10 +260,11 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		ok, unfinished = g.soakHost(ctx, host, trial)
 	} else if ok {
-		for _, step := range g.b.Between { // it is between nothing any more
-			all := r.b.under(step)
-			r.skipped(g.b, host, func(n *node) bool { return slices.Contains(all, n) })
-		}
+		between := r.b.under(&Parallel{Steps: g.b.Between})
+		checks := r.b.checksAfterLastHost(g.b, host)
+		checking := r.b.under(&Parallel{Steps: checks})
+		r.skipped(g.b, host, func(n *node) bool { return slices.Contains(between, n) && !slices.Contains(checking, n) })
+		ok = r.steps(ctx, checks, []string{host}) && !r.cutShort(g.b, host)
 	}
 	if ok && !unfinished {
 		r.undos.resolveHostUndos(ctx, g.b, host, workSucceeded)
@@ -280,6 +281,9 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 		}
 		if step, out := r.droppedAt(host); out {
 			done.Reason = "in " + step
+			if n := r.b.findTaskAfterWork(g.b, func(n *node) bool { return n.task.Path == step }); n != nil {
+				done.FailedTask = n.task.Name
+			}
 		}
 	}
 	if ok && !unfinished || !r.e.isHandingOver() { // else the turn goes on in the next process

@@ -57,7 +57,7 @@ type Rolling struct {
 	// Soak is waited after each host, before another is begun.
 	Soak  time.Duration
 	Steps []Step
-	// Between are done with each host that is through, after the soak, while others are left.
+	// Between are done with each host that is through, after the soak. After the last host, only the checks among them are.
 	Between []Step
 	// Pause says before which hosts somebody must approve; PauseLimit how long that may take. 0 means 24 hours.
 	Pause      Pause
@@ -137,8 +137,10 @@ type Task struct {
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.
 	Checks        []*Hook
 	Before, After *Hook
-	// Gates are the site's gate blocks, which must let a module.Roller begin. Other modules ask them: see module.Gated.
+	// Gates are the site's gate blocks, for a task that takes nodes out of service or returns them: see module.Gated.
 	Gates []*Task
+	// Gate is the label of the gate block that the task stands for, or "".
+	Gate string
 	// Follows are the paths of the earlier tasks of which an expression asks whether they have changed. The answer is
 	// yes until this task has succeeded after such a change, in whichever run.
 	Follows []string

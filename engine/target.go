@@ -83,15 +83,26 @@ func (t *target) Host() inventory.Host {
 	return t.hosts[0]
 }
 
-func (t *target) Hosts() []inventory.Host     { return t.hosts }
-func (t *target) Site() *inventory.Site       { return t.b.rb.Site }
-func (t *target) Cluster() *inventory.Cluster { return t.b.rb.Cluster }
-func (t *target) Planned() []module.Planned   { return t.planned }
-func (t *target) Task() string                { return cmp.Or(t.n.task.Label, t.n.task.Name) }
-func (t *target) Run() string                 { return t.e.cfg.RunID }
-func (t *target) Block() *module.Block        { return t.block }
+func (t *target) Hosts() []inventory.Host   { return t.hosts }
+func (t *target) Site() *inventory.Site     { return t.b.rb.Site }
+func (t *target) Planned() []module.Planned { return t.planned }
+func (t *target) Task() string              { return cmp.Or(t.n.task.Label, t.n.task.Name) }
+func (t *target) Run() string               { return t.e.cfg.RunID }
+func (t *target) Block() *module.Block      { return t.block }
+
+// Cluster is the runbook's cluster. A gate also applies in a runbook without one, and then has the cluster of its node.
+func (t *target) Cluster() *inventory.Cluster {
+	if t.b.rb.Cluster == nil && t.n != nil && t.n.guards != nil {
+		cluster, _ := t.Site().Cluster(t.Host().Cluster)
+		return cluster
+	}
+	return t.b.rb.Cluster
+}
 
 func (t *target) Selected(host string) bool {
+	if t.n != nil && t.n.guards != nil { // An automatic rollback narrows the limit, but a gate's scripts still need their hosts.
+		return t.InRun(host)
+	}
 	return t.e.selects(t.n, host) && !t.b.leavesOut(host)
 }
 

@@ -54,16 +54,28 @@ func (e *Engine) TryGates(ctx context.Context, rb *Runbook, own func(*Task) bool
 // gatesAndHooks lists the site's gates and hooks in execution order. Each task can contribute three kinds.
 func (b *book) gatesAndHooks(own func(*Task) bool) (all []gateOrHook) {
 	followsChanges := false
+	add := func(one gateOrHook) {
+		isSame := func(o gateOrHook) bool {
+			return o.Declared == one.Declared && o.InTask == one.InTask && (!o.InTask || o.Name == one.Name)
+		}
+		if !slices.ContainsFunc(all, isSame) {
+			all = append(all, one)
+		}
+	}
 	for _, n := range b.nodes {
 		if n.isDeselected() {
 			continue
 		}
 		task := n.task
-		// 1. The gates that are attached to the task. They have no node in the book, so each gets one here.
-		for _, gate := range task.Gates {
+		// 1. The gates that are attached to the task, and their scripts. Each is tried only where the runbook first has it.
+		for _, gateNode := range n.gates {
+			gate := gateNode.task
 			subject := tryout.Subject{Name: gate.Label, Path: task.Path + "/" + gate.Label, Module: gate.Module.Spec().Name, Declared: gate.Range}
-			gateNode := &node{task: gate, spec: gate.Module.Spec(), calls: map[callKey]*call{}}
-			all = append(all, gateOrHook{Subject: subject, node: gateNode, afterChanges: followsChanges})
+			add(gateOrHook{Subject: subject, node: gateNode, afterChanges: followsChanges})
+			for _, h := range gate.hooks() {
+				subject := tryout.Subject{Name: h.Name, Path: h.Name, Module: h.Module.Spec().Name, Declared: gate.Range, InTask: true}
+				add(gateOrHook{Subject: subject, node: gateNode, hook: h, afterChanges: true})
+			}
 		}
 		// 2. The check, before and after blocks inside the task.
 		for _, h := range task.hooks() {

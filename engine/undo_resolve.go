@@ -117,7 +117,7 @@ func (u *undos) resolveTaskUndos(ctx context.Context, n *node, subject string, i
 // resolveHostUndos resolves the undos of a rolling block's work on one host.
 func (u *undos) resolveHostUndos(ctx context.Context, b *Rolling, host string, end workEnding) {
 	u.resolveUndos(ctx, func(o undo.Origin, from *node) workEnding {
-		if from == nil || from.block != b || o.Host != host {
+		if from == nil || from.block != b && from.guards == nil || o.Host != host {
 			return notEnded
 		}
 		return end
@@ -227,11 +227,12 @@ type undoFacts struct {
 	afterHookPending  bool // There is a matching after hook, and it has not run.
 	afterHookExcluded bool // The user has excluded that hook from the run.
 	hasLaterChanges   bool // A later change, which may depend on the temporary change, has not been reverted.
+	awaitsReturn      bool // The undo is a gate's, and its node is still out of service.
 }
 
 func (f undoFacts) decideUndoAction(end workEnding) undoAction {
 	switch {
-	case end == notEnded:
+	case end == notEnded, f.awaitsReturn && end == workSucceeded:
 		return keepUndo
 	case f.always && end != workFailedBeforeRevert:
 		return runUndo
@@ -268,6 +269,11 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 	origin := p.Undo.Origin
 	f := undoFacts{kind: origin.Kind, always: origin.Always}
 	switch {
+	case n != nil && n.guards != nil: // p is from a gate. The main work is all that happens while the node is out of service.
+		f.kind = undo.Command // Its after script is safe whenever the node is back.
+		f.afterHookPending = origin.Kind == undo.AfterHook
+		f.awaitsReturn = u.waitsForUndoOnHost(p)
+		f.hasLaterChanges = f.awaitsReturn
 	case n != nil && origin.Hook != "": // p is from a hook inside task n, so the main work is that task.
 		lastChange := u.lastChangeOfTask[taskOnHost{Step: n.task.Path, Host: n.actingHost(origin.Host)}]
 		f.afterHookPending = origin.Hook == string(module.Before) && n.task.After != nil

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/internal/flow"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -64,7 +65,7 @@ func (s siteUndo) runCode(ctx context.Context, n *node, o undo.Origin, runID str
 		return s.callFunction(inputs.In(ctx), n, o)
 	case undo.AfterHook:
 		if isInsideTask := o.Hook != ""; isInsideTask {
-			return s.runAfterHook(ctx, n, o)
+			return s.runAfterHook(sitegate.WithGuests(ctx, o.Record), n, o)
 		}
 		return s.runMatchingAfterHook(ctx, n, o.Host) // n is one of the tasks that make up a rolling block's before hook.
 	default:

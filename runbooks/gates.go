@@ -1,14 +1,16 @@
 package runbooks
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
+	"slices"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -76,96 +78,96 @@ func inPlaceOf(b *hcl.Block, kind, name string) *hcl.Block {
 	return &task
 }
 
-// bound builds what the gate blocks of the files ask in a rolling block: before a host is begun, and before another one is. They
-// are about guests, so a runbook without a cluster has none.
-func (bu *builder) bound(r *engine.Rolling, in inheritedSettings) (before, between []engine.Step) {
-	if bu.cluster == nil {
+// bound builds the tasks by which a rolling block asks the gate blocks: before the work on a host, and after it. steps are the
+// block's own. A gate guards the way out of service, so a block that only returns nodes asks none. A node that does not return
+// in the block is not checked afterwards.
+func (bu *builder) bound(r *engine.Rolling, steps []engine.Step, in inheritedSettings) (before, between []engine.Step) {
+	var role sitegate.Role
+	for _, t := range tasksIn(steps...) {
+		role |= sitegate.RoleOf(t.Module.NewArgs())
+	}
+	if bu.cluster == nil || role == sitegate.Returns {
 		return nil, nil
 	}
 	for _, name := range bu.l.decls.gates.order {
 		b := bu.l.decls.gates.byName[name]
-		own := bu.forGate(b)
 		at := position{rolling: r, hook: true, inherited: in}
-		if t := own.task(inPlaceOf(b, gateModule, r.Name+"/"+name), at, cty.NilVal); t != nil {
-			before = append(before, t)
+		build := func(label string) []engine.Step {
+			t := bu.gateTask(name, inPlaceOf(b, gateModule, label), at, bu.cluster)
+			if t == nil {
+				return nil
+			}
+			t.Before = nil // The scripts run around the drain and the return to service.
+			t.After = nil
+			return []engine.Step{t}
 		}
-		again := inPlaceOf(b, gateModule, r.Name+"/"+name+"/again")
-		again.Body = withTrue(b.Body, "anywhere")
-		if t := own.task(again, at, cty.NilVal); t != nil {
-			between = append(between, t)
+		before = append(before, build(r.Name+"/"+name)...)
+		if role != sitegate.Leaves {
+			between = append(between, build(r.Name+"/"+name+"/again")...)
 		}
-		bu.checks = own.checks
 	}
 	return before, between
 }
 
-// forGate is a builder for a gate block, which sees nothing of the runbook but its cluster.
-func (bu *builder) forGate(b *hcl.Block) *builder {
+// gateTask builds a task for the named gate block, which sees nothing of the runbook but its cluster.
+func (bu *builder) gateTask(name string, b *hcl.Block, p position, cluster *clusterDecl) *engine.Task {
 	own := *bu
-	own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, bu.cluster), nil
+	own.cluster = cluster
+	own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, cluster), nil
 	own.hosts, own.hostsOwner, own.defaultHosts = nil, nil, nil
 	own.inGate = true
-	return &own
+	t := own.task(b, p, cty.NilVal)
+	bu.checks = own.checks
+	if t != nil {
+		t.Gate = name
+	}
+	return t
 }
 
-// gated gives the gate blocks to a task that stops a whole cluster, that says it asks them, or that drains a node for which
-// no rolling block asks them.
+// gated gives the gate blocks to a task that takes nodes out of service or returns them, or that asks the gates itself.
 func (bu *builder) gated(t *engine.Task, p position) {
 	args := t.Module.NewArgs()
-	_, asks := args.(interface{ AsksGates() })
+	_, isGuarded := args.(sitegate.Guarded)
 	_, stops := args.(module.Urgency)
 	_, drains := t.Module.(module.Roller)
-	inItsTurn := p.rolling != nil && t.DelegateTo == "" && len(t.Delegates) == 0
-	if asks || stops || (drains && !inItsTurn) {
-		t.Gates = bu.gateTasks(t.Path)
+	if !isGuarded && !stops && !drains {
+		return
 	}
+	cluster := bu.cluster
+	if cluster == nil && isGuarded { // A runbook for hosts can reboot nodes too.
+		hosts := slices.Concat(hostsBeforeRun(t.Hosts), bu.hostsAt(p), t.DelegatesOf(""))
+		cluster = bu.l.skeleton.clusterBy[cmp.Or(bu.l.clustersOf(hosts)...)]
+	}
+	t.Gates = bu.gateTasks(t.Path, cluster)
 }
 
 // gateTasks builds the gate blocks for the task of a path.
-func (bu *builder) gateTasks(path string) (gates []*engine.Task) {
-	if bu.cluster == nil || bu.l.opts.WithoutGates {
+func (bu *builder) gateTasks(path string, cluster *clusterDecl) (gates []*engine.Task) {
+	if cluster == nil || bu.l.opts.WithoutGates {
 		return nil
 	}
 	for _, name := range bu.l.decls.gates.order {
-		b := bu.l.decls.gates.byName[name]
-		own := bu.forGate(b)
-		if gate := own.task(inPlaceOf(b, gateModule, name), position{hook: true}, cty.NilVal); gate != nil {
-			gate.Path, gate.Label = path, name
-			gates = append(gates, gate)
+		gate := bu.gateTask(name, inPlaceOf(bu.l.decls.gates.byName[name], gateModule, name), position{hook: true}, cluster)
+		if gate == nil {
+			continue
 		}
-		bu.checks = own.checks
+		gate.Path, gate.Label = path, name
+		// An undo of the gate's scripts has the same origin in all runbooks. This built-in runbook has the gates, and needs no arguments.
+		gate.Declared = "release_nodes/gates/" + name
+		for _, script := range lists.Without([]*engine.Hook{gate.Before, gate.After}, nil) {
+			script.Name = fmt.Sprintf("%q script of gate %q", script.Name, name)
+		}
+		gates = append(gates, gate)
 	}
 	return gates
-}
-
-// withTrue is a body with one attribute more.
-func withTrue(body hcl.Body, name string) hcl.Body {
-	syntax, ok := body.(*hclsyntax.Body)
-	if !ok || syntax.Attributes[name] != nil {
-		return body
-	}
-	more := *syntax
-	more.Attributes = maps.Clone(syntax.Attributes)
-	if more.Attributes == nil {
-		more.Attributes = hclsyntax.Attributes{}
-	}
-	at := syntax.SrcRange
-	more.Attributes[name] = &hclsyntax.Attribute{Name: name, Expr: &hclsyntax.LiteralValueExpr{Val: cty.True, SrcRange: at}, SrcRange: at, NameRange: at, EqualsRange: at}
-	return &more
 }
 
 // checkGates reports gate blocks that nothing could ever ask. Their arguments are checked where a rolling block uses them.
 func (l *loader) checkGates() {
 	for _, name := range l.decls.gates.order {
 		b := l.decls.gates.byName[name]
-		attributes, _ := b.Body.JustAttributes()
-		if _, bound := attributes["guests"]; !bound {
-			l.report(diag.Error("Missing argument",
-				fmt.Sprintf("The gate %q selects no guests: write guests = tag(\"…\"). To check every host, "+
-					"use a \"check\" block in a rolling block.", name), b.DefRange))
-		}
 		if len(l.skeleton.clusters) == 0 {
-			l.report(diag.Error("Gate without a cluster", "A gate block applies to the guests of a cluster, but the site declares no cluster.", b.DefRange))
+			l.report(diag.Error("Gate without a cluster", "A gate block applies to the nodes of a cluster, but the site declares no cluster.", b.DefRange))
 		}
 	}
 }

@@ -126,7 +126,7 @@ var languageDocs = map[string]string{
 	"before":         "A Lua script that runs before the changes.",
 	"before.timeout": "The time limit for the script.",
 	"check":          "A Lua script that decides whether the run may continue.",
-	"gate":           "A Lua script that decides whether work on a node may start. It applies to nodes that host the selected guests.",
+	"gate":           "A check that must pass before a node leaves service, and after it is back. Its guests stop one at a time, and stay apart.",
 	"gate.timeout":   "The time limit for the script.",
 	"check.timeout":  "The time limit for the script.",
 	"after":          "A Lua script that runs after the changes.",

@@ -76,8 +76,8 @@ func (bu *builder) rolling(b *hcl.Block, p position) (engine.Step, map[string]ta
 	aside := inner
 	aside.hook = true
 	asked, passed := bu.steps(checks, aside)
-	held, released := bu.bound(r, p.inherited)
 	done, made := bu.steps(steps, inner.with(passed))
+	held, released := bu.bound(r, done, p.inherited)
 	pairHooks(bu.l.placedHooks[r])
 	r.Steps = slices.Concat(held, asked, done)
 	if over, ok := content.Attributes["over"]; ok {

@@ -114,7 +114,7 @@ func (bu *builder) buildScript(runbook *hcl.Block) *Script {
 	}
 	// Build the gates and discard them. That reads their scripts, which must be recorded as inputs of the runbook's plans.
 	const noTaskPath = ""
-	bu.gateTasks(noTaskPath)
+	bu.gateTasks(noTaskPath, bu.cluster)
 	l.report(calls.Check(file.uses, bu.namesForRunbook(s)))
 	return s
 }

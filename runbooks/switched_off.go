@@ -1,6 +1,7 @@
 package runbooks
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/hashicorp/hcl/v2"
@@ -193,7 +194,7 @@ func (bu *builder) contextForAnyHost(references []hcl.Traversal, each cty.Value)
 // switchOff returns a copy of a task block with when = false, so that its settings need not be valid. It is for tasks
 // whose inherited condition is false on every host.
 func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
-	body, isSyntax := withTrue(b.Body, "when").(*hclsyntax.Body) // adds the attribute if it is missing, so that it can be replaced
+	body, isSyntax := b.Body.(*hclsyntax.Body)
 	m, _ := bu.resolve(b)
 	if !isSyntax || m == nil {
 		return b
@@ -202,7 +203,10 @@ func (bu *builder) switchOff(b *hcl.Block) *hcl.Block {
 		return b
 	}
 	body = cloneBody(body)
-	when := body.Attributes["when"]
+	at := body.SrcRange
+	absent := &hclsyntax.Attribute{Name: "when", Expr: &hclsyntax.LiteralValueExpr{Val: cty.True, SrcRange: at}, SrcRange: at, NameRange: at}
+	when := cmp.Or(body.Attributes["when"], absent)
+	body.Attributes["when"] = when
 	when.Expr = withFixedValue(when.Expr, cty.False)
 	off := *b
 	off.Body = body

@@ -246,6 +246,8 @@ type (
 		Duration time.Duration `json:"duration_ns"`
 		// Unfinished says that the run stopped before the host's soak and the tasks between hosts were done.
 		Unfinished bool `json:"unfinished,omitempty"`
+		// FailedTask names the gate or hook task that has failed after the work on the host, if one has.
+		FailedTask string `json:"failed_task,omitempty"`
 	}
 	// Paused is a rolling block that waits: for an approval, or for its window.
 	Paused struct {

@@ -209,7 +209,7 @@ func (f *Folding) Add(e Event) {
 		if b.HookDue {
 			f.setHook(e, true)
 		}
-		if b.Change.Hook != module.After && b.Outside == "" {
+		if (b.Change.Hook != module.After || b.HookDue) && b.Outside == "" {
 			f.owed[Owed{e.Step, e.Host}] = true
 		}
 	case ChangeDone:

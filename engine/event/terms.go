@@ -1,6 +1,7 @@
 package event
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -42,6 +43,10 @@ type Obligation struct {
 	// unfinished, and Served that its soak is nevertheless complete.
 	Unclosed bool `json:"unclosed,omitempty"`
 	Served   bool `json:"served,omitempty"`
+	// FailedTask is NodeDone.FailedTask, until the work on the host succeeds.
+	FailedTask string `json:"failed_task,omitempty"`
+	// Suspect is set only in a rollback. It says that the upgrade has stopped at this host, which may have closed a gate.
+	Suspect bool `json:"suspect,omitempty"`
 }
 
 // HostTerms is the saved progress of one host in one rolling block.
@@ -216,9 +221,11 @@ func (h *HostTerms) recordDone(b NodeDone) {
 	switch b.Status {
 	case OK, Changed, Skipped:
 		h.Open = b.Unfinished
+		h.FailedTask = ""
 	case Cancelled: // The work stays open, but has not failed.
 	default:
 		h.Attempt.Failed = true
+		h.FailedTask = cmp.Or(b.FailedTask, h.FailedTask)
 	}
 }
 

@@ -100,6 +100,8 @@ type Urgency interface{ Urgent() bool }
 // Gate is a gate block of the site, for one host.
 type Gate struct {
 	Name, Host string
+	// Tag selects the gate's guests. It is "" if the gate has none.
+	Tag string
 	// Ask is nil if the run may go on. Like a gate task, it waits only while the plan is carried out.
 	Ask func(context.Context) error
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -45,6 +46,9 @@ type restartArgs struct {
 	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes that may be down. Ceph must be healthy without them." example:"[cluster.lab.pve5]"`
 	Incidents []string           `hcl:"accept_incidents,optional" doc:"Names of incidents to ignore." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
+
+// GateRole implements sitegate.Guarded.
+func (*restartArgs) GateRole() sitegate.Role { return sitegate.Leaves | sitegate.Returns }
 
 // Traits implements traits.Declarer.
 func (*restartArgs) Traits() traits.Traits {

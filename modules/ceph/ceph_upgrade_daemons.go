@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -27,6 +28,9 @@ type upgradeDaemonsArgs struct {
 	soakArgs
 	Start time.Duration `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join."`
 }
+
+// GateRole implements sitegate.Guarded.
+func (upgradeDaemonsArgs) GateRole() sitegate.Role { return sitegate.Leaves | sitegate.Returns }
 
 // Traits implements traits.Declarer.
 func (upgradeDaemonsArgs) Traits() traits.Traits {
@@ -133,7 +137,13 @@ func (u *upgrade) restart(batch []ceph.Process, start time.Duration) module.Chan
 			if err := u.watch.BeforeChange(ctx, t, host); err != nil {
 				return module.Untouched(err)
 			}
-			return u.restartNow(ctx, t, host, due, start)
+			if err := sitegate.Ask(ctx, t, host, sitegate.Leaving); err != nil { // a soak may have passed since the last check
+				return module.Untouched(err)
+			}
+			if err := u.restartNow(ctx, t, host, due, start); err != nil {
+				return err
+			}
+			return sitegate.Ask(ctx, t, host, sitegate.Back)
 		},
 	}
 }

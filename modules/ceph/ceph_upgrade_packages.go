@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -30,6 +31,9 @@ type upgradePackagesArgs struct {
 	Other        []string `hcl:"allow_other_versions,optional" doc:"Packages that may get another version if the planned or tested one is gone." example:"[\"libc6\"]"`
 	Repositories []string `hcl:"allow_repositories,optional" doc:"Addresses of repositories that are not checked." example:"[\"http://mirror.example.com/pve\"]"`
 }
+
+// GateRole implements sitegate.Guarded.
+func (upgradePackagesArgs) GateRole() sitegate.Role { return sitegate.Leaves }
 
 // Traits implements traits.Declarer.
 func (upgradePackagesArgs) Traits() traits.Traits {

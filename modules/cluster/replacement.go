@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/sshkey"
@@ -37,6 +38,14 @@ type replacementArgs struct {
 	Reused      []netip.Addr      `hcl:"reused_addresses,optional" doc:"Former addresses that another machine now uses. pxrun does not probe them."`
 	AllowOlder  []string          `hcl:"allow_older,optional" doc:"Packages, or \"kernel\", that may be older on the new machine." example:"[\"kernel\"]"`
 	Within      time.Duration     `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to await the new machine; 0s means forever."`
+}
+
+// GateRole implements sitegate.Guarded.
+func (a *replacementArgs) GateRole() sitegate.Role {
+	if a.Step == "finish" {
+		return sitegate.Returns
+	}
+	return 0
 }
 
 // Traits implements traits.Declarer.

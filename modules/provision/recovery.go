@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -75,8 +76,8 @@ func (a *recoveryArgs) Validate() error {
 // Recovers implements depends.Recoverer. The steps of a drill do not.
 func (a *recoveryArgs) Recovers() bool { return a.Step == "restore" || a.Step == "complete" }
 
-// AsksGates makes the site's gate blocks known to the task.
-func (*recoveryArgs) AsksGates() {}
+// GateRole implements sitegate.Guarded. The task has no role, because it asks the gates itself.
+func (*recoveryArgs) GateRole() sitegate.Role { return 0 }
 
 type recoveryOut struct {
 	Backups map[string]string `hcl:"backups" doc:"From \"choose\": each guest's backup volume."`

@@ -12,8 +12,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/outside"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/lua"
@@ -24,7 +28,7 @@ import (
 var gateDoc string
 
 type gateArgs struct {
-	Script  schema.Path              `hcl:"script" doc:"The Lua file, relative to the HCL file, or a built-in \"pxrun:NAME\"."`
+	Script  schema.Path              `hcl:"script,optional" doc:"The Lua file, relative to the HCL file, or a built-in \"pxrun:NAME\". Only a gate block with \"guests\" may omit it."`
 	Within  time.Duration            `hcl:"within,optional" default:"5m" min:"0s" doc:"How long pxrun keeps repeating the script after retry()."`
 	Limit   time.Duration            `hcl:"limit,optional" default:"1m" min:"1s" doc:"Timeout for each attempt."`
 	Args    map[string]string        `hcl:"args,optional" doc:"Values for the script's table \"args\"."`
@@ -43,10 +47,20 @@ func (gateArgs) Traits() traits.Traits {
 }
 
 // Validate checks what a built-in script is asked for.
-func (a gateArgs) Validate() error { return checkBuiltIn(a.Script, a.Args) }
+func (a gateArgs) Validate() error {
+	if a.Script == "" && a.Guests == nil {
+		return errNoScript
+	}
+	return checkBuiltIn(a.Script, a.Args)
+}
+
+var errNoScript = errors.New(`the argument "script" is required, except in a gate block with "guests"`)
 
 // CheckScripts reads the script and what it can require.
 func (a gateArgs) CheckScripts(uses func(path string, text []byte)) *schema.Error {
+	if a.Script == "" {
+		return nil
+	}
 	return a.origin.checkOwn(a.Script, uses)
 }
 
@@ -65,14 +79,18 @@ func newGate() module.Module {
 
 // planGate asks while a task is performed, too: then a gate that is closed for now is asked again.
 func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change, error) {
-	script, err := a.origin.compile(a.Script)
-	if err != nil {
+	g := newQuestion(ctx, t, a, nil)
+	if a.Script == "" {
+		if g.asked.Name == "" {
+			return nil, errNoScript
+		}
+		g.unconcerned(ctx, t) // It warns of a tag that no guest has.
+		return nil, nil
+	}
+	var err error
+	if g.script, err = a.origin.compile(a.Script); err != nil {
 		return nil, err
 	}
-	if module.SituationOf(t).Urgent {
-		a.Within = 0
-	}
-	g := newQuestion(t, a, script)
 	// A built-in script is skipped too: the site's arguments tell it what to run, and where to send secrets.
 	if sitecode.Skip(ctx, "task "+t.Task()+": the gate "+nameOf(a.Script)) {
 		return g.later("the plan did not run the script"), nil
@@ -85,7 +103,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		return nil, g.wait(ctx, t)
 	}
 	early := forecast.Of(t).Any()
-	if early && (a.Guests == nil || a.Anywhere) {
+	if early && g.asked.Moment != sitegate.Leaving && (a.Guests == nil || g.args.Anywhere) {
 		return g.later("earlier tasks change the state that the gate checks"), nil
 	}
 	v, err := g.ask(ctx, t)
@@ -96,14 +114,15 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	case g.posts.refused.Load() != nil:
 		return g.later(err.Error()), nil //nolint:nilerr // the run asks it
 	case err != nil || v.Outcome == lua.Pass:
+	case g.isExcused:
 	case v.Outcome == lua.Retry:
 		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
 		return g.later("the gate does not pass yet"), nil
-	case early:
+	case early, g.asked.MayOpen && g.asked.Moment != sitegate.Anytime:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; pxrun checks this gate again during the run", g.name(), v.Reading))
 		return g.later("the gate currently fails"), nil
 	}
-	return nil, g.closed(v, err)
+	return nil, g.excuse(t, g.closed(v, err))
 }
 
 // later stands in a plan for a question that only the run can have answered.
@@ -111,7 +130,9 @@ func (g *question) later(why string) []module.Change {
 	return []module.Change{{
 		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "run the check " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
 		Facts: []any{nameOf(g.args.Script)}, Shown: maySend(g.args.HTTP, "run the check "+nameOf(g.args.Script)),
-		Apply: func(ctx context.Context, t module.Target) error { return newQuestion(t, g.args, g.script).wait(ctx, t) },
+		Apply: func(ctx context.Context, t module.Target) error {
+			return newQuestion(ctx, t, g.args, g.script).wait(ctx, t)
+		},
 	}}
 }
 
@@ -123,13 +144,50 @@ type question struct {
 	task   string
 	call   lua.Call
 	posts  postGuard
+	asked  sitegate.Question
+	// problem names the closed gate. It is nil for a gate that cannot be accepted.
+	problem *checks.Problem
+	// isExcused says that the run continues whatever the answer is.
+	isExcused bool
+	// isHeldUp says that pxrun keeps one of the gate's guests stopped, so that waiting cannot help.
+	isHeldUp bool
 }
 
-func newQuestion(t module.Target, a gateArgs, script *lua.Script) *question {
+func newQuestion(ctx context.Context, t module.Target, a gateArgs, script *lua.Script) *question {
 	g := &question{args: a, script: script, host: t.Host().Name, task: t.Task()}
 	g.posts.planning = !module.Performing(t)
 	g.call = newCall(t, access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, posts: &g.posts}, a.Args, a.Limit)
+	g.asked = sitegate.QuestionOf(ctx, t, g.host)
+	g.args.Anywhere = a.Anywhere || g.asked.Moment == sitegate.Back || g.asked.Moment == sitegate.Between
+	// A person's rollback that has not opened the gate must not go on to the next node.
+	if g.asked.Moment == sitegate.Anytime || g.asked.Moment == sitegate.Back && !rollbacks.OfOwnRun(t) {
+		g.asked.Repairs = false
+	}
+	if g.asked.Moment != sitegate.Anytime || t.Block() != nil {
+		g.problem = new(sitegate.Problem(g.host, cmp.Or(g.asked.Name, g.task)))
+		g.isExcused = g.asked.Repairs || accept.PolicyOf(t).Allows(*g.problem)
+	}
+	// Between two restarts, even an excused gate gives the first guest its time.
+	if module.SituationOf(t).Urgent || g.isExcused && g.asked.Moment != sitegate.Between {
+		g.args.Within = 0
+	}
 	return g
+}
+
+// excuse gives the refusal of a closed gate its name. It returns nil if the run continues despite the gate.
+func (g *question) excuse(t module.Target, closed error) error {
+	r, ok := errors.AsType[*module.Refusal](closed)
+	if !ok || g.problem == nil {
+		return closed
+	}
+	if g.asked.Repairs {
+		t.Warn(g.host, g.name()+" is closed, but does not stop the rollback: "+r.Saw)
+		return nil
+	}
+	if refused := accept.RefuseProblem(t, accept.PolicyOf(t), *g.problem, r); len(refused) > 0 {
+		return refused[0]
+	}
+	return nil
 }
 
 // errNoVerdict closes a gate whose script forgot to say something.
@@ -137,6 +195,9 @@ var errNoVerdict = errors.New("the script ended without calling pass(), retry() 
 
 // name is what people are told: the script alone may serve many tasks.
 func (g *question) name() string {
+	if g.args.Script == "" {
+		return "the gate " + g.asked.Name
+	}
 	if g.task == "" {
 		return "the gate " + nameOf(g.args.Script)
 	}
@@ -206,7 +267,7 @@ func (g *question) closed(v *lua.Verdict, err error) error {
 
 // late says of the refusal of a gate that was asked until the time was over how long that was.
 func (g *question) late(closed error) error {
-	if r, ok := errors.AsType[*module.Refusal](closed); ok {
+	if r, ok := errors.AsType[*module.Refusal](closed); ok && !g.isHeldUp {
 		r.Want += " within " + humanize.Span(g.args.Within)
 		r.Fix += "; if it only needs more time, increase \"within\""
 	}
@@ -234,14 +295,14 @@ func (g *question) wait(ctx context.Context, t module.Target) (failed error) {
 		}
 		closed := g.closed(v, err)
 		if closed == nil || err != nil || v.Outcome == lua.Fail {
-			return closed
+			return g.excuse(t, closed)
 		}
 		next := pause
 		if v.After > 0 {
 			next = v.After
 		}
-		if waited >= g.args.Within {
-			return g.late(closed)
+		if waited >= g.args.Within || g.isHeldUp {
+			return g.excuse(t, g.late(closed))
 		}
 		next = min(next, g.args.Within-waited)
 		tell(g.host, fmt.Sprintf("%s: %s; retrying in %s", nameOf(g.args.Script), v.Reading, humanize.Span(next.Round(100*time.Millisecond))))

@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/lua"
 )
@@ -15,9 +19,67 @@ type guarded struct {
 	Tag string `hcl:"tag" doc:"The tag that selects the guests." min:"1"`
 }
 
-// unconcerned is the answer of a gate that is about guests, where the script is not to be asked: none of them is on the host, or they
-// cannot be read. nil asks it; it finds the guests then.
+// GuestTag implements sitegate.Selector.
+func (a gateArgs) GuestTag() string {
+	if a.Guests == nil {
+		return ""
+	}
+	return a.Guests.Tag
+}
+
+// GuestsToDrain implements sitegate.Selector.
+func (a gateArgs) GuestsToDrain(ctx context.Context, t module.Target) (guests string, applies bool, err error) {
+	node := t.Host().Name
+	if readDrain(ctx, t, node) != nil {
+		return "", false, nil
+	}
+	if a.Guests == nil {
+		return "", true, nil
+	}
+	_, all, err := readTagged(ctx, t, a.Guests.Tag)
+	running := lists.Filter(all, func(g guest.Guest) bool { return g.Node == node && !isStopped(g) })
+	return strings.Join(lists.Map(running, guest.Guest.SID), " "), len(running) > 0, err
+}
+
+func isStopped(g guest.Guest) bool { return g.Status == "stopped" }
+
+// readDrain returns the record of a drained node, or nil. A node that cannot be read counts as in service, so its gates are asked.
+func readDrain(ctx context.Context, t module.Target, node string) *drainrecord.Record {
+	record := drainrecord.ReadFacts(ctx, node, looking(t)).Record
+	if record == nil || record.InPlace {
+		return nil
+	}
+	return record
+}
+
+// readTagged reads the guests with a tag. It asks their nodes, because the cluster's list may not show a restart yet.
+func readTagged(ctx context.Context, t module.Target, tag string) (*cluster, []guest.Guest, error) {
+	c := environment(t, access{}).Cluster.(*cluster)
+	c.live = true
+	all, err := c.guests(ctx)
+	return c, lists.Filter(all, func(g guest.Guest) bool { return slices.Contains(g.Tags, tag) }), err
+}
+
+// values makes the global "guests" of a script.
+func (c *cluster) values(guests []guest.Guest) []lua.Value {
+	return lists.Map(guests, func(g guest.Guest) lua.Value { return lua.GuestValue(c.Guest(told(g))) })
+}
+
+func passf(format string, args ...any) *lua.Verdict {
+	return &lua.Verdict{Outcome: lua.Pass, Reading: fmt.Sprintf(format, args...)}
+}
+
+// unconcerned returns the gate's answer where its script is not to be asked. If it returns nil, the script has its guests.
 func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdict {
+	moment := g.asked.Moment
+	if moment == sitegate.Leaving || moment == sitegate.Back {
+		if g.args.Guests == nil && t.Host().Cluster == "" {
+			return passf("the host is not a node")
+		}
+		if readDrain(ctx, t, g.host) != nil { // The gate guards the way out of service, and must not block the way back.
+			return passf("the node is out of service, so the gate is not asked")
+		}
+	}
 	if g.args.Guests == nil {
 		return nil
 	}
@@ -25,26 +87,37 @@ func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdic
 	if t.Cluster() == nil {
 		return &lua.Verdict{Outcome: lua.Fail, Reading: "the gate selects guests, but the run has no cluster"}
 	}
-	c := environment(t, access{}).Cluster.(*cluster)
-	all, err := c.guests(ctx)
+	c, all, err := readTagged(ctx, t, tag)
 	if err != nil {
 		return &lua.Verdict{Outcome: lua.Retry, Reading: "cannot read the gate's guests: " + err.Error()}
 	}
-	all = slices.DeleteFunc(all, func(one guest.Guest) bool { return !slices.Contains(one.Tags, tag) })
 	here := slices.ContainsFunc(all, func(one guest.Guest) bool { return one.Node == g.host })
 	switch {
 	case len(all) == 0:
 		if !g.args.Anywhere { // whoever asks again after a host has said it before
 			t.Warn("", fmt.Sprintf("%s has no effect: no guest of cluster %s has the tag %q", g.name(), t.Cluster().Name, tag))
 		}
-		return &lua.Verdict{Outcome: lua.Pass, Reading: fmt.Sprintf("no guest has the tag %q", tag)}
+		return passf("no guest has the tag %q", tag)
 	case !here && !g.args.Anywhere:
-		return &lua.Verdict{Outcome: lua.Pass, Reading: fmt.Sprintf("no guest with the tag %q is on this node", tag)}
+		return passf("no guest with the tag %q is on this node", tag)
 	}
-	guests := make([]lua.Value, len(all))
-	for i, one := range all {
-		guests[i] = lua.GuestValue(c.Guest(told(one)))
+	if moment != sitegate.Anytime {
+		var held guest.Guest
+		held, g.isHeldUp = lists.Find(all, func(one guest.Guest) bool { return isKeptStopped(ctx, t, one) })
+		// The gate is asked when that guest's node is back. Until then, it still decides whether another node may stop a guest.
+		if g.isHeldUp && (moment == sitegate.Back || held.Node == g.host) {
+			return passf("%s stays stopped until %s is back, so the gate is not asked", held, held.Node)
+		}
 	}
-	g.call.Globals["guests"] = guests
+	g.call.Globals["guests"] = c.values(all)
 	return nil
+}
+
+// isKeptStopped reports whether a drain has stopped the guest until its node returns to service.
+func isKeptStopped(ctx context.Context, t module.Target, g guest.Guest) bool {
+	if !isStopped(g) {
+		return false
+	}
+	entry, _ := readDrain(ctx, t, g.Node).Find(g.SID())
+	return entry.DownWithNode()
 }

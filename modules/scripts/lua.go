@@ -5,13 +5,18 @@ import (
 	_ "embed"
 	"errors"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -46,7 +51,7 @@ func (a luaArgs) CheckScripts(uses func(path string, text []byte)) *schema.Error
 
 // ScriptWarnings are the likely mistakes in the script.
 func (a luaArgs) ScriptWarnings() []*schema.Error {
-	return a.origin.unsetGlobals(a.Script, "args", "self")
+	return a.origin.unsetGlobals(a.Script, "args", "self", "guests")
 }
 
 func newLua() module.Module {
@@ -82,16 +87,29 @@ func planLua(ctx context.Context, t module.Target, a luaArgs) ([]module.Change, 
 // lastingScript bounds a script whose task has a timeout, which ends it before.
 const lastingScript = 24 * time.Hour
 
+func (a luaArgs) access(undos lua.Undos) access {
+	return access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, changes: true, undos: undos}
+}
+
 func (a luaArgs) call(ctx context.Context, t module.Target, undos lua.Undos) lua.Call {
 	var limit time.Duration
 	if _, bounded := ctx.Deadline(); bounded {
 		limit = lastingScript
 	}
-	return newCall(t, access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, changes: true, undos: undos}, a.Args, limit)
+	return newCall(t, a.access(undos), a.Args, limit)
 }
 
 func (a luaArgs) run(ctx context.Context, t module.Target, script *lua.Script, undos lua.Undos) error {
-	result, err := script.Run(ctx, a.call(ctx, t, undos))
+	call := a.call(ctx, t, undos)
+	if ids := strings.Fields(sitegate.GuestsOf(ctx)); len(ids) > 0 {
+		c := environment(t, a.access(undos)).Cluster.(*cluster)
+		guests, err := c.guests(ctx)
+		if err != nil {
+			return err
+		}
+		call.Globals["guests"] = c.values(lists.Filter(guests, func(g guest.Guest) bool { return slices.Contains(ids, g.SID()) }))
+	}
+	result, err := script.Run(ctx, call)
 	switch {
 	case err != nil:
 		return err

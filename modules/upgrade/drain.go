@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -65,6 +66,9 @@ type drainArgs struct {
 
 	Incidents []string `hcl:"accept_incidents,optional" doc:"Names of incidents to ignore." example:"[\"crash:pve1:vm104\"]"`
 }
+
+// GateRole implements sitegate.Guarded.
+func (*drainArgs) GateRole() sitegate.Role { return sitegate.Leaves }
 
 // Traits implements traits.Declarer.
 func (*drainArgs) Traits() traits.Traits {
@@ -150,7 +154,7 @@ func drain(ownBootID, ownMachine func() string) module.Module {
 }
 
 // situation is what decisions about one node rest on.
-func (d drainer) situation(w *world, args drainArgs, node string, away []string) rolling.Situation {
+func (d drainer) situation(t module.Target, w *world, args drainArgs, node string, away []string) rolling.Situation {
 	reserve, _ := reserveOf(args.Reserve) // validated
 	return rolling.Situation{
 		Site: w.Site, Ballot: w.ballot(), Nodes: []rolling.Node{{Name: node}}, Away: away,
@@ -158,6 +162,7 @@ func (d drainer) situation(w *world, args drainArgs, node string, away []string)
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
 		DeferStops: args.DeferStops && w.isSmallCluster(), QuorumLoss: args.QuorumLoss, Servers: w.servers, Spares: w.spares,
+		Apart: sitegate.Tags(t),
 	}
 }
 
@@ -275,7 +280,7 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	if b == nil {
 		w.successors.warnOfUnconfirmedPolicies(t, args)
 	}
-	s := d.situation(w, args, node, away)
+	s := d.situation(t, w, args, node, away)
 	w.addAbsences(&s, policy)
 	s.Done, s.Failed, s.Suspended = done, failed, e.old.SuspendedIDs(w.Site)
 	s.Preconditions = w.consult(ctx, t, []string{node})

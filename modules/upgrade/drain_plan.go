@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -57,6 +58,13 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	// HA is suspended for the guests that stay before the maintenance begins. Guests are stopped as late as can be, since they are away until the node is back.
 	var early, moving []module.Change
 	var stopping []guest.Guest
+	// The containers of gates restart one at a time: first those that pxrun takes from the HA manager, then the manager's, then the others.
+	pace := &pacer{node: e.node, apart: sitegate.Tags(t)}
+	if e.old != nil && !e.old.InPlace { // An earlier attempt may have restarted one.
+		pace.stopped = slices.Clone(pace.apart)
+	}
+	var restartsBeforeHA, restarts []rolling.Plan
+	var restartsByHA []guest.Guest
 	following := false
 	for _, p := range plans {
 		g, ok := e.w.Guest(p.ID)
@@ -64,9 +72,20 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 			continue
 		}
 		d := e.recordOf(g, p, l.Ignored[g.SID()])
+		if t.Block() == nil && slices.Contains(p.Notes, rolling.StopsWithPeer) { // A rolling block's plan has its own warnings.
+			t.Warn(e.node, p.Guest+": "+rolling.StopsWithPeer)
+		}
+		isPaced := p.Way == guest.Restart && d.Fate == rolling.Moves && pace.apart.Selects(&g)
 		switch {
 		case stoppingByHA(g), d.ByHA:
 			following = true
+			if isPaced {
+				restartsByHA = append(restartsByHA, g)
+			}
+		case isPaced && g.ByHA():
+			restartsBeforeHA = append(restartsBeforeHA, p)
+		case isPaced:
+			restarts = append(restarts, p)
 		case d.Fate == rolling.Moves:
 			moving = append(moving, e.thenAwaitRestartedServers(e.move(g, p, t.Block() != nil), p))
 		case d.Fate == rolling.StopsIt && !p.Deferred:
@@ -80,14 +99,14 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		following = following || (e.old.Suspended(g) && g.Managed.Known) // the HA manager has yet to drop it
 		decided = append(decided, d)
 	}
-	acts = append(acts, early...)
+	acts = slices.Concat(acts, early, e.planRestarts(t, pace, restartsBeforeHA), pace.planCheck(restartsByHA...))
 	if enter || maintenance && following {
-		acts = append(acts, e.thenAwaitRestartedServers(e.maintain(plans, enter, len(moving) > 0), plans...))
+		acts = append(acts, e.thenAwaitRestartedServers(e.maintain(plans, enter, len(moving)+len(restarts) > 0), plans...))
 	}
 	l = l.With(decided)
-	acts = append(acts, moving...)
+	acts = slices.Concat(acts, moving, e.planRestarts(t, pace, restarts))
 	if !e.inTrial {
-		acts = append(acts, e.planShutdowns(&l, stopping)...)
+		acts = slices.Concat(acts, pace.planCheck(stopping...), e.planShutdowns(&l, stopping))
 	}
 	if len(acts) == 0 && e.recorded(t, decided) {
 		return nil

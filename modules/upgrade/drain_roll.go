@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
@@ -226,7 +227,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			left = append(left, h.Name)
 		}
 	}
-	s := d.situation(w, args.fallback, "", r.Away)
+	s := d.situation(t, w, args.fallback, "", r.Away)
 	s.Settings = args.settings(w, left)
 	policy := args.gatePolicy(t, left)
 	w.addAbsences(&s, policy)
@@ -261,6 +262,8 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			continue
 		}
 		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.forHost(h.Name).Canary, h.Name)}
+		// A node that has closed a gate is rolled back first, so that the gate can pass before the others.
+		n.Canary = n.Canary || !rollbacks.OfOwnRun(t) && sitegate.QuestionOf(ctx, t, h.Name).Repairs
 		n.Work = args.forHost(h.Name).workFor(t, h, w.ledgers[h.Name])
 		n.Work.OldVMs = args.forHost(h.Name).OnlyOld
 		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)

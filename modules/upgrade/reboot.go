@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -48,6 +49,9 @@ type rebootArgs struct {
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
+
+// GateRole implements sitegate.Guarded.
+func (*rebootArgs) GateRole() sitegate.Role { return sitegate.Leaves | sitegate.Returns }
 
 // Traits implements traits.Declarer.
 func (*rebootArgs) Traits() traits.Traits {

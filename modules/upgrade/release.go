@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -34,6 +35,9 @@ type releaseArgs struct {
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }
+
+// GateRole implements sitegate.Guarded.
+func (releaseArgs) GateRole() sitegate.Role { return sitegate.Returns }
 
 // Traits implements traits.Declarer.
 func (releaseArgs) Traits() traits.Traits {
@@ -102,6 +106,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	f.functions = &functionTest{done: make(chan struct{})}
 	f.doubts = &suspectMigrations{}
 	f.drainPlanned = drained
+	f.apart = sitegate.Tags(t)
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "return " + node + " to service",
@@ -125,7 +130,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	if err := f.readStops(ctx, t); err != nil {
 		return nil, err
 	}
-	if l.Home != "" && l.Home != string(rolling.ReturnNever) {
+	if l.Home != "" && l.Home != string(rolling.ReturnNever) || len(f.apart) > 0 {
 		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
 		w.ReadMachines(ctx, t.Conn, lists.Filter(slices.Sorted(maps.Keys(w.Nodes)), ahead))
 	}
@@ -231,6 +236,7 @@ type filling struct {
 
 	// drainPlanned is set if the same plan drains the node.
 	drainPlanned bool
+	apart        rolling.Apart
 
 	functions *functionTest
 	// doubts keep further guests from migrating back after one has failed.
@@ -394,11 +400,14 @@ func (w *world) inService(node string) {
 func (f filling) homecomers() (home []module.Change, stay []string) {
 	options := f.returnOptions()
 	options.Allowance -= f.awaitedMemory()
+	var returning []guest.Guest
 	for _, d := range f.l.Guests {
-		if !d.MovesWithoutHA() || f.l.Home == string(rolling.ReturnNever) || f.l.Home == "" {
+		g, ok := f.guest(d.SID)
+		isCrowded := f.isCrowded(g, returning)
+		isWanted := isCrowded || f.l.Home != string(rolling.ReturnNever) && f.l.Home != ""
+		if !d.MovesWithoutHA() || !isWanted {
 			continue
 		}
-		g, ok := f.guest(d.SID)
 		runs, known := f.w.Runs(g)
 		_, started := f.died(d)
 		switch {
@@ -412,7 +421,7 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case !started && (!known || !runs):
 			stay = append(stay, fmt.Sprintf("%s is no longer running on %s, so it stays there", g, g.Node))
 			continue
-		case f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
+		case !isCrowded && f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
 			continue // it is as well off where it is
 		}
 		if m := guest.CanMove(f.w.Site, g, f.node, options); !m.Can() {
@@ -420,9 +429,9 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 			continue
 		}
 		options.Promised += g.Memory
-		home = append(home, f.comeHome(g))
+		returning = append(returning, g)
 	}
-	return home, stay
+	return f.planReturns(returning), stay
 }
 
 func (f filling) returnOptions() guest.Options {

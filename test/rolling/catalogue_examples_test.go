@@ -119,7 +119,7 @@ var withoutExample = map[string]string{
 	"it shows as another check: reachable, quorum, services or guest": "pmxcfs stale statistics memory drain",
 	"only the readiness check treats it as an obstacle":               "time_limit",
 	"the run waits for its end":                                       "busy",
-	"it needs another site than this test builds":                     "root join link_setup corosync_restart ceph_ports",
+	"it needs another site than this test builds":                     "root join link_setup corosync_restart ceph_ports gate",
 	"it needs another update than this test publishes":                "security old_code upgraded",
 }
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -14,11 +15,12 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // A new run must not bypass what an earlier run was waiting for. Such an item is an obligation of a rolling block: an approval, a
-// soak, or the tasks between two hosts. An empty plan starts no host, so it inherits nothing. A run that inherits tasks plans
-// again, so that the user sees and approves them.
+// soak, the tasks between two hosts, or a failed check. An empty plan starts no host, so it inherits only if the site has gates or
+// hooks that may have failed. A run that inherits tasks plans again, so that the user sees and approves them.
 //
 // A block inherits from its predecessor: the newest run, other than a rehearsal, that had the same block and did some work on the
 // same machines. A refused run must not hide the obligations of the run before it. A resumed run has already inherited once, so
@@ -32,7 +34,7 @@ func (s *session) planWithObligations(ctx context.Context) (*engine.Plan, error)
 	}
 	blocks := engine.RollingBlocks(s.book.Steps)
 	var runWithTasks string
-	if !plan.Empty() {
+	if !plan.Empty() || slices.ContainsFunc(s.book.Tasks(), func(t *engine.Task) bool { return t.Aside }) {
 		if runWithTasks, err = s.inheritObligations(ctx, blocks); err != nil {
 			return nil, err
 		}
@@ -77,7 +79,8 @@ func (s *session) inheritObligations(ctx context.Context, blocks []*engine.Rolli
 			continue
 		}
 		hasTasksBetweenHosts := len(blocks[i].Between) > 0
-		if hasTasksBetweenHosts && slices.ContainsFunc(inherited.Terms, awaitsWorkAfterHost) {
+		leavesTasks := func(o event.Obligation) bool { return o.Unclosed && (hasTasksBetweenHosts || o.FailedTask != "") }
+		if slices.ContainsFunc(inherited.Terms, leavesTasks) {
 			runWithTasks = inherited.From
 		}
 		if err := s.engine.Owe(ctx, inherited); err != nil {
@@ -135,9 +138,6 @@ func canLeaveObligations(b *engine.Rolling) bool {
 // hasWorkAfterHost reports whether a soak or further tasks follow the work on each host.
 func hasWorkAfterHost(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Between) > 0 }
 
-// awaitsWorkAfterHost reports whether the soak or the tasks that follow the obligation's host are unfinished.
-func awaitsWorkAfterHost(o event.Obligation) bool { return o.Unclosed }
-
 func hasObligations(inherited event.Inherited) bool { return len(inherited.Terms) > 0 }
 
 // findEarlierObligations returns the obligations that the current run inherits, in the order of blocks.
@@ -160,8 +160,29 @@ func findEarlierObligations(store *journal.Store, current journal.Meta, blocks [
 		if all[i], err = obligationsOfPredecessor(store, candidates, b, blocks); err != nil {
 			return nil, err
 		}
+		if all[i], err = withSuspects(store, candidates, b, all[i]); err != nil {
+			return nil, err
+		}
 	}
 	return all, nil
+}
+
+// withSuspects tells a rollback with gates at which hosts the last upgrade has stopped. A gate that they have closed must not keep
+// them from being rolled back.
+func withSuspects(store *journal.Store, newestFirst []journal.Info, b *engine.Rolling, own event.Inherited) (event.Inherited, error) {
+	if path.Dir(b.Origin) != rollbacks.RunbookName || len(b.Between) == 0 {
+		return own, nil
+	}
+	upgrade := *b
+	upgrade.Origin = path.Join(rollbacks.UpgradeRunbook, path.Base(b.Origin))
+	left, err := obligationsOfPredecessor(store, newestFirst, &upgrade, nil)
+	for _, o := range left.Terms {
+		if o.Unclosed {
+			own.From = cmp.Or(own.From, left.From)
+			own.Terms = append(own.Terms, event.Obligation{Block: b.Name, Host: o.Host, Suspect: true})
+		}
+	}
+	return own, err
 }
 
 // startedSincePreviousProcess returns the runs that were started or resumed after the previous process of current began.
@@ -236,7 +257,7 @@ func obligationsForBlock(b *engine.Rolling, names []string, terms event.Terms) (
 		o.Block = b.Name
 		// Unclosed means that the soak or the tasks between this host and the next are unfinished. That obligation ends if
 		// the user has since removed both from the block.
-		o.Unclosed = o.Unclosed && hasWorkAfterHost(b)
+		o.Unclosed = o.Unclosed && (hasWorkAfterHost(b) || o.FailedTask != "")
 		needsApproval := o.First || o.RejectedBy != "" // the run stopped after its first host, or a person rejected a host
 		soaking := !o.SoakSince.IsZero()
 		if needsApproval || soaking || o.Unclosed {

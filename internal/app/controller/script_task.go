@@ -317,10 +317,8 @@ func (s *session) otherClusterOf(host string) string {
 
 // addSafeguards gives a script's task the safeguards that the same task would have in HCL.
 func (s *scriptRun) addSafeguards(t *engine.Task) error {
-	if s.book.Cluster == nil {
-		return nil
-	}
-	if problems := s.doc.Guard(t, s.book.Cluster.Name); problems.HasErrors() {
+	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name // Gates also apply in a script without a cluster.
+	if problems := s.doc.Guard(t, cluster); problems.HasErrors() {
 		return detailsOf(problems)
 	}
 	hosts, _, _ := t.Hosts(engine.Scope{}) // a script gives them as values

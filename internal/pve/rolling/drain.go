@@ -64,8 +64,10 @@ func (m *sim) drainAlike(nodes []int) []leaving {
 		}
 	}
 	slices.SortFunc(all, func(a, b leaving) int { return cmp.Compare(a.i, b.i) })
+	m.takePeersFromHA(all)
 	m.byManager(all)
 	m.byUs(all)
+	m.noteSimultaneousStops(all)
 	return all
 }
 
@@ -220,8 +222,8 @@ func (m *sim) give(l *leaving, to int, move guest.Move, why string) {
 	r := &m.guests[l.i]
 	l.before = earlier{r.at, r.home, r.moved, r.Jobs}
 	l.to, l.move = to, move
-	if r.ByHA() {
-		r.home = r.at // the HA manager brings it back to the node that it leaves
+	if r.ByHA() || m.s.Apart.Selects(&r.Guest) {
+		r.home = r.at // if it returns, then to the node that it leaves
 	}
 	l.plan.Fate, l.plan.To, l.plan.Way, l.plan.Policy, l.plan.Why = Moves, m.places[to].name, move.Way, l.policy, why
 	l.plan.RAMBytes, l.plan.DiskBytes = move.RAM, move.Disk

@@ -183,6 +183,11 @@ func (p *placement) candidates(m *sim, sid string, beside map[int]int, avoid map
 	return c, top, some
 }
 
+// hasRules reports whether a rule or group says where a service runs.
+func (p *placement) hasRules(sid string) bool {
+	return len(p.homes[sid])+len(p.together[sid])+len(p.apart[sid]) > 0 || p.unknown[sid] != ""
+}
+
 // allowed reports whether a service may be on a node at all.
 func (p *placement) allowed(m *sim, sid string, at int) bool {
 	if !m.places[at].haOnline || m.places[at].out {

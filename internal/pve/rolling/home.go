@@ -71,6 +71,8 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 		}
 		why = said
 	case m.s.Return == ReturnMoved:
+	case m.peersOn(r, r.at) > m.peersOn(r, at):
+		why = "returns to its original node, to stay apart from the other guests of its gate"
 	case m.s.Return == ReturnBalanced:
 		if m.places[r.at].used(0) <= m.places[at].used(r.Memory) {
 			return Plan{}, false

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -108,6 +109,9 @@ func (m *sim) attempt(movers []*mover, how manner) (left int64) {
 		if to := m.pick(v, b, how); to >= 0 {
 			v.choice = to
 			b.free[to] -= v.r.Memory
+			if m.s.Apart.Selects(&v.r.Guest) {
+				b.gated = append(b.gated, v)
+			}
 		} else if v.stuck == nil {
 			left += max(v.r.Memory, 1)
 		}
@@ -142,6 +146,8 @@ type board struct {
 	free []int64
 	back []bool
 	part []float64 // one byte as a share of the node's memory
+	// gated are the guests of gates that have chosen a node, and are not there yet.
+	gated []*mover
 }
 
 func (m *sim) board() *board {
@@ -181,7 +187,7 @@ func (m *sim) safety(r *resident, to int) (points int) {
 	return points
 }
 
-// pick chooses a node: the safest; then one that is through, so that the guest need not move again; then the one that
+// pick chooses a node: the safest; then the one with the fewest peers; then one that is through, so that the guest need not move again; then the one that
 // it favors; then one that is not avoided.
 func (m *sim) pick(v *mover, b *board, how manner) int {
 	for v.stuck == nil {
@@ -195,7 +201,7 @@ func (m *sim) pick(v *mover, b *board, how manner) int {
 			if how == fitting {
 				s = -float64(b.free[to])
 			}
-			r := 8 * m.safety(v.r, to)
+			r := 8 * (len(m.guests)*m.safety(v.r, to) - m.peersOn(v.r, to) - m.peersBoundFor(v, to, b))
 			if b.back[to] {
 				r += 4
 			}
@@ -215,6 +221,11 @@ func (m *sim) pick(v *mover, b *board, how manner) int {
 		}
 	}
 	return -1
+}
+
+// peersBoundFor counts the peers of a guest that have chosen a node.
+func (m *sim) peersBoundFor(v *mover, to int, b *board) int {
+	return len(lists.Filter(b.gated, func(o *mover) bool { return o.choice == to && m.s.Apart.ArePeers(&v.r.Guest, &o.r.Guest) }))
 }
 
 // takes asks whether a node takes the guest, and remembers the answer.
@@ -269,6 +280,8 @@ func (m *sim) reason(v *mover) string {
 		return "the guest's replication target; " + left
 	case v.choices == 1:
 		return "the only node that can run the guest; " + left
+	case m.s.Apart.Selects(&v.r.Guest) && m.peersOn(v.r, v.choice) == 0:
+		return "the target has no other guest of its gate; " + left
 	case v.favors == p.name:
 		return "to test the canary with this guest; " + left
 	case p.upgraded:

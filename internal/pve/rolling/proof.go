@@ -24,6 +24,8 @@ type Proof struct {
 	// Trials prove the first node with guests. Favor is set if that needs other targets than the usual ones.
 	Trials []CanaryTest      `json:"trials,omitempty"`
 	Favor  map[string]string `json:"-"`
+	// displaced counts the guests that do not return to their node.
+	displaced int
 	// thrifty is that of the Situation.
 	thrifty bool
 	// Blocks stand against the run. Nothing does if there are none.

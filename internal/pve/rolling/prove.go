@@ -57,6 +57,7 @@ func prove(s *Situation) *Proof {
 	}
 	p.Blocks = underDownOSDs(p.Blocks)
 	p.sum()
+	p.displaced = m.countDisplaced()
 	p.LosesQuorum = len(m.s.Ballot.Nodes) == 2 && m.s.QuorumLoss && m.s.Only == nil &&
 		slices.ContainsFunc(p.Rounds, func(r Round) bool { return r.Votes.Left < r.Votes.Needed })
 	p.Warnings = m.warnings(p)

@@ -137,18 +137,27 @@ func (m *sim) sharedOutage(nodes []int) *Block {
 	}
 	for _, g := range m.s.Servers.Guests() {
 		r := m.resident(g.ID)
-		if r == nil || !slices.Contains(m.without(nodes), r.Node) || slices.Contains(m.foreign, r.Node) {
-			continue
-		}
-		policy := r.policy
-		if own, differs := m.s.Settings[r.Node]; differs {
-			policy, _ = own.Policies.of(&r.Guest)
-		}
-		if slices.Contains([]Policy{Shutdown, Leave, RestartContainer}, policy) {
+		if r != nil && slices.Contains(m.without(nodes), r.Node) && m.mayStop(r, r.Node) {
 			return &Block{Gate: ServerGate, Saw: r.Node + " must be the only node out of service: the cluster depends on " + g.String()}
 		}
 	}
+	for _, node := range m.without(nodes) {
+		for _, i := range m.places[m.at[node]].here {
+			if r := &m.guests[i]; m.s.Apart.Selects(&r.Guest) && m.mayStop(r, node) {
+				return &Block{Gate: ServerGate, Saw: node + " must be the only node out of service: a gate protects " + r.String()}
+			}
+		}
+	}
 	return nil
+}
+
+// mayStop reports whether the run's drain of a node may stop the guest.
+func (m *sim) mayStop(r *resident, node string) bool {
+	policy := r.policy
+	if own, differs := m.s.Settings[node]; differs {
+		policy, _ = own.Policies.of(&r.Guest)
+	}
+	return !slices.Contains(m.foreign, node) && slices.Contains([]Policy{Shutdown, Leave, RestartContainer}, policy)
 }
 
 // lostArbiter names the guest that provides the QDevice, if it goes down in this round or is on a node that is out.

@@ -17,6 +17,8 @@ type Situation struct {
 	// Servers are the guests that the cluster depends on. Accepted says which harms of their outage do not count.
 	Servers  infra.Servers
 	Accepted checks.Policy
+	// Apart selects the guests that stop one at a time, and stay apart.
+	Apart Apart
 	// Ceph is nil on a cluster without.
 	Ceph *Ceph
 	// Nodes are those that the run goes over and that are not done yet. Other nodes of the site take guests and stay as they are.

@@ -80,6 +80,9 @@ func (p Proof) Summary() []string {
 		out = append(out, "The plan includes "+count(p.Again, "extra migration")+
 			", because the upgraded nodes cannot take every guest yet.")
 	}
+	if p.displaced > 0 {
+		out = append(out, count(p.displaced, "guest")+` will end on another node. To migrate guests back, set bring_home = "moved".`)
+	}
 	if len(p.Blocks) > 0 { // no number, since other tasks may add refusals
 		out = append(out, "The run is blocked.")
 	}

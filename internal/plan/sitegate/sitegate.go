@@ -1,0 +1,123 @@
+// Package sitegate holds what the engine and the modules share about the site's gate blocks.
+//
+// A gate must pass before a node leaves service and after it is back. A module declares its Role in that. From the roles,
+// package runbooks decides where the gates are asked, and the module gate decides what their answer means at each Moment.
+package sitegate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
+)
+
+// Role says what a task does to the service of its nodes.
+type Role int
+
+// The roles. A reboot has both.
+const (
+	Leaves Role = 1 << iota
+	Returns
+)
+
+// Guarded is implemented by the arguments of the modules that gates apply to.
+type Guarded interface{ GateRole() Role }
+
+// RoleOf returns the role of a task with these arguments, or 0.
+func RoleOf(args any) Role {
+	if guarded, ok := args.(Guarded); ok {
+		return guarded.GateRole()
+	}
+	return 0
+}
+
+// Moment says when a gate is asked.
+type Moment int
+
+// The moments.
+const (
+	// Anytime is for a gate task, and for a module that decides itself what a closed gate means.
+	Anytime Moment = iota
+	// Leaving is before a node leaves service, and Back is after its return.
+	Leaving
+	Back
+	// Between is before one of the gate's guests stops, after another has.
+	Between
+)
+
+// Question is what the run knows when it asks a gate about a node.
+type Question struct {
+	// Name is the label of the gate block, or "" for a gate task.
+	Name   string
+	Moment Moment
+	// Repairs says that the run rolls back the node that may have closed the gate.
+	Repairs bool
+	// MayOpen says that the run may open the gate before it reaches the node, for example by returning another node to service.
+	MayOpen bool
+}
+
+// Informed is a module.Target that knows the Question of its task.
+type Informed interface{ GateQuestion(host string) Question }
+
+type (
+	momentKey struct{}
+	guestsKey struct{}
+)
+
+// QuestionOf returns the question about a host.
+func QuestionOf(ctx context.Context, t module.Target, host string) (q Question) {
+	if informed, ok := t.(Informed); ok {
+		q = informed.GateQuestion(host)
+	}
+	if moment, ok := ctx.Value(momentKey{}).(Moment); ok {
+		q.Moment = moment
+	}
+	return q
+}
+
+// Ask returns the first failure among the gates of a host. With tags, it asks only the gates that select one of them.
+func Ask(ctx context.Context, t module.Target, host string, moment Moment, tags ...string) error {
+	for _, gate := range module.GatesOf(t) {
+		isSelected := len(tags) == 0 || slices.Contains(tags, gate.Tag)
+		if gate.Host != host || !isSelected {
+			continue
+		}
+		if err := gate.Ask(context.WithValue(ctx, momentKey{}, moment)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Tags are the tags by which the task's gates select their guests.
+func Tags(t module.Target) []string {
+	tags := lists.Map(module.GatesOf(t), func(g module.Gate) string { return g.Tag })
+	return lists.Without(lists.SortedSet(tags), "")
+}
+
+// Problem is the name by which a user accepts that a gate or check fails on a node.
+func Problem(node, name string) checks.Problem {
+	return checks.Problem{Check: "gate", Node: node, Subject: name}
+}
+
+// Selector is implemented by the arguments of the module gate.
+type Selector interface {
+	// GuestTag is "" for a gate without guests.
+	GuestTag() string
+	// GuestsToDrain lists the selected guests that run on the target's node, as "vm:100 ct:101". applies is false if the gate's
+	// before and after scripts have nothing to do for a drain of that node.
+	GuestsToDrain(ctx context.Context, t module.Target) (guests string, applies bool, err error)
+}
+
+// WithGuests passes the result of Selector.GuestsToDrain to a before or after script.
+func WithGuests(ctx context.Context, guests string) context.Context {
+	return context.WithValue(ctx, guestsKey{}, guests)
+}
+
+// GuestsOf returns the value of WithGuests, or "".
+func GuestsOf(ctx context.Context) string {
+	guests, _ := ctx.Value(guestsKey{}).(string)
+	return guests
+}

@@ -1,0 +1,117 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+// The guests of a gate are peers (rolling.Apart). This file lets them stop one at a time, and brings one back that has had to
+// join another.
+
+// pacer puts the check of a gate between the stops of its guests.
+type pacer struct {
+	node  string
+	apart rolling.Apart
+	// stopped are the tags of the guests that have stopped so far.
+	stopped []string
+}
+
+// planCheck returns the check that must precede the stop of some guests, if one must.
+func (p *pacer) planCheck(guests ...guest.Guest) []module.Change {
+	var tags []string
+	for _, g := range guests {
+		tags = lists.AppendNew(tags, p.apart.TagsOf(&g)...)
+	}
+	due := lists.Filter(tags, func(tag string) bool { return slices.Contains(p.stopped, tag) })
+	p.stopped = append(p.stopped, tags...)
+	if len(due) == 0 {
+		return nil
+	}
+	return []module.Change{planGateCheck(p.node, guests[0], due)}
+}
+
+// planGateCheck asks the gates that select some tags, before a guest stops.
+func planGateCheck(node string, next guest.Guest, tags []string) module.Change {
+	return module.Change{
+		ID: node + "/gates/" + next.SID(), Host: node, Action: module.Run, Summary: "check the gates before " + next.String() + " stops",
+		Imperative: true, Asks: true, Implied: true, Impact: module.Impact{Routine: true},
+		Apply: func(ctx context.Context, t module.Target) error {
+			return module.Untouched(sitegate.Ask(ctx, t, node, sitegate.Between, tags...))
+		},
+	}
+}
+
+// planRestarts migrates containers of gates one after the other.
+func (e emptying) planRestarts(t module.Target, p *pacer, plans []rolling.Plan) (changes []module.Change) {
+	for _, plan := range plans {
+		g, _ := e.w.Guest(plan.ID)
+		move := e.thenAwaitRestartedServers(e.move(g, plan, t.Block() != nil), plan)
+		changes = slices.Concat(changes, p.planCheck(g), []module.Change{ungrouped(move)})
+	}
+	return changes
+}
+
+// ungrouped keeps a change from being made beside others.
+func ungrouped(c module.Change) module.Change {
+	c.Group = ""
+	c.Slots = nil
+	return c
+}
+
+// isCrowded reports whether a guest has more peers where it is than on the returning node. returning are the guests whose
+// return is decided.
+func (f filling) isCrowded(g guest.Guest, returning []guest.Guest) bool {
+	if !f.apart.Selects(&g) {
+		return false
+	}
+	surplus := 0
+	for _, peer := range f.w.Guests {
+		entry, _ := f.l.Find(peer.SID())
+		runs, known := f.w.Runs(peer)
+		if !f.apart.ArePeers(&g, &peer) || known && !runs && !entry.DownWithNode() {
+			continue
+		}
+		returns := f.returnsByHA(peer) || slices.ContainsFunc(returning, func(r guest.Guest) bool { return r.ID == peer.ID })
+		if returns || peer.Node == f.node {
+			surplus--
+		} else if peer.Node == g.Node {
+			surplus++
+		}
+	}
+	return surplus > 0
+}
+
+// planReturns migrates guests back. A container of a gate goes alone, and only if its gate passes. Otherwise it stays where it runs,
+// because a gate must not keep the node out of service.
+func (f filling) planReturns(returning []guest.Guest) (changes []module.Change) {
+	var restarts []module.Change
+	for _, g := range returning {
+		move := f.comeHome(g)
+		if g.Kind != guest.CT || !f.apart.Selects(&g) {
+			changes = append(changes, move)
+			continue
+		}
+		var closed error
+		check := planGateCheck(f.node, g, f.apart.TagsOf(&g))
+		ask := check.Apply
+		check.Apply = func(ctx context.Context, t module.Target) error {
+			closed = ask(ctx, t)
+			return context.Cause(ctx)
+		}
+		move.Apply = func(ctx context.Context, t module.Target) error {
+			if closed != nil {
+				t.Warn(f.node, g.String()+" stays on "+g.Node+", because its gate is closed")
+				return nil
+			}
+			return f.bringHome(ctx, t, g)
+		}
+		restarts = append(restarts, check, ungrouped(move))
+	}
+	return append(changes, restarts...)
+}
