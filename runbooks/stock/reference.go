@@ -11,12 +11,13 @@ const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/
 
 These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and all except
 [alertmanager_silence](#alertmanager_silence) are read-only.
-To use a script, specify it in a [` + "`gate`" + `](modules/gate.md) task, and pass its arguments in ` + "`args`" + `.
+To use a script in every runbook, specify it in a [` + "`gate`" + ` block](language.md#gates), and pass its arguments in ` + "`args`" + `.
 
 ` + "```hcl" + `
-task "gate" "replicas" {
+gate "replicas" {
+  guests = tag("shop-db")
   script = "pxrun:postgresql_replicas"
-  args   = { tag = "shop-db" }
+  args   = { max_lag = "64" }
   within = "15m"
 }
 ` + "```" + `
@@ -24,18 +25,7 @@ task "gate" "replicas" {
 A script returns pass, retry or fail, with a message. If the result is retry, pxrun repeats the script until the time limit ` + "`within`" + ` expires.
 A script never passes if it cannot read the data that it needs.
 
-You can use a script in three places:
-
-- As a task of a runbook. A script that checks a host runs on each of the task's ` + "`hosts`" + `.
-  For a script that checks the cluster, set ` + "`run_once = true`" + `.
-- In a ` + "`rolling`" + ` block, before the tasks that it protects. The script then runs for each host.
-- In a hook of the [rolling upgrade](../guides/rolling-upgrade.md):
-
-` + "```hcl" + `
-hook "rolling_upgrade" "before_drain" {
-  task "gate" "replicas" { script = "pxrun:postgresql_replicas" }
-}
-` + "```" + `
+A [` + "`gate`" + ` task](modules/gate.md) runs a script in one runbook, on each of the task's hosts. For a script that checks the cluster, set ` + "`run_once = true`" + `.
 
 To adapt a script, copy it into your site: ` + "`pxrun lua show zfs_health > gates/zfs.lua`" + `.
 
@@ -43,7 +33,7 @@ To adapt a script, copy it into your site: ` + "`pxrun lua show zfs_health > gat
 
 The scripts for etcd, Galera and PostgreSQL query the database servers. If the servers are guests of the cluster, give them a
 tag in Proxmox VE; they need no entry in your site. The script finds each guest, and runs commands inside the guest through the node.
-In a [` + "`gate`" + ` block](language.md#scripts-around-tasks-and-nodes), the script queries the guests that the block selects.
+In a [` + "`gate`" + ` block](language.md#gates), the script queries the guests that the block selects.
 
 A VM needs the QEMU guest agent, installed and enabled in its options. On Red Hat and related systems, you must also allow
 guest-exec in the agent's configuration. Containers need no preparation.

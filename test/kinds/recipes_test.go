@@ -14,6 +14,9 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"mvdan.cc/sh/v3/shell"
@@ -34,6 +37,9 @@ func TestScenarioRecipes(t *testing.T) {
 		"Skip a node":                          recipeSkipNode,
 		"Hold a kernel":                        recipeHoldKernel,
 		"Check something between nodes in Lua": recipeCheckInLua,
+		"Drain Kubernetes workers":             recipeDrainKubernetes,
+		"Keep guests apart":                    recipeKeepGuestsApart,
+		"Keep a node free of guests":           recipeKeepNodeFree,
 		"Install security updates only":        recipeInstallAllUpdates,
 	}
 	page, err := os.ReadFile("../../docs/guides/recipes.md")
@@ -108,10 +114,14 @@ func (r *recipe) run(s *site, code int) string {
 // newUpgradableSite forms a cluster whose nodes can read their repositories.
 func newUpgradableSite(t *testing.T, nodes int) *site {
 	s := newSiteOf(t, 0, nodes)
+	s.prepareUpgrades()
+	return s
+}
+
+func (s *site) prepareUpgrades() {
 	s.write("defaults.hcl", `defaults "rolling_upgrade" { soak = "0s" }`)
 	s.declare("task \"repository\" \"free\" {\npve = \"no-subscription\"\nceph = \"no-subscription\"\n}")
 	s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
-	return s
 }
 
 // offerUpdates adds updates, and refreshes the package lists as the nodes do each night.
@@ -246,7 +256,7 @@ func recipeCheckInLua(t *testing.T, r *recipe) {
 	r.save(s)
 	r.save(s)
 	r.run(s, engine.ExitPartly)
-	require.Len(t, s.nodesPrinting("pveversion", "9.1.20"), 1)
+	require.Empty(t, s.nodesPrinting("pveversion", "9.1.20"))
 
 	for _, node := range s.runningNodes() {
 		s.shellOn(node, `printf '[Service]\nExecStart=/bin/sleep infinity\n' >/etc/systemd/system/zabbix-agent.service
@@ -255,6 +265,63 @@ systemctl start zabbix-agent`)
 	}
 	r.run(s, 0)
 	require.Len(t, s.nodesPrinting("pveversion", "9.1.20"), 3)
+}
+
+// newSiteWithMembers runs a VM with a tag on each of some nodes. The VMs have the IDs 201 and so on, and disks on the storage san.
+func newSiteWithMembers(t *testing.T, tag string, nodes ...string) *site {
+	kube := lab.HostSpec{Name: "kube", Address: "192.0.2.50", Exports: []storage.Export{{Kind: "nfs", Name: "/srv/san"}}}
+	s := newSiteWith(t, 0, 3, func(_ *lab.Spec, formed *lab.Formed) {
+		formed.Files = map[string]string{"storage.cfg": "nfs: san\n\texport /srv/san\n\tpath /mnt/pve/san\n\tserver 192.0.2.50\n\tcontent images\n"}
+		formed.Guests = map[string][]guest.Spec{}
+		for i, node := range nodes {
+			disks := []guest.Disk{{Storage: "san", SizeGiB: 1}}
+			formed.Guests[node] = []guest.Spec{{ID: 201 + i, Name: fmt.Sprint(tag, i+1), Tags: []string{tag}, Running: true, Disks: disks}}
+		}
+	}, kube)
+	s.trust(s.lab.Spec().Hosts...)
+	s.inventory += fmt.Sprintf("host \"kube\" {\naddress = %q\nssh { identity_file = %q }\n}\n", kube.Address, s.key())
+	s.prepareUpgrades()
+	s.offerUpdates("kernel")
+	return s
+}
+
+func recipeDrainKubernetes(t *testing.T, r *recipe) {
+	s := newSiteWithMembers(t, "worker", "pve1", "pve2")
+	defer s.close()
+	s.shellOn("kube", `printf '#!/bin/sh\nif [ "$1" = get ]; then cat /root/nodes; else echo "$1 $2" >>/root/log; fi\n' >/usr/local/bin/kubectl
+chmod +x /usr/local/bin/kubectl
+echo 'worker1 NotReady' >/root/nodes`)
+	for range 4 {
+		r.save(s)
+	}
+	upgrade := r.command(s)
+	s.expect(engine.ExitPartly, upgrade...)
+	require.Empty(t, s.lab.Guests().Outages())
+
+	s.shellOn("kube", "echo 'worker1 Ready' >/root/nodes")
+	s.expect(0, upgrade...)
+	require.Equal(t, "drain worker1\nuncordon worker1\ndrain worker2\nuncordon worker2\n", s.shellOn("kube", "cat /root/log"))
+}
+
+func recipeKeepGuestsApart(t *testing.T, r *recipe) {
+	nodes := []string{"pve1", "pve2", "pve3"}
+	s := newSiteWithMembers(t, "database", nodes...)
+	defer s.close()
+	r.save(s)
+	r.run(s, 0)
+	require.NotEmpty(t, s.lab.Guests().Outages())
+	require.Equal(t, nodes, s.nodesPrinting("qm list", "running"))
+}
+
+func recipeKeepNodeFree(t *testing.T, r *recipe) {
+	s := newSiteWithMembers(t, "app", "pve1", "pve2")
+	defer s.close()
+	r.save(s)
+	r.run(s, 0)
+	r.run(s, 0)
+	require.NotEmpty(t, s.lab.Guests().Outages())
+	require.False(t, slices.ContainsFunc(s.lab.Guests().Outages(), func(o guest.Outage) bool { return o.Node == "pve3" }))
+	require.NotContains(t, s.nodesPrinting("qm list", "running"), "pve3")
 }
 
 func recipeInstallAllUpdates(t *testing.T, r *recipe) {

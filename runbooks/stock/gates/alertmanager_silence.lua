@@ -1,11 +1,12 @@
 -- Silences a node's alerts in Alertmanager while pxrun works on the node.
 --
--- This script makes changes, so it is not a gate. Use it in a [`lua`](modules/lua.md) task of a hook, or as the `before`
--- script of a task:
+-- This script makes changes, so use it as the `before` script of a gate, or in a [`lua`](modules/lua.md) task of a hook:
 --
 -- ```hcl
--- hook "rolling_upgrade" "before_drain" {
---   task "lua" "silence" {
+-- gate "health" {
+--   script = "pxrun:cluster_health"
+--
+--   before {
 --     script = "pxrun:alertmanager_silence"
 --     args   = { url = "http://192.0.2.80:9093" }
 --     http   = true
