@@ -78,6 +78,9 @@ func (t *target) gateRole(c *call) sitegate.Role {
 	if c == nil || len(t.n.gates) == 0 || blockAsks {
 		return 0
 	}
+	if t.n.drains() {
+		return sitegate.Leaves
+	}
 	return sitegate.RoleOf(c.args)
 }
 
