@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -173,13 +174,13 @@ func (l scheduleLoader) action(s *Schedule, a attributes) {
 }
 
 func (l scheduleLoader) checkCron(text string, at hcl.Range) {
-	cron, err := schedule.ParseCron(text)
+	times, err := cron.Parse(text)
 	if err != nil {
 		l.report(diag.Error("Invalid cron expression",
 			fmt.Sprintf(`%q: %v. Use a cron line such as "0 2 * * SUN", or a calendar event such as "sun 02:00".`, text, err), at))
 		return
 	}
-	for _, warning := range cron.Warnings {
+	for _, warning := range times.Warnings {
 		l.report(diag.Warning("Ambiguous cron expression", fmt.Sprintf("%q: %s.", text, warning), at))
 	}
 }

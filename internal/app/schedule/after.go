@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // Versions are the installed packages of a cluster: by node, then by name.
@@ -38,5 +40,5 @@ func (v Versions) Untested(updates map[string]string) []string {
 // series of successes. Days are calendar days: with three days, a run that ends on Monday at 03:00 allows a run on
 // Thursday at 02:00.
 func (s Schedule) Ready(g Green) time.Time {
-	return firstInstant(midnight(wallClock(g.Since.In(s.Location))).AddDate(0, 0, s.After.Days), s.Location)
+	return wallclock.FirstInstant(wallclock.Midnight(wallclock.Of(g.Since.In(s.Location))).AddDate(0, 0, s.After.Days), s.Location)
 }

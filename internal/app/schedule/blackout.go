@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // Blackout lists the periods in which a schedule starts no run.
@@ -48,8 +50,8 @@ func (p Period) occurrencesNear(from, to time.Time) iter.Seq2[time.Time, time.Ti
 			return
 		}
 		// No wall clock is more than a day from UTC.
-		first := from.UTC().Add(-oneDay).Add(-s.shift)
-		last := to.UTC().Add(oneDay).Add(-s.shift)
+		first := from.UTC().Add(-wallclock.Day).Add(-s.shift)
+		last := to.UTC().Add(wallclock.Day).Add(-s.shift)
 		sources := []iter.Seq[time.Time]{slices.Values(s.dates)}
 		for _, r := range s.rules {
 			sources = append(sources, r.between(first, last))
@@ -59,7 +61,7 @@ func (p Period) occurrencesNear(from, to time.Time) iter.Seq2[time.Time, time.Ti
 				if wall.Before(first) || wall.After(last) || s.excludes(wall) {
 					continue
 				}
-				if wall = wall.Add(s.shift); !yield(instant(wall, s.loc), s.length.after(wall, s.loc)) {
+				if wall = wall.Add(s.shift); !yield(wallclock.Instant(wall, s.loc), s.length.after(wall, s.loc)) {
 					return
 				}
 			}
@@ -118,5 +120,5 @@ func ParseDates(text string, loc *time.Location) (Period, error) {
 	case to.Before(from):
 		return Period{}, fmt.Errorf("%q ends before it starts", text)
 	}
-	return Period{Name: text, From: firstInstant(from, loc), To: firstInstant(to.AddDate(0, 0, 1), loc)}, nil
+	return Period{Name: text, From: wallclock.FirstInstant(from, loc), To: wallclock.FirstInstant(to.AddDate(0, 0, 1), loc)}, nil
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 type calendarReader struct {
@@ -86,7 +88,7 @@ func (c *calendarReader) readPeriods(e *component, changes []*component) ([]Peri
 	if err != nil {
 		return nil, err
 	}
-	if p.repeat.rules != nil && daysBetween(p.From, p.To) > maxRepeated {
+	if p.repeat.rules != nil && wallclock.DaysBetween(p.From, p.To) > maxRepeated {
 		return nil, errors.New("each occurrence lasts more than ten years. To set the last date of a repeating event, use UNTIL, not DTEND")
 	}
 	all, err := c.applyChanges(p, start, changes)
@@ -107,14 +109,14 @@ func (c *calendarReader) readSpan(e *component) (start calendarTime, l length, e
 		l, err = parseLength(text)
 	}
 	if l == (length{}) { // holiday feeds leave the end out, or repeat the start: it lasts until midnight
-		l = length{days: 1, exact: midnight(start.wall).Sub(start.wall)}
+		l = length{days: 1, exact: wallclock.Midnight(start.wall).Sub(start.wall)}
 	}
 	return start, l, err
 }
 
 func lengthUntil(start, end calendarTime) (length, error) {
 	from, to := start.instant(), end.instant()
-	switch days := daysBetween(start.wall, end.wall); {
+	switch days := wallclock.DaysBetween(start.wall, end.wall); {
 	case end.date && days == 0:
 		return length{}, nil
 	case to.Before(from):

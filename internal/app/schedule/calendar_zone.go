@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // zone finds a TZID. For a name such as Europe/Berlin the zone database comes before the file's definition, which is
@@ -88,7 +89,7 @@ func (c *calendarReader) clockChanges(part *component) (all []clockChange, _ err
 		if err := c.chargeWork(r, epoch, r.until); err != nil {
 			return nil, err
 		}
-		for wall := range r.between(epoch, endOfTime) {
+		for wall := range r.between(epoch, wallclock.End) {
 			add(wall)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // Condition is one observation of a named state, such as "the upgrade is blocked". A notification is sent only when
@@ -62,7 +64,7 @@ func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 }
 
 func (o Observation) updatedBy(c Condition, now time.Time) Observation {
-	o.Seen = midnight(now.UTC())
+	o.Seen = wallclock.Midnight(now.UTC())
 	// This comes first, because no tick may have run between the end of the calm period and the next change.
 	if now.Sub(o.Since) >= c.Calm {
 		o.Changes = 0

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -32,7 +33,7 @@ func TestCronLinesAndEventsFire(t *testing.T) {
 		"2020-03-06 02:00|0 2 6 3 * 2020": "",
 	} {
 		for line := range strings.SplitSeq(lines, "|") {
-			_, err := schedule.ParseCron(line)
+			_, err := cron.Parse(line)
 			require.NoError(t, err, line)
 			s := schedule.Schedule{Cron: line, Location: time.UTC}
 			var got []string
@@ -57,7 +58,7 @@ func TestWrongCronLinesAreRefusedWithTheirCause(t *testing.T) {
 		" ": "empty",
 	} {
 		for line := range strings.SplitSeq(lines, "|") {
-			_, err := schedule.ParseCron(line)
+			_, err := cron.Parse(line)
 			assert.ErrorContains(t, err, want, line)
 		}
 	}
@@ -67,7 +68,7 @@ func TestAmbiguousCronLinesAreWarnedOf(t *testing.T) {
 	for line, want := range map[string]string{
 		"0 0 2 * * SUN": "second", "0 2 1-7 * SUN": "SUN#1", "*/90 * * * *": "step", "sat 2": "every hour", "0 2 1-7 * *": "",
 	} {
-		c, err := schedule.ParseCron(line)
+		c, err := cron.Parse(line)
 		require.NoError(t, err)
 		assert.Equal(t, want == "", c.Warnings == nil, line)
 		assert.Contains(t, strings.Join(c.Warnings, ""), want)
@@ -92,7 +93,7 @@ func FuzzParseCron(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if _, err := schedule.ParseCron(text); err == nil {
+		if _, err := cron.Parse(text); err == nil {
 			require.NotZero(t, schedule.Schedule{Cron: text, Location: time.UTC}.Next(utc(t, "1969-12-31 00:00")))
 		}
 	})

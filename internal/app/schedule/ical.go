@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // component is a BEGIN…END block of an iCalendar file.
@@ -151,33 +152,33 @@ func parseCalendarTime(text string, loc *time.Location) (m calendarTime, err err
 	return m, nil
 }
 
-func (m calendarTime) instant() time.Time { return instant(m.wall, m.loc) }
+func (m calendarTime) instant() time.Time { return wallclock.Instant(m.wall, m.loc) }
 
 // wallTimeIn converts m to the wall clock of the series that begins at start. Calendar programs mix dates and times,
 // although they should not.
 func (m calendarTime) wallTimeIn(start calendarTime) time.Time {
 	switch {
 	case m.date:
-		return m.wall.Add(start.wall.Sub(midnight(start.wall)))
+		return m.wall.Add(start.wall.Sub(wallclock.Midnight(start.wall)))
 	case start.date && m.utc && m.wall.Hour() > 12 && m.wall.Equal(m.wall.Truncate(30*time.Minute)):
-		return midnight(m.wall).Add(oneDay) // Outlook's way to write midnight east of Greenwich
-	case start.date && m.utc && wallClock(m.wall.In(start.loc)).After(m.wall):
-		return midnight(wallClock(m.wall.In(start.loc)))
+		return wallclock.Midnight(m.wall).Add(wallclock.Day) // Outlook's way to write midnight east of Greenwich
+	case start.date && m.utc && wallclock.Of(m.wall.In(start.loc)).After(m.wall):
+		return wallclock.Midnight(wallclock.Of(m.wall.In(start.loc)))
 	case start.date:
-		return midnight(m.wall)
+		return wallclock.Midnight(m.wall)
 	case m.loc == start.loc:
 		return m.wall
 	}
-	return wallClock(m.instant().In(start.loc))
+	return wallclock.Of(m.instant().In(start.loc))
 }
 
 // asUntil is the last time that a rule with UNTIL=m includes.
 func (m calendarTime) asUntil(start calendarTime) time.Time {
 	switch {
 	case m.date:
-		return m.wall.Add(oneDay - time.Second)
+		return m.wall.Add(wallclock.Day - time.Second)
 	case start.date && m.utc && m.wall.Minute()%30 == 29: // the end of a day in the zone of the calendar's owner
-		return m.wall.Round(oneDay).Add(-time.Second)
+		return m.wall.Round(wallclock.Day).Add(-time.Second)
 	}
 	return m.wallTimeIn(start)
 }
@@ -189,7 +190,7 @@ type length struct {
 }
 
 func (l length) after(wall time.Time, loc *time.Location) time.Time {
-	return instant(wall.AddDate(0, 0, l.days), loc).Add(l.exact)
+	return wallclock.Instant(wall.AddDate(0, 0, l.days), loc).Add(l.exact)
 }
 
 var lengthForm = lazy.Compile(
@@ -201,5 +202,5 @@ func parseLength(text string) (length, error) {
 		return length{}, fmt.Errorf("%q is not a positive duration such as P2D or PT1H30M", humanize.Shorten(text, 40))
 	}
 	n := func(i int) int { n, _ := strconv.Atoi(m[i]); return n } // 0 for a part that is left out
-	return length{7*n(1) + n(2), clock(n(3), n(4), n(5))}, nil
+	return length{7*n(1) + n(2), wallclock.Clock(n(3), n(4), n(5))}, nil
 }

@@ -1,6 +1,10 @@
 package schedule
 
-import "time"
+import (
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
+)
 
 // Memory is the state of a schedule that a controller keeps in its state folder. It tells a tick, without a login,
 // when to check that the schedule still succeeds. It also replaces a board that cannot be read.
@@ -75,7 +79,7 @@ func (s Schedule) CheckDue(m Memory, now time.Time) bool {
 		delay = clockSlack // that run may end the problem, and is an hour later when summer time ends
 	}
 	reminder := m.Stalled() && now.Sub(m.Notified) >= remindEvery+delay
-	if (reminder && now.Sub(m.Checked) >= oneDay) || m.Enabled.After(m.Checked) {
+	if (reminder && now.Sub(m.Checked) >= wallclock.Day) || m.Enabled.After(m.Checked) {
 		return true
 	}
 	return !s.LastEnded(m, now).IsZero()

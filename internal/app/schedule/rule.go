@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // rule is a recurrence rule (RFC 5545, 3.3.10) on the wall clock. It is evaluated only for the days that are asked for,
@@ -13,7 +15,7 @@ type rule struct {
 	frequency    string
 	interval     int
 	weekStart    time.Weekday
-	weekdays     []ordinalDay
+	weekdays     []wallclock.OrdinalDay
 	times        []time.Duration // of the day, sorted
 
 	months, weeks, yearDays, monthDays, positions []int
@@ -56,7 +58,7 @@ func (r *rule) period(n int) time.Time {
 	case "WEEKLY":
 		return r.weekOf(r.start).AddDate(0, 0, 7*n)
 	}
-	return midnight(r.start).AddDate(0, 0, n)
+	return wallclock.Midnight(r.start).AddDate(0, 0, n)
 }
 
 func (r *rule) periodOf(t time.Time) int {
@@ -66,21 +68,21 @@ func (r *rule) periodOf(t time.Time) int {
 	case "MONTHLY":
 		return 12*years + int(t.Month()-r.start.Month())
 	case "WEEKLY":
-		return daysBetween(r.weekOf(r.start), t) / 7
+		return wallclock.DaysBetween(r.weekOf(r.start), t) / 7
 	}
-	return daysBetween(r.start, t)
+	return wallclock.DaysBetween(r.start, t)
 }
 
 // weekOf is the first day of the week.
 func (r *rule) weekOf(t time.Time) time.Time {
-	return midnight(t).AddDate(0, 0, -int(t.Weekday()-r.weekStart+7)%7)
+	return wallclock.Midnight(t).AddDate(0, 0, -int(t.Weekday()-r.weekStart+7)%7)
 }
 
 // within lists repetitions of the period from first to end: at least those between from and to.
 func (r *rule) within(first, end, from, to time.Time) (all []time.Time) {
 	var days []time.Time
-	for day := first; day.Before(end); day = day.Add(oneDay) {
-		inRange := !day.After(to) && day.Add(oneDay).After(from)
+	for day := first; day.Before(end); day = day.Add(wallclock.Day) {
+		inRange := !day.After(to) && day.Add(wallclock.Day).After(from)
 		needed := r.positions != nil || inRange
 		if needed && r.matches(day) {
 			days = append(days, day)
@@ -91,7 +93,7 @@ func (r *rule) within(first, end, from, to time.Time) (all []time.Time) {
 	}
 	for _, day := range days {
 		for _, t := range r.times {
-			if r.frequency != "HOURLY" || (24*daysBetween(r.start, day)+int(t.Hours())-r.start.Hour())%r.interval == 0 {
+			if r.frequency != "HOURLY" || (24*wallclock.DaysBetween(r.start, day)+int(t.Hours())-r.start.Hour())%r.interval == 0 {
 				all = append(all, day.Add(t))
 			}
 		}
@@ -116,22 +118,22 @@ func (r *rule) atPositions(days []time.Time) (all []time.Time) {
 
 func (r *rule) matches(day time.Time) bool {
 	if !selects(r.months, int(day.Month()), 12) ||
-		(r.monthDays != nil && !selects(r.monthDays, day.Day(), daysInMonth(day))) ||
-		(r.yearDays != nil && !selects(r.yearDays, day.YearDay(), daysInYear(day))) {
+		(r.monthDays != nil && !selects(r.monthDays, day.Day(), wallclock.DaysInMonth(day))) ||
+		(r.yearDays != nil && !selects(r.yearDays, day.YearDay(), wallclock.DaysInYear(day))) {
 		return false
 	}
 	if r.weeks != nil {
 		middle := r.weekOf(day).AddDate(0, 0, 3) // a week belongs to the year that has four of its days
 		week := (middle.YearDay()-1)/7 + 1
-		if !selects(r.weeks, week, week+(daysInYear(middle)-middle.YearDay())/7) {
+		if !selects(r.weeks, week, week+(wallclock.DaysInYear(middle)-middle.YearDay())/7) {
 			return false
 		}
 	}
-	return r.weekdays == nil || slices.ContainsFunc(r.weekdays, func(o ordinalDay) bool {
+	return r.weekdays == nil || slices.ContainsFunc(r.weekdays, func(o wallclock.OrdinalDay) bool {
 		if r.frequency == "YEARLY" && r.months == nil {
-			return o.inYear(day)
+			return o.InYear(day)
 		}
-		return o.inMonth(day)
+		return o.InMonth(day)
 	})
 }
 

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 const (
@@ -55,7 +57,7 @@ func (p *ruleParts) numbers(name string, low, high int) (all []int) {
 	return slices.Compact(all)
 }
 
-func (p *ruleParts) weekdays(name string) (all []ordinalDay) {
+func (p *ruleParts) weekdays(name string) (all []wallclock.OrdinalDay) {
 	for item := range strings.FieldsFuncSeq(p.take(name), func(r rune) bool { return r == ',' }) {
 		cut := max(0, len(item)-2)
 		weekday := slices.Index(ruleWeekdays, item[cut:])
@@ -65,7 +67,7 @@ func (p *ruleParts) weekdays(name string) (all []ordinalDay) {
 			p.fail("%s cannot be %q", name, item)
 			return nil
 		}
-		if day := (ordinalDay{n, time.Weekday(weekday)}); !slices.Contains(all, day) {
+		if day := (wallclock.OrdinalDay{N: n, Weekday: time.Weekday(weekday)}); !slices.Contains(all, day) {
 			all = append(all, day)
 		}
 	}
@@ -92,8 +94,8 @@ func (c *calendarReader) rule(line property, start calendarTime) (*rule, error) 
 		}
 	}
 	r := &rule{
-		start: start.wall, until: endOfTime, frequency: p.take("FREQ"), interval: orElse(p.numbers("INTERVAL", 1, 1e6), 1)[0],
-		weekStart: orElse(p.weekdays("WKST"), ordinalDay{weekday: time.Monday})[0].weekday, weekdays: p.weekdays("BYDAY"),
+		start: start.wall, until: wallclock.End, frequency: p.take("FREQ"), interval: orElse(p.numbers("INTERVAL", 1, 1e6), 1)[0],
+		weekStart: orElse(p.weekdays("WKST"), wallclock.OrdinalDay{Weekday: time.Monday})[0].Weekday, weekdays: p.weekdays("BYDAY"),
 		months: p.numbers("BYMONTH", 1, 12), weeks: p.numbers("BYWEEKNO", -53, 53), yearDays: p.numbers("BYYEARDAY", -366, 366),
 		monthDays: p.numbers("BYMONTHDAY", -31, 31), positions: p.numbers("BYSETPOS", -366, 366),
 	}
@@ -126,12 +128,14 @@ func (r *rule) readTimes(p *ruleParts, wholeDays bool) {
 		return
 	}
 	if hours == nil && r.frequency == "HOURLY" {
-		hours, _ = hourField.values("*")
+		for hour := range 24 {
+			hours = append(hours, hour)
+		}
 	}
 	for _, hour := range orElse(hours, r.start.Hour()) {
 		for _, minute := range orElse(minutes, r.start.Minute()) {
 			for _, second := range orElse(seconds, r.start.Second()) {
-				r.times = append(r.times, clock(hour, minute, min(second, 59)))
+				r.times = append(r.times, wallclock.Clock(hour, minute, min(second, 59)))
 			}
 		}
 	}
@@ -150,7 +154,7 @@ func (r *rule) applyDefaults(p *ruleParts) {
 	default:
 		p.fail("FREQ must be YEARLY, MONTHLY, WEEKLY, DAILY or HOURLY, not %q", r.frequency)
 	}
-	numbered := slices.ContainsFunc(r.weekdays, func(o ordinalDay) bool { return o.n != 0 })
+	numbered := slices.ContainsFunc(r.weekdays, func(o wallclock.OrdinalDay) bool { return o.N != 0 })
 	switch {
 	case numbered && r.frequency != "YEARLY" && r.frequency != "MONTHLY":
 		p.fail("a number in BYDAY needs FREQ=MONTHLY or FREQ=YEARLY")
@@ -160,7 +164,7 @@ func (r *rule) applyDefaults(p *ruleParts) {
 		p.fail("BYSETPOS is not supported with FREQ=HOURLY")
 	case !noDay:
 	case r.frequency == "WEEKLY" || r.weeks != nil:
-		r.weekdays = []ordinalDay{{weekday: r.start.Weekday()}}
+		r.weekdays = []wallclock.OrdinalDay{{Weekday: r.start.Weekday()}}
 	case r.frequency == "YEARLY":
 		r.months, r.monthDays = orElse(r.months, int(r.start.Month())), []int{r.start.Day()}
 	case r.frequency == "MONTHLY":
@@ -175,7 +179,7 @@ func (c *calendarReader) endAfter(r *rule, count int, startCounts bool) error {
 		from, left = from.Add(time.Second), left-1
 	}
 	if left > 0 {
-		for last = range r.between(from, endOfTime) {
+		for last = range r.between(from, wallclock.End) {
 			left--
 			if left == 0 {
 				break
@@ -192,7 +196,7 @@ func (c *calendarReader) endAfter(r *rule, count int, startCounts bool) error {
 
 // chargeWork counts the cost of evaluating a rule between two times, and fails if the total exceeds maxWork.
 func (c *calendarReader) chargeWork(r *rule, from, to time.Time) error {
-	if c.work += max(0, min(daysBetween(from, to), daysBetween(from, endOfTime))) * len(r.times); c.work > maxWork {
+	if c.work += max(0, min(wallclock.DaysBetween(from, to), wallclock.DaysBetween(from, wallclock.End))) * len(r.times); c.work > maxWork {
 		return errTooMuch
 	}
 	return nil

@@ -5,6 +5,8 @@ package schedule
 import (
 	"cmp"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/cron"
 )
 
 // Schedule runs a runbook at certain times. Go names call one scheduled run a "firing".
@@ -58,23 +60,13 @@ type After struct {
 // lateStart is how late a scheduled run without a window may start.
 const lateStart = time.Hour
 
-// Next returns the first due time after t, or the zero time. It uses the wall clock: a time that a clock change
-// repeats is due only once, at its first occurrence, and a skipped time is due at the change.
+// Next returns the first due time after t, or the zero time.
 func (s Schedule) Next(t time.Time) time.Time {
-	cron, err := parseCron(s.Cron)
+	times, err := cron.ParseSyntax(s.Cron)
 	if err != nil { // reported when the site was loaded
 		return time.Time{}
 	}
-	loc := s.Location
-	if cron.utc {
-		loc = time.UTC
-	}
-	for wall := cron.next(wallClock(t.In(loc))); !wall.IsZero(); wall = cron.next(wall) {
-		if due := firstInstant(wall, loc); due.After(t) {
-			return due.In(s.Location)
-		}
-	}
-	return time.Time{}
+	return times.Next(t.In(s.Location))
 }
 
 // Pending returns the due time that needs attention at now. settled is the last due time that has an outcome. If many

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // Success tracks a schedule's last success, and counts the "lost" runs since: runs that were due but did not succeed
@@ -44,7 +45,7 @@ const (
 	maxCounted = 2000
 	// outcomeWithin is the time that a controller gets, after the end of a window, to record the outcome.
 	outcomeWithin = time.Minute
-	remindEvery   = 7 * oneDay
+	remindEvery   = 7 * wallclock.Day
 	// clockSlack lets the same time on a later day count as whole days, also after a change of the clocks.
 	clockSlack = 2 * time.Hour
 )
@@ -173,7 +174,7 @@ func (c *Claim) isRunningOnTime(now time.Time) bool {
 	if c == nil || c.Abandoned(now) {
 		return false
 	}
-	return now.Before(sooner(c.Due.Add(oneDay), c.Deadline).Add(finishWithin))
+	return now.Before(sooner(c.Due.Add(wallclock.Day), c.Deadline).Add(finishWithin))
 }
 
 // NeedsNotice reports whether the problem is new, or was last notified a week ago. A run in progress may still end it.

@@ -1,4 +1,5 @@
-package schedule
+// Package cron reads cron lines and calendar events, and finds their due times.
+package cron
 
 import (
 	"errors"
@@ -7,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // Cron is a set of times on the wall clock: a line as in crontab(5), or a calendar event as in Proxmox VE.
@@ -32,16 +35,17 @@ var cronAliases = map[string]string{
 
 const fiveFields = "minute, hour, day of month, month, day of week"
 
-// ParseCron reads a cron line or a calendar event. The result does not depend on today's date.
-func ParseCron(text string) (Cron, error) {
-	c, err := parseCron(text)
+// Parse reads a cron line or a calendar event. The result does not depend on today's date.
+func Parse(text string) (Cron, error) {
+	c, err := ParseSyntax(text)
 	if err == nil && c.next(time.Date(yearField.min, 1, 1, 0, 0, -1, 0, time.UTC)).IsZero() {
 		err = errors.New("the schedule would never run, because no date matches")
 	}
 	return c, err
 }
 
-func parseCron(text string) (c Cron, err error) {
+// ParseSyntax is Parse without the search for a date that matches.
+func ParseSyntax(text string) (c Cron, err error) {
 	text = strings.ToLower(strings.TrimSpace(text))
 	if line, ok := cronAliases[text]; ok {
 		text = line
@@ -134,6 +138,21 @@ func (c *Cron) warn(format string, args ...any) {
 	c.Warnings = append(c.Warnings, fmt.Sprintf(format, args...))
 }
 
+// Next returns the first due time after t, in the zone of t, or the zero time. A time that a clock change repeats is
+// due only once, at its first occurrence, and a skipped time is due at the change.
+func (c *Cron) Next(t time.Time) time.Time {
+	loc := t.Location()
+	if c.utc {
+		loc = time.UTC
+	}
+	for wall := c.next(wallclock.Of(t.In(loc))); !wall.IsZero(); wall = c.next(wall) {
+		if due := wallclock.FirstInstant(wall, loc); due.After(t) {
+			return due.In(t.Location())
+		}
+	}
+	return time.Time{}
+}
+
 // longestGap is the most years between two days of one kind, such as Sundays that are a 29 February.
 const longestGap = 40
 
@@ -143,13 +162,13 @@ func (c *Cron) next(wall time.Time) time.Time {
 	if c.years != nil {
 		endYear = slices.Max(c.years)
 	}
-	for day := midnight(wall); day.Year() <= endYear; day = day.Add(oneDay) {
+	for day := wallclock.Midnight(wall); day.Year() <= endYear; day = day.Add(wallclock.Day) {
 		if !c.firesOn(day) {
 			continue
 		}
 		for _, hour := range c.hours {
 			for _, minute := range c.minutes {
-				if at := day.Add(clock(hour, minute, c.second)); at.After(wall) {
+				if at := day.Add(wallclock.Clock(hour, minute, c.second)); at.After(wall) {
 					return at
 				}
 			}

@@ -1,4 +1,4 @@
-package schedule
+package cron
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // field is one position of a cron line or a calendar event.
@@ -111,9 +113,9 @@ func dayTests(list string, read func(item string) (dayTest, error)) (all []dayTe
 func monthDayTest(item string) (dayTest, error) {
 	switch number, nearest := strings.CutSuffix(item, "w"); {
 	case item == "l":
-		return func(day time.Time) bool { return day.Day() == daysInMonth(day) }, nil
+		return func(day time.Time) bool { return day.Day() == wallclock.DaysInMonth(day) }, nil
 	case item == "lw":
-		return func(day time.Time) bool { return isNearestWorkday(day, daysInMonth(day)) }, nil
+		return func(day time.Time) bool { return isNearestWorkday(day, wallclock.DaysInMonth(day)) }, nil
 	case nearest:
 		n, err := monthDayField.number(number)
 		return func(day time.Time) bool { return isNearestWorkday(day, n) }, err
@@ -123,7 +125,7 @@ func monthDayTest(item string) (dayTest, error) {
 }
 
 func isNearestWorkday(day time.Time, n int) bool {
-	last := daysInMonth(day)
+	last := wallclock.DaysInMonth(day)
 	for _, candidate := range []int{n, n - 1, n + 1, n - 2, n + 2} {
 		weekday := day.AddDate(0, 0, candidate-day.Day()).Weekday()
 		if candidate >= 1 && max(n, candidate) <= last && weekday != time.Saturday && weekday != time.Sunday {
@@ -141,11 +143,11 @@ func weekDayTest(item string) (dayTest, error) {
 			return nil, err
 		}
 		weekday, err := weekDayField.number(name)
-		return ordinalDay{n, time.Weekday(weekday % 7)}.inMonth, err
+		return wallclock.OrdinalDay{N: n, Weekday: time.Weekday(weekday % 7)}.InMonth, err
 	}
 	if name, ok := strings.CutSuffix(item, "l"); ok && name != "" {
 		weekday, err := weekDayField.number(name)
-		return ordinalDay{-1, time.Weekday(weekday % 7)}.inMonth, err
+		return wallclock.OrdinalDay{N: -1, Weekday: time.Weekday(weekday % 7)}.InMonth, err
 	}
 	days, err := weekDayField.values(item)
 	return func(day time.Time) bool { return slices.Contains(days, int(day.Weekday())) }, err
