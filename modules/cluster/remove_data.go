@@ -118,7 +118,7 @@ func (c copies) has(ctx context.Context, node string, g guest.Guest, v guest.Vol
 		_, err := act(ctx, c.t, node, transport.Command{Argv: []string{"test", "-e", v.File}, Timeout: removeTimeout})
 		return err == nil
 	case byReplica:
-		return !moves.SyncedAt(ctx, c.t, c.site.Storages, node, v).IsZero()
+		return moves.HasReplica(ctx, c.t, c.site.Storages, node, v)
 	case byListing:
 		return c.lists(ctx, node, v)
 	default:
@@ -200,7 +200,7 @@ func (c copies) warnOfDead(ctx context.Context) {
 		for _, v := range disksOf(g) {
 			s, suspect := config.FindSection(own, v.Storage)
 			unshared := (suspect && !claimedShared(s)) || v.Storage == ""
-			unproved := failed && unshared && moves.SyncedAt(ctx, c.t, c.site.Storages, g.Node, v).IsZero()
+			unproved := failed && unshared && !moves.HasReplica(ctx, c.t, c.site.Storages, g.Node, v)
 			if unproved || (suspect && !c.lists(ctx, g.Node, v)) {
 				c.t.Warn(node, fmt.Sprintf("%s may be missing its %s on %s. If the guest came from this node, the only copy of %s is still on this node",
 					g, v.Key, g.Node, v.File))

@@ -25,6 +25,8 @@ type replaceRecord struct {
 	// Entries are the node's entries in HA groups ("ID") and rules ("TYPE/ID"), Jobs the replication jobs that were disabled.
 	Entries map[string]string `json:"ha_entries,omitempty"`
 	Jobs    []string          `json:"replication_jobs,omitempty"`
+	// Held are the HA containers that return once the new machine has their replicas.
+	Held []string `json:"held_containers,omitempty"`
 	// AllowOlder names what the new machine may have in an older version.
 	AllowOlder []string `json:"allow_older,omitempty"`
 	// FinishedBy is a run.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,10 +68,12 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 		ids = lists.AppendNew(ids, j.ID)
 	}
 	var changes []module.Change
-	if len(entries)+len(ids) > len(r.record.Entries)+len(r.record.Jobs) {
+	held, holding := r.planHolding()
+	if len(entries)+len(ids)+len(held) > len(r.record.Entries)+len(r.record.Jobs)+len(r.record.Held) {
 		changes = append(changes, r.noting("references", "record the references to "+r.node+" in HA and replication, to restore them later",
-			func(rec *replaceRecord) { rec.Entries, rec.Jobs = entries, ids }))
+			func(rec *replaceRecord) { rec.Entries, rec.Jobs, rec.Held = entries, ids, held }))
 	}
+	changes = append(changes, holding...)
 	for _, j := range jobs {
 		changes = append(changes, r.command("job/"+j.ID, fmt.Sprintf("disable replication job %s to %s", j.ID, r.node), "pvesr", "disable", j.ID))
 	}
@@ -123,7 +126,7 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 			return nil, err
 		}
 	}
-	for _, path := range []string{string(pve.HAGroupsFile), string(pve.HARulesFile), replicationConfig} {
+	for _, path := range []string{replicationConfig, string(pve.HAGroupsFile), string(pve.HARulesFile)} {
 		sections, err := r.sections(ctx, t, path)
 		if err != nil {
 			return nil, err
@@ -133,6 +136,9 @@ func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes [
 		}
 	}
 	leave, err := r.leaveMaintenance(ctx, t, "so that its HA guests return")
+	for i := range leave {
+		leave[i].Apply = members.InOrder(r.syncReplicas, members.InOrder(leave[i].Apply, r.returnHeld))
+	}
 	return append(changes, leave...), err
 }
 
@@ -143,13 +149,7 @@ func (r *replacing) leaveMaintenance(ctx context.Context, t module.Target, why s
 	}
 	c := r.command("leave-maintenance", "disable maintenance mode on "+r.node+", "+why, "ha-manager", "crm-command", "node-maintenance", "disable", r.node)
 	c.Apply = members.InOrder(c.Apply, func(ctx context.Context, t module.Target) error {
-		return t.WaitFor(ctx, module.Condition{Name: r.node + " is out of maintenance", Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
-			in, err := r.inMaintenance(ctx, t)
-			if in {
-				return errors.New("the HA master has not processed the request yet (check: ha-manager status)")
-			}
-			return err
-		}})
+		return r.awaitManager(ctx, t, r.node+" is out of maintenance", func(m *ha.Manager) bool { return !slices.Contains(m.Maintenance, r.node) })
 	})
 	return []module.Change{c}, nil
 }
@@ -171,14 +171,31 @@ func (r *replacing) putBack(s config.Section, isJob bool) []module.Change {
 		return nil
 	}
 	argv = append(argv, "--nodes", strings.Join(append(nodes, entry), ","))
-	return []module.Change{r.command("ha/"+key, fmt.Sprintf("put %s back into HA %s %s", entry, what, s.ID), argv...)}
+	c := r.command("ha/"+key, fmt.Sprintf("put %s back into HA %s %s", entry, what, s.ID), argv...)
+	c.Apply = members.InOrder(r.syncReplicas, c.Apply)
+	return []module.Change{c}
 }
 
 func (r *replacing) inMaintenance(ctx context.Context, t module.Target) (bool, error) {
+	manager, err := r.readManager(ctx, t)
+	return err == nil && slices.Contains(manager.Maintenance, r.node), err
+}
+
+func (r *replacing) readManager(ctx context.Context, t module.Target) (*ha.Manager, error) {
 	text, err := readClusterFile(ctx, t, r.from, string(pve.HAManagerFile))
 	if err != nil || len(text) == 0 {
-		return false, err
+		return &ha.Manager{}, err
 	}
 	manager, err := ha.ParseManager(text)
-	return err == nil && manager != nil && slices.Contains(manager.Maintenance, r.node), err
+	return cmp.Or(manager, &ha.Manager{}), err
+}
+
+func (r *replacing) awaitManager(ctx context.Context, t module.Target, name string, holds func(*ha.Manager) bool) error {
+	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: 5 * time.Minute, Check: func(ctx context.Context) error {
+		manager, err := r.readManager(ctx, t)
+		if err == nil && !holds(manager) {
+			return errors.New("the HA master has not processed the request yet (check: ha-manager status)")
+		}
+		return err
+	}})
 }

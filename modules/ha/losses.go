@@ -92,11 +92,9 @@ func (w *world) declareLosses(ctx context.Context, t module.Target, c *module.Ch
 	for _, known := range guests {
 		g := failover.Guest(w.State, known.SID)
 		var replicas []string
-		for _, job := range failover.Jobs {
-			if job.Guest == g.ID { // HA also starts the replica of a disabled job
-				replica := moves.DescribeReplica(ctx, t, failover.Storages, job.Target, g)
-				replicas = append(replicas, cmp.Or(replica, "its replica on "+job.Target+", whose date is unknown"))
-			}
+		for _, job := range g.Jobs { // HA also starts the replica of a disabled job
+			replica := moves.DescribeReplica(ctx, t, failover.Storages, job.Target, g)
+			replicas = append(replicas, cmp.Or(replica, "its replica on "+job.Target+", whose date is unknown"))
 		}
 		if len(replicas) == 0 {
 			continue

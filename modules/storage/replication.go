@@ -20,12 +20,15 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
+	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -388,7 +391,7 @@ func plannedEarlier(t module.Target, action module.Action, job string) bool {
 	return forecast.Of(t).Some(func(c forecast.Change) bool { return c.Action == action && c.ID == "replication/"+job })
 }
 
-// warnReplication tells of a job that is as wanted and fails.
+// warnReplication tells of a job that is as wanted, and whose replica is not current.
 func (w *world) warnReplication(ctx context.Context, t module.Target, a replicationArgs, d decision) error {
 	if d.turned {
 		t.Log(d.source, fmt.Sprintf("guest %d is on the target node, so its replica is on %s", d.job.Guest, d.target))
@@ -409,15 +412,17 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 		}
 	}
 	w.warnUnscheduled(t, d.source)
-	sync, err := syncOf(ctx, t, d.source, d.job)
+	site, err := module.Remember(t, "replicated guests", module.UntilWrite, func() (*guest.Site, error) {
+		return members.Read(ctx, t, d.source, guest.Read)
+	})
 	if err != nil {
 		return err
 	}
-	if sync.Failures > 0 {
+	g, _ := site.Guest(d.job.Guest)
+	if r := moves.ReadReplica(ctx, t, site.Storages, g, d.target, d.source); r.State != guest.Current && !r.Passing {
 		finding.Report(t, finding.Finding{
 			Subject: "replication job " + d.job.ID, Host: d.source, State: finding.Failing,
-			Text: fmt.Sprintf("replication job %s has failed %d times: %s (check: pvesr status; cat /var/log/pve/replicate/%[1]s)",
-				d.job.ID, sync.Failures, sync.Error),
+			Text: fmt.Sprintf("%s (check: pvesr status; cat /var/log/pve/replicate/%s)", r, d.job.ID),
 		})
 	}
 	return nil

@@ -312,6 +312,11 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	if refusals := w.successors.refuse(rolling.BlocksOf(plans)); len(refusals) > 0 {
 		return nil, refusals
 	}
+	if b == nil {
+		if _, refusals := w.reviewReplicas(ctx, t, plans); len(refusals) > 0 {
+			return nil, refusals
+		}
+	}
 	if refusals, err := w.tryRoutes(ctx, t, policy, args.routes(plans)); err != nil {
 		return nil, err
 	} else if len(refusals) > 0 {

@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -296,6 +297,9 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	c.Implied = !enter && len(restarted) == 0
 	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.awaitUnlocked}
 	c.Apply = f.run
+	if enter {
+		c.Apply = members.InOrder(func(ctx context.Context, t module.Target) error { return e.w.syncHAReplicas(ctx, t, plans, e.args) }, f.run)
+	}
 	if more {
 		c.Invalidates = f.deviated // their targets were chosen by the memory that the HA guests would leave
 	}

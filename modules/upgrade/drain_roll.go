@@ -61,6 +61,13 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	p := w.simulateBlock(ctx, t, r, s)
 	p.ReleaseOnly = clean
 	deferDrainObstacles(&p, s.Nodes)
+	var stale module.Refusals
+	if r.Planning {
+		for _, step := range p.Steps() {
+			warnings, refusals := w.reviewReplicas(ctx, t, step.Guests)
+			p.Needless, stale = append(p.Needless, warnings...), append(stale, refusals...)
+		}
+	}
 	c := w.courseOf(p, s)
 	c.Order = slices.Concat(clean, c.Order)
 	announceControllerRestart(&c, s.Own, r)
@@ -104,7 +111,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		c.Refusals = slices.Concat(c.Refusals, refusals)
 	}
 	if r.Planning {
-		c.Refusals = slices.Concat(c.Refusals, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
+		c.Refusals = slices.Concat(c.Refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
 	}
 	c.Refusals = oncePerProblem(c.Refusals)
 	return withReason(c, r, p), nil

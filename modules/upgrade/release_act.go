@@ -29,13 +29,14 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	// Replication catches up when the node is back. The HA manager would stop a container, and then fail to move it.
+	// The HA manager would stop a container first, and then wait for its replica, or fail to move it.
 	for _, g := range f.w.Guests {
 		if before.Manager.Services[g.SID()].MaintenanceNode != f.node {
 			continue
 		}
-		if err := moves.AwaitSync(ctx, t, g, f.args.Move); err != nil {
-			return err
+		if err := moves.SyncReplica(ctx, t, f.w.Site, g, f.node, f.args.Move); err != nil {
+			f.startStoppedGuests(ctx, t)
+			return module.Untouched(err)
 		}
 	}
 	argv := []string{"ha-manager", "crm-command", "node-maintenance", "disable", f.node}

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/lab"
 	labguest "github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
@@ -39,4 +40,49 @@ func TestReplicatedGuestsLeaveAndReturnDuringASync(t *testing.T) {
 			tgt.Must("pve2", "pvesr status | grep 'local/pve1 .* 0 OK'")
 		}
 	})
+}
+
+func TestNoContainerStopsForAReplicaThatIsNotCurrent(t *testing.T) {
+	t.Parallel()
+	const args = "policy = \"migrate_with_disks\"\ncontainers = \"restart_container\"\nbring_home = \"moved\""
+	for name, manage := range map[string]string{"by hand": "true", "by HA": "ha-manager add ct:200 && sleep 60"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				tgt := drainLab(t, func(s *lab.Spec) {
+					s.Hosts[0].Pools, s.Hosts[1].Pools = []string{"tank"}, []string{"tank"}
+				})
+				tgt.Must("pve2", "pvesm add zfspool tank --pool tank --content images,rootdir --nodes pve1,pve2")
+				disks := []labguest.Disk{{Storage: "tank", SizeGiB: 4}}
+				addGuest(t, tgt, "pve2", labguest.Spec{ID: 200, Type: "lxc", Running: true, MemoryMiB: 512, Disks: disks})
+				tgt.Must("pve2", "pvesr create-local-job 200-0 pve1 && pvesr run && "+manage)
+				staysUp := func(node string, m module.Module, args string) {
+					t.Helper()
+					before := tgt.Lab.Guests().List()
+					changes, err := tgt.Plan(m, args)
+					if err == nil {
+						err = tgt.Apply(changes)
+					}
+					require.Error(t, err)
+					tgt.Must(node, "sleep 60")
+					require.Equal(t, before, tgt.Lab.Guests().List(), "the same place, and no further start")
+				}
+				failsUntilRepaired := func(node string, m module.Module, args string) {
+					t.Helper()
+					id, err := tgt.Lab.AddFault(lab.Fault{Kind: "fail", Target: node, Phase: "replication:sync", Every: true, Value: "exit code 255"})
+					require.NoError(t, err)
+					tgt.Must(node, "! pvesr run --id 200-0")
+					staysUp(node, m, args)
+					require.NoError(t, tgt.Lab.ClearFault(id))
+					tgt.Converge(m, args)
+				}
+				tgt.Must("pve2", "pvesr disable 200-0 && sleep 3600")
+				staysUp("pve2", drainModule(), args)
+				tgt.Must("pve2", "pvesr enable 200-0 && sleep 120")
+				failsUntilRepaired("pve2", drainModule(), args)
+				failsUntilRepaired("pve1", release(), "")
+				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(200))
+			})
+		})
+	}
 }

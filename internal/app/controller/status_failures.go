@@ -42,10 +42,7 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	}
 	stored, _ = s.rawReports.Load(cluster.Name)
 	report, _ := stored.(health.Report)
-	c.Syncs = map[string]failure.Syncs{}
-	for _, member := range members {
-		c.Syncs[member.Hostname] = report.Syncs[member.Host]
-	}
+	c.Replicas = report.Maintenance.Replicas
 	c.SetLocations(declaredBuckets(s.doc, cluster), groupBySiteVariable(s.doc.Site, cluster))
 	return c.Forecast()
 }

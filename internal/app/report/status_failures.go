@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -145,12 +146,17 @@ func (l Look) guestEffects(label string, guests []failure.Guest) []string {
 	}
 	var reasons []string
 	byReason := map[string][]string{}
+	ages := map[string]time.Duration{}
 	for _, g := range guests {
+		ages[g.Why] = max(ages[g.Why], g.ReplicaAge)
 		reasons = lists.AppendNew(reasons, g.Why)
 		byReason[g.Why] = append(byReason[g.Why], g.SID)
 	}
 	return lists.Map(reasons, func(why string) string {
 		text := label + " " + humanize.Few(byReason[why], most)
+		if ages[why] > 0 {
+			why += "; loses up to " + humanize.Duration(ages[why]) + " of data"
+		}
 		if why != "" {
 			text += " (" + why + ")"
 		}

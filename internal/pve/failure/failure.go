@@ -4,6 +4,7 @@ package failure
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -30,16 +31,13 @@ type Cluster struct {
 	// Networks are those on the interface of each link. Hops are the addresses through which the nodes reach each server.
 	Networks map[int][]netip.Prefix
 	Hops     map[infra.Role][]netip.Addr
-	// Syncs has the state of the replicas, by the node of their guest. If it is nil, each enabled job counts as a replica.
-	Syncs map[string]Syncs
+	// Replicas are by node. If it is nil, each enabled job counts as a replica.
+	Replicas map[string]storage.Replicas
 	// Interfaces are the nodes' present ones in a plan, where a later task may add more. Nodes without an entry are not compared.
 	Interfaces map[string][]string
 	// Units has the services of the nodes that were read.
 	Units map[string]map[string]pve.Unit
 }
-
-// Syncs has the state of a node's replication jobs, by guest and target.
-type Syncs map[int]map[string]storage.Sync
 
 // Server is a node or an external machine that provides storage or the QDevice.
 type Server struct {
@@ -124,6 +122,8 @@ type Guest struct {
 	PossibleTargets []string `json:"possible_targets,omitempty"`
 	Cause           Cause    `json:"cause,omitempty"`
 	Why             string   `json:"why,omitempty"`
+	// ReplicaAge is the span of data that a restart from a replica loses.
+	ReplicaAge time.Duration `json:"replica_age_ns,omitempty"`
 }
 
 // LacksPart reports whether a node that HA may choose lacks something that the guest needs to start.

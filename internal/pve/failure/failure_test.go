@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -94,12 +95,20 @@ func TestWhereHARestartsAGuest(t *testing.T) {
 	replicated := func(c *failure.Cluster, targets ...string) {
 		g := addVM(c, "pve1", "zfs", true)
 		for _, target := range targets {
-			g.Jobs = append(g.Jobs, guest.Job{Guest: 101, Target: target})
+			g.Jobs = append(g.Jobs, guest.Job{Guest: 101, Target: target, Schedule: "*/15"})
 		}
 	}
-	synced := func(c *failure.Cluster, last storage.Sync) {
+	synced := func(c *failure.Cluster, age time.Duration, last storage.Sync) {
 		replicated(c, "pve2", "pve3")
-		c.Syncs = map[string]failure.Syncs{"pve1": {101: {"pve2": {LastSync: 1}, "pve3": last}}}
+		now := time.Unix(1_800_000_000, 0)
+		c.Replicas = map[string]storage.Replicas{
+			"pve1": {Now: now, Syncs: map[int]map[string]storage.Sync{101: {"pve3": last}}},
+			"pve2": {Now: now, Taken: map[string]time.Time{"tank/vm-disk": now}},
+			"pve3": {Now: now},
+		}
+		if last.LastSync > 0 {
+			c.Replicas["pve3"] = storage.Replicas{Now: now, Taken: map[string]time.Time{"tank/vm-disk": now.Add(-age)}}
+		}
 	}
 	configure := func(c *failure.Cluster, option string) {
 		g := guest.Parse(guest.VM, 100, "pve1", option+"\n")
@@ -119,9 +128,10 @@ func TestWhereHARestartsAGuest(t *testing.T) {
 		"replica":           {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { replicated(c, "pve2", "pve3") }},
 		"one replica":       {"100 on pve2, 101 down ha_choice", false, func(c *failure.Cluster) { replicated(c, "pve3") }},
 		"no replica":        {"100 on pve2, 101 down local_resource", false, func(c *failure.Cluster) { replicated(c) }},
-		"never replicated":  {"100 on pve2, 101 down ha_choice", false, func(c *failure.Cluster) { synced(c, storage.Sync{}) }},
-		"replication fails": {"100 on pve2, 101 on pve3", false, func(c *failure.Cluster) { synced(c, storage.Sync{LastSync: 1, Failures: 2}) }},
-		"replication works": {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { synced(c, storage.Sync{LastSync: 1}) }},
+		"never replicated":  {"100 on pve2, 101 down ha_choice", false, func(c *failure.Cluster) { synced(c, 0, storage.Sync{}) }},
+		"replication fails": {"100 on pve2, 101 on pve3", false, func(c *failure.Cluster) { synced(c, 0, storage.Sync{LastSync: 1, Failures: 2}) }},
+		"replication works": {"100 on pve2, 101 on pve3", true, func(c *failure.Cluster) { synced(c, 0, storage.Sync{LastSync: 1}) }},
+		"replica is old":    {"100 on pve2, 101 on pve3", false, func(c *failure.Cluster) { synced(c, time.Hour, storage.Sync{LastSync: 1}) }},
 		"unknown option":    {"100 on pve2", false, func(c *failure.Cluster) { configure(c, "args: -foo") }},
 		"no bridge":         {"100 down local_resource", false, func(c *failure.Cluster) { configure(c, "net0: virtio=BC:24:11:00:00:01,bridge=vmbr7") }},
 		"CPU level":         {"100 down local_resource", false, func(c *failure.Cluster) { configure(c, "cpu: x86-64-v3") }},

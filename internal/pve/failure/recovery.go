@@ -2,6 +2,7 @@ package failure
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -99,22 +100,21 @@ func (p *prediction) judgeChoices(g *guest.Guest, choices []string) Guest {
 func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
 	why, certain := p.index.StartObstacle(*g, node)
 	n := cmp.Or(p.Site.Nodes[node], &guest.Node{})
-	replicated := p.Syncs != nil && slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == node || j.Source == node })
-	sync := p.Syncs[g.Node][g.ID][node]
+	replica, replicated := p.replicaOn(g, node)
 	bridge, lacksBridge := lists.Find(g.Bridges, func(name string) bool { return !slices.Contains(p.Interfaces[node], name) })
 	switch {
 	case certain:
 		return affected(g, LocalPart, why)
-	case replicated && sync.LastSync == 0:
-		return affected(g, LocalPart, "no replication to "+node+" is known to have succeeded")
+	case replicated && replica.Lacks != "":
+		return affected(g, LocalPart, node+" has no replica of "+replica.Lacks)
 	case !p.runs(ha.UnitLRM, node):
 		return affected(g, Disarmed, ha.UnitLRM+" does not run on "+node)
 	case g.Kind == guest.VM && n.Memory > 0 && g.Memory > n.Memory+n.Swap:
 		return affected(g, NoMemory, "larger than the memory of "+node)
 	case why != "":
 		p.addDoubt(OfGuests, g.SID()+": "+why)
-	case replicated && sync.Failures > 0:
-		p.addDoubt(OfGuests, g.SID()+": its replication to "+node+" fails, so the replica may be incomplete")
+	case replicated && replica.State != guest.Current:
+		p.addDoubt(OfGuests, fmt.Sprintf("%s: its replica on %s is %s", g.SID(), node, replica.State))
 	case g.Kind == guest.VM && n.CPUs > 0 && g.Cores > n.CPUs: // only in a plan, which may yet change the VM
 		p.addDoubt(OfGuests, g.SID()+" has more vCPUs than "+node+" has CPUs")
 	case lacksBridge && len(p.Interfaces[node]) > 0:
@@ -123,6 +123,11 @@ func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
 		p.addDoubt(OfGuests, node+" could not be read")
 	}
 	return affected(g, "", "")
+}
+
+func (p *prediction) replicaOn(g *guest.Guest, node string) (replica guest.Replica, replicated bool) {
+	_, replicated = g.JobTo(node)
+	return guest.JudgeReplica(*g, node, p.Site.Storages, p.Replicas), replicated && p.Replicas != nil
 }
 
 // fateOf adds a guest's memory to what the earlier guests have taken of its target. A VM's memory counts in full. A
@@ -140,6 +145,8 @@ func (p *prediction) fateOf(g *guest.Guest, r rolling.Recovery, start Guest, tak
 		return start
 	}
 	start.Target = r.Target
+	replica, _ := p.replicaOn(g, r.Target)
+	start.ReplicaAge = replica.Age
 	need := g.Memory
 	if g.Kind == guest.CT {
 		need = cmp.Or(int64(p.ha.GuestUsage[g.ID].Used.Memory), need)

@@ -53,6 +53,7 @@ func storageForms() []form {
 		{reads: "h_multipath", program: "multipathd show paths", shape: rows(`^[^|]*\|(active|failed|undef)\|[^|]+$|^ok$`)},
 		{reads: "well_storages", program: "pvesm status", shape: storages, hides: "storage:unread"},
 		{reads: "h_replication i_replication", program: replicationState, shape: document("*.*.fail_count?=#")},
+		{reads: "u_replicas", program: "date +%s", shape: some(`^\d+ [-+]\d{4}$`), partial: true},
 		{reads: "replicating", program: replicationState, weight: Essential, shape: some(`^\s*\{`), hides: "unverified:"},
 		{reads: "h_ceph", program: "ceph -s -f json", weight: Essential, shape: before("#", document(cephHealth, "health.checks?.*")), hides: ofCeph},
 		{reads: "h_ceph", program: "ceph versions", shape: sections("#versions", "#", some(`"ceph version \d`)), partial: true},

@@ -103,6 +103,7 @@ func (f *Failover) Guest(s *ha.State, sid string) Guest {
 	}
 	listed, _ := s.Guest(sid)
 	g.Node = listed.Node
+	g.Jobs = lists.Filter(f.Jobs, func(j Job) bool { return j.Guest == g.ID })
 	return g
 }
 

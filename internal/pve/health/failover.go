@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // CheckFailover names the findings about HA that would not work after a failure. They count as routine
@@ -44,6 +46,27 @@ func (u *Maintenance) failover(source Node) {
 			one.Guests = []string{sid}
 			u.warnOf(checks.Problem{Check: CheckFailover, Subject: pve.HAProblem(sid).Subject}, one.String(), "", gap.Fix)
 		}
+	}
+}
+
+var replicasRead = script("u_replicas", "[ -s "+string(pve.ReplicationFile)+" ] || exit 0\n"+
+	storage.ReplicasScript("set -- "+storage.ListReplicas+"\n"+alone))
+
+// replicas warns of those that are overdue or incomplete. A job that fails is a finding of its node's health.
+func (u *Maintenance) replicas(source Node, hosts map[string]string) {
+	failover := guest.ParseFailover(source.answers, source.answers.Text("h_storage"), source.guestLines())
+	state := ha.Of(source.Hostname, source.answers)
+	for _, job := range failover.Jobs {
+		listed, found := state.Guest(fmt.Sprint("vm:", job.Guest))
+		if !found {
+			listed, _ = state.Guest(fmt.Sprint("ct:", job.Guest))
+		}
+		r := guest.JudgeReplica(failover.Guest(state, listed.SID), job.Target, failover.Storages, u.Replicas)
+		if job.Target == listed.Node || job.Disabled || r.Passing || (r.State != guest.Overdue && r.State != guest.Incomplete) {
+			continue
+		}
+		r.Problem.Node = cmp.Or(hosts[listed.Node], listed.Node)
+		u.warnOf(r.Problem, r.String(), "pvesr status", "check that no sync hangs and that pvescheduler runs, then: pvesr schedule-now "+job.ID)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -32,6 +33,8 @@ type Maintenance struct {
 	Expiries []Expiry      `json:"expiries,omitempty"`
 	Findings []pve.Finding `json:"findings,omitempty"`
 	Rejected []Rejected    `json:"rejected,omitempty"`
+	// Replicas are by the nodes' names in the cluster.
+	Replicas map[string]storage.Replicas `json:"-"`
 
 	unseen []blindSpot
 	guests []pve.Guest
@@ -66,7 +69,7 @@ func ReadWithMaintenance(ctx context.Context, hosts []string, connect Connector,
 	s := readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
 		reads := slices.Concat(kernels, boot.PendingReads(), []frame.Read{
 			packages.UpgradableRead("u_updates", cache[host]), major.UnfinishedRead, subscriptionRead, proxyCertRead,
-			backupLogsRead, backupTasksRead, oldcode.Read, drainrecord.StateRead,
+			backupLogsRead, backupTasksRead, oldcode.Read, drainrecord.StateRead, replicasRead,
 		})
 		if shared {
 			reads = slices.Concat(reads, backupJobReads, []frame.Read{rootCertRead}, recoveryReads, guest.FailoverReads())
@@ -91,8 +94,10 @@ func untilDeadline(ctx context.Context, probe transport.Command) transport.Comma
 }
 
 func judgeMaintenance(s Snapshot, cache UpdateCache, lists *BackupLists) *Maintenance {
-	u := &Maintenance{}
+	u := &Maintenance{Replicas: map[string]storage.Replicas{}}
 	for _, n := range s.Nodes {
+		replicas, _ := n.text(replicasRead.Name) // A node that was not read leaves its replicas unknown.
+		u.Replicas[n.Hostname] = storage.ParseReplicas(replicas)
 		u.subscription(n) // the updates depend on it
 		kernels, err := packages.ParseBoot(n.answers)
 		u.Nodes = append(u.Nodes, NodeMaintenance{
@@ -109,6 +114,7 @@ func judgeMaintenance(s Snapshot, cache UpdateCache, lists *BackupLists) *Mainte
 		u.rootCertificate(s.Nodes[s.shared])
 		u.strandedGuests(s.Nodes[s.shared])
 		u.failover(s.Nodes[s.shared])
+		u.replicas(s.Nodes[s.shared], hostsByName(s.Nodes))
 	}
 	if half := s.cephUpgrade(); half.To != "" {
 		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -186,10 +185,6 @@ func (r *Report) replication(n Node) {
 	if err != nil {
 		return
 	}
-	if r.Syncs == nil {
-		r.Syncs = map[string]failure.Syncs{}
-	}
-	r.Syncs[n.Host] = guests
 	for _, guest := range slices.Sorted(maps.Keys(guests)) {
 		f := pve.Finding{
 			Severity: pve.Warning, Node: n.Host, Check: "replication", Subject: strconv.Itoa(guest), Look: "pvesr status",

@@ -28,8 +28,6 @@ type Report struct {
 	OutOfService map[string]bool `json:"-"`
 	// States has the state of each node.
 	States nodestate.Nodes `json:"node_states,omitempty"`
-	// Syncs has the state of the replication jobs, by the inventory's name of their source node.
-	Syncs map[string]failure.Syncs `json:"-"`
 	// Storages are those of storage.cfg.
 	Storages []Storage `json:"storages,omitempty"`
 	// Stale is the node whose memory HA, storages and guests are told from, because no node that answered is quorate; "" while one is. What it

@@ -31,7 +31,7 @@ type Proof struct {
 	// Blocks stand against the run. Nothing does if there are none.
 	Blocks   []Block  `json:"blocks,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
-	// Needless are the policies that cause avoidable downtime. ReviewPolicies sets them.
+	// Needless are the policies and replicas that cause avoidable downtime or delay.
 	Needless []pve.Finding `json:"-"`
 	// Overlong are the migrations whose estimate exceeds their time limit. ReviewMoveLimits sets them.
 	Overlong []pve.Finding `json:"-"`

@@ -85,7 +85,7 @@ func (m *Move) Refused() module.Refusals {
 // Run reads the guest again, moves it if nothing has come in its way, and follows it to where it truly is.
 func (m *Move) Run(ctx context.Context, t module.Target) error {
 	for try := 0; ; try++ {
-		if err := AwaitSync(ctx, t, m.Guest, m.Timeout); err != nil {
+		if err := m.prepareReplica(ctx, t); err != nil {
 			return err
 		}
 		err := m.attempt(ctx, t)
@@ -94,6 +94,22 @@ func (m *Move) Run(ctx context.Context, t module.Target) error {
 		}
 		t.Log(m.Guest.Node, "a replication of "+m.Guest.String()+" blocked the migration: trying again")
 	}
+}
+
+// prepareReplica precedes the attempt's own read, since a sync takes long.
+func (m *Move) prepareReplica(ctx context.Context, t module.Target) error {
+	if len(m.Guest.Jobs) == 0 {
+		return nil
+	}
+	site, err := Again(ctx, t, m.Actor, m.Guest.Node)
+	if err != nil {
+		return err
+	}
+	g, _ := site.Guest(m.Guest.ID)
+	if g.Node != m.Guest.Node || (m.ByHA && Heading(g, m.Target)) {
+		return nil
+	}
+	return SyncReplica(ctx, t, site, g, m.Target, m.Timeout)
 }
 
 func (m *Move) attempt(ctx context.Context, t module.Target) error {

@@ -3,11 +3,14 @@ package moves
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -45,6 +48,65 @@ func AwaitSync(ctx context.Context, t module.Target, g guest.Guest, limit time.D
 			return nil
 		},
 	})
+}
+
+// FindStaleReplica returns the replica that is not current and that a running guest's migration to a node would sync. A
+// container is down for that sync. A VM runs on, so its disabled job is left to the migration.
+func FindStaleReplica(ctx context.Context, t module.Target, site *guest.Site, g guest.Guest, to string) (guest.Replica, bool) {
+	job, replicated := g.JobTo(to)
+	runs, known := site.Runs(g)
+	if !replicated || (known && !runs) || g.Lock == "migrate" || (job.Disabled && g.Kind == guest.VM) {
+		return guest.Replica{}, false
+	}
+	r := ReadReplica(ctx, t, site.Storages, g, to, g.Node)
+	return r, r.State != guest.Current
+}
+
+// RefuseReplica refuses to migrate a guest because of its replica.
+func RefuseReplica(g guest.Guest, r guest.Replica) *module.Refusal {
+	refusal := &module.Refusal{
+		Host: g.Node, Gate: "migrate " + g.String(), Saw: r.String(), Want: "a current replica, since a migration runs the job too",
+		Look: "pvesr status; cat /var/log/pve/replicate/" + r.Job.ID, Fix: "fix the cause, then run: pvesr run --id " + r.Job.ID,
+	}
+	if r.Job.Disabled {
+		refusal.Fix = "enable the job: pvesr enable " + r.Job.ID
+	}
+	return refusal
+}
+
+// SyncReplica makes a guest's replica on a node current while the guest still runs, and leaves no job of the guest running.
+func SyncReplica(ctx context.Context, t module.Target, site *guest.Site, g guest.Guest, to string, limit time.Duration) error {
+	if err := AwaitSync(ctx, t, g, limit); err != nil {
+		return err
+	}
+	r, stale := FindStaleReplica(ctx, t, site, g, to)
+	if !stale {
+		return nil
+	}
+	refusal := RefuseReplica(g, r)
+	if r.Job.Disabled {
+		if refused := accept.RefuseProblem(t, accept.PolicyOf(t), r.Problem, refusal); refused != nil {
+			return refused
+		}
+		return nil
+	}
+	sync := transport.Command{Argv: []string{"pvesr", "run", "--id", r.Job.ID}, Mutates: true, Timeout: limit}
+	var failed error
+	err := t.WaitFor(ctx, module.Condition{
+		Name: "replication job " + r.Job.ID + " has synced " + g.String() + " to " + to, Timeout: limit, Every: 2 * time.Second,
+		Check: func(ctx context.Context) error {
+			failed = members.Do(ctx, t, g.Node, sync)
+			if failed != nil && (members.Locked(failed.Error()) || strings.Contains(failed.Error(), "start time before last sync")) {
+				return failed // The scheduler is running this job or another, or has just done so.
+			}
+			return nil
+		},
+	})
+	if err != nil || failed == nil {
+		return err
+	}
+	return fmt.Errorf("%s keeps running on %s, because its replication job %s failed: %w\n  check: %s\n  next: %s",
+		g, g.Node, r.Job.ID, failed, refusal.Look, refusal.Fix)
 }
 
 // metSync reports whether a move that has failed may have found its guest's replication running.

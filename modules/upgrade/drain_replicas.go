@@ -1,0 +1,46 @@
+package upgrade
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// reviewReplicas warns of the replicas that a drain has to sync first. It refuses those whose job is disabled. A job that
+// fails is not ready, although a run tries it once more.
+func (w *world) reviewReplicas(ctx context.Context, t module.Target, plans []rolling.Plan) (warnings []pve.Finding, refusals module.Refusals) {
+	for _, p := range plans {
+		g, _ := w.Guest(p.ID)
+		if p.Fate != rolling.Moves || p.From != g.Node {
+			continue
+		}
+		r, stale := moves.FindStaleReplica(ctx, t, w.Site, g, p.To)
+		switch {
+		case !stale, r.Passing && readiness.IsCheck(ctx):
+		case r.Job.Disabled, r.State == guest.Failing && readiness.IsCheck(ctx):
+			refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), r.Problem, moves.RefuseReplica(g, r))...)
+		default:
+			t.Warn(g.Node, g.String()+": "+r.String()+". The drain syncs it first, and stops if that fails")
+			warnings = append(warnings, pve.Finding{Name: r.Problem.Name(), Saw: r.String(), Remedy: "pvesr schedule-now " + r.Job.ID})
+		}
+	}
+	return warnings, refusals
+}
+
+// syncHAReplicas prepares the migrations that maintenance mode starts.
+func (w *world) syncHAReplicas(ctx context.Context, t module.Target, plans []rolling.Plan, args drainArgs) error {
+	for _, p := range plans {
+		if g, _ := w.Guest(p.ID); p.ByHA {
+			if err := moves.SyncReplica(ctx, t, w.Site, g, p.To, args.Move); err != nil {
+				return module.Untouched(err)
+			}
+		}
+	}
+	return nil
+}
