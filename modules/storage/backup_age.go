@@ -28,6 +28,8 @@ type ages struct {
 	newest  map[int]storage.Backup
 	stale   []int
 	now     time.Time
+	// absenceAccepted says that the backups could not be listed, and that the site accepts the absence of their storage.
+	absenceAccepted bool
 }
 
 // readAges lists the backups on the job's storage, from a node that may use it. The list is asked of Proxmox: only it knows
@@ -44,6 +46,7 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 		return out, err
 	}
 	all, err := storage.ReadBackups(ctx, conn, host, a.Storage)
+	out.absenceAccepted = err != nil && acceptsAbsence(t, host, a.Storage)
 	_, hung := errors.AsType[*transport.TimeoutError](err)
 	switch refusal, refused := errors.AsType[*api.Error](err); {
 	case hung:
@@ -76,7 +79,7 @@ func (w *world) young(ctx context.Context, t module.Target, a backupJobArgs) (bo
 	return false, nil
 }
 
-// checkAges is the gate on the age of backups. What cannot be read counts as closed.
+// checkAges is the gate on the age of backups. What cannot be read counts as closed, unless that is accepted.
 func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs, job config.Section) error {
 	if a.NewestWithin == 0 {
 		return nil
@@ -90,6 +93,10 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 		}, permit.Set("on_stale", "warn"))
 	}
 	found, err := w.readAges(ctx, t, a, job)
+	if found.absenceAccepted {
+		t.Warn("", fmt.Sprintf("the backups of job %s are not checked, because the absence of their storage is accepted: %v", a.ID, err))
+		return nil
+	}
 	if err != nil {
 		if forecast.Of(t).Storage(a.Storage) != "" {
 			return nil // that change may be the repair, such as a new password; the run checks again after it
@@ -185,7 +192,7 @@ func readBackupJob(ctx context.Context, t module.Target, a backupJobArgs) (backu
 	}
 	found, err := w.readAges(ctx, t, a, job)
 	if err != nil {
-		if a.OnStale == "warn" {
+		if a.OnStale == "warn" || found.absenceAccepted {
 			out.Stale = slices.Clone(out.Covered) // nothing is known of any
 			return out, nil
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -48,13 +49,18 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 		case !changing:
 			saw = w.silent(node, have.ID)
 		}
-		if saw != "" {
+		if saw != "" && !acceptsAbsence(t, node, have.ID) {
 			finding.Report(t, finding.Finding{
 				Subject: "storage " + have.ID, Host: node, State: finding.Unreachable,
 				Text: fmt.Sprintf("storage %s %s (check: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)),
 			})
 		}
 	}
+}
+
+// acceptsAbsence reports whether the site accepts that a storage does not work on a node.
+func acceptsAbsence(t module.Target, node, id string) bool {
+	return accept.PolicyOf(t).Allows(pve.StorageProblem(node, id))
 }
 
 // joined is false for a node that has yet to join the node that was read, and so tells it nothing.
