@@ -243,6 +243,9 @@ func (h *host) software(release cluster.Release) error {
 		if h.disks, err = disk.New(h.machine, h.spec.Disks); err != nil {
 			return err
 		}
+		for _, pool := range h.spec.Layouts {
+			h.disks.LayOut(pool)
+		}
 		packages = append(packages, h.disks.MultipathPackage())
 		if err := l.ceph.Attach(node, h.disks); err != nil {
 			return err

@@ -120,6 +120,8 @@ type HostSpec struct {
 	// ("data", "data/thin"). Every node has the group pve with its thin pool data.
 	Pools  []string `json:"pools,omitempty"`
 	Groups []string `json:"groups,omitempty"`
+	// Layouts say on which disks some of these lie.
+	Layouts []disk.Pool `json:"layouts,omitempty"`
 	// StorageGiB is the size of each of these; 0 is 900 for a pool and 400 for a group.
 	StorageGiB int `json:"storage_gib,omitempty"`
 	// Sizes are those of local storages by their ID, in bytes, if they differ from that.
@@ -254,4 +256,17 @@ func (h HostSpec) addresses() []string {
 		}
 	}
 	return out
+}
+
+// LayOut gives a layout to one of the host's pools or volume groups. It reports whether the host has that pool.
+func (h *HostSpec) LayOut(pool disk.Pool) bool {
+	names := h.Pools
+	if pool.Type == "lvmthin" {
+		names = h.Groups
+	}
+	exists := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name+"/", pool.Pool+"/") })
+	if exists {
+		h.Layouts = append(h.Layouts, pool)
+	}
+	return exists
 }

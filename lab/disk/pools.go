@@ -164,3 +164,42 @@ func (d *Disks) createThin(name string, on []*device, _ map[string]string) error
 	}
 	return err
 }
+
+// Pool is a ZFS pool or a thin pool on whole disks.
+type Pool struct {
+	Pool string `json:"pool"`
+	// Type is "zfspool" or "lvmthin", and RAID is Proxmox's level of a ZFS pool.
+	Type string `json:"type"`
+	RAID string `json:"raid,omitempty"`
+	// Disks are paths in /dev.
+	Disks []string `json:"disks"`
+}
+
+// LayOut creates a pool before the machine starts. An unknown disk is added, as if it had replaced the one that is named.
+func (d *Disks) LayOut(pool Pool) {
+	var names []string
+	for _, path := range pool.Disks {
+		names = append(names, d.Resolve(d.m.FS.As(0), path))
+	}
+	defer d.link()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.pools[pool.Pool] != nil || len(names) == 0 {
+		return
+	}
+	var on []*device
+	for _, name := range names {
+		one := d.byName(name)
+		if one == nil || d.used(&one.block, one) != "" {
+			spec := Spec{Device: "vd" + letters(len(d.disks))}.withDefaults(len(d.disks))
+			one = &device{block: block{name: spec.Device, size: spec.Size}, spec: spec}
+			d.disks = append(d.disks, one)
+		}
+		on = append(on, one)
+	}
+	create := d.createZFS
+	if pool.Type == "lvmthin" {
+		create = d.createThin
+	}
+	_ = create(pool.Pool, on, map[string]string{"raidlevel": pool.RAID}) // the task with this layout is refused too
+}

@@ -72,6 +72,7 @@ func nodesOf(site *inventory.Site, c *inventory.Cluster) (nodes []inventory.Host
 
 // assumeUnseen gives a copy the devices, folders and ZFS pools that mappings and data sets need. No snapshot has them.
 func (c *copied) assumeUnseen(doc *runbooks.Document) {
+	c.layOutPools(doc)
 	all := needsOf(doc)
 	for _, cluster := range doc.Site.Clusters {
 		a := &assumer{needs: all[cluster.Name], spec: &c.spec, nodes: nodesOf(doc.Site, cluster)}

@@ -182,6 +182,9 @@ func diskOf(d snapshot.Disk) disk.Spec {
 	out := disk.Spec{Size: d.Size, Model: d.Model, Serial: d.Serial, Rotational: d.Spins}
 	if len(d.Names) > 0 {
 		out.ID = d.Names[0][strings.LastIndexByte(d.Names[0], '/')+1:]
+		for _, name := range d.Names[1:] {
+			out.Links = append(out.Links, strings.TrimPrefix(name, "/dev/disk/"))
+		}
 	}
 	if d.Device != "sda" { // which is the lab's own
 		out.Device = d.Device

@@ -15,12 +15,7 @@ import (
 // addDisks gives the nodes the empty disks that local_disk tasks name, and the LUNs of multipath tasks. It takes away the
 // pools that addBackends has made if a task creates them.
 func addDisks(spec *lab.Spec, doc *runbooks.Document) {
-	type localDisk struct {
-		Pool  string
-		Type  string
-		Disks []string
-	}
-	for _, task := range onNodes[localDisk](doc, "local_disk") {
+	for _, task := range onNodes[disk.Pool](doc, "local_disk") {
 		h, pool := &spec.Hosts[task.host], cmp.Or(task.args.Pool, task.task)
 		for _, path := range task.args.Disks {
 			addDisk(h, diskAt(path), 1)
@@ -43,6 +38,19 @@ func addDisks(spec *lab.Spec, doc *runbooks.Document) {
 	for _, task := range onNodes[multipath](doc, "multipath") {
 		for _, wwid := range task.args.WWIDs {
 			addDisk(&spec.Hosts[task.host], disk.Spec{LUN: wwid}, task.args.Paths)
+		}
+	}
+}
+
+// layOutPools puts the pools of a copy on the disks that their local_disk tasks name, since a snapshot has no layouts.
+// A pool that the cluster lacks is left to its task.
+func (c *copied) layOutPools(doc *runbooks.Document) {
+	for _, task := range onNodes[disk.Pool](doc, "local_disk") {
+		h := machineOf(&c.spec, doc.Site.Hosts[task.host].Name)
+		pool := task.args
+		pool.Pool = cmp.Or(pool.Pool, task.task)
+		if h != nil && h.LayOut(pool) {
+			c.note("the real layout of pool %s, which the rehearsal takes from its task", pool.Pool)
 		}
 	}
 }
