@@ -108,8 +108,13 @@ func (d *Disks) multipath(_ context.Context, p *machine.Proc) int {
 	switch args := p.Args(); {
 	case slices.Equal(args, []string{"-t"}):
 		return d.configured().print(p)
+	case len(args) == 2 && args[0] == "-f":
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.paths.maps = slices.DeleteFunc(d.paths.maps, func(wwid string) bool { return wwid == args[1] })
+		return 0
 	case len(args) != 2 || args[0] != "-a":
-		return p.Fail(1, "only -t and -a are simulated")
+		return p.Fail(1, "only -t, -f and -a are simulated")
 	case !d.hasDriver():
 		return p.Fail(1, "DM multipath kernel driver not loaded")
 	case d.configured().excludes(args[1]):

@@ -32,7 +32,7 @@ var preflightDoc string
 
 type preflightArgs struct {
 	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"Use \"forming\" before creating a cluster or adding nodes, and \"running\" before other work."`
-	Ignore        []string      `hcl:"ignore,optional" doc:"Checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
+	Ignore        []string      `hcl:"ignore,optional" doc:"Checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, drbd, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
 	Mixed         bool          `hcl:"allow_mixed,optional" default:"false" doc:"Accept a running cluster with versions 8 and 9."`
 	MaxNodes      int           `hcl:"max_nodes,optional" default:"32" min:"1" doc:"How many nodes a cluster may have."`
 	MinLinks      int           `hcl:"min_links,optional" default:"1" min:"1" max:"8" doc:"How many corosync links each node must have."`

@@ -39,7 +39,7 @@ type nodeHealthyArgs struct {
 	Failed     []string           `hcl:"allow_failed,optional" doc:"Failed units to ignore; * is a wildcard." example:"[\"zfs-import@*.service\"]"`
 	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept storages that were inactive before the drain."`
 	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"Require this major release, and check lxcfs and pve8to9." example:"9"`
-	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
+	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, drbd, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
 
 	OnlyDrained bool `hcl:"only_drained,optional" doc:"Skip nodes that are not drained."`
 }

@@ -118,6 +118,7 @@ var withoutExample = map[string]string{
 	"it stands for a failed read, not for a fault":                    "read unread unverified",
 	"it shows as another check: reachable, quorum, services or guest": "pmxcfs stale statistics memory drain",
 	"only the readiness check treats it as an obstacle":               "time_limit",
+	"the lab does not simulate it":                                    "drbd",
 	"the run waits for its end":                                       "busy",
 	"it needs another site than this test builds":                     "root join link_setup corosync_restart ceph_ports gate",
 	"it needs another update than this test publishes":                "security old_code upgraded",

@@ -39,6 +39,7 @@ var healthChecks = []Entry{
 	},
 	{Name: "raid", Forms: []string{"raid:NODE:ARRAY"}, Accept: ByFullName, Redundancy: true, OwnNode: true, Reads: []string{"h_raid", "h_btrfs"}},
 	{Name: "multipath", Forms: []string{"multipath:NODE:LUN"}, Accept: ByFullName, Redundancy: true, OwnNode: true, Reads: []string{"h_multipath"}},
+	{Name: DRBD, Forms: []string{"drbd:NODE:FAULT"}, Accept: ByFullName, Redundancy: true, Reads: []string{"h_drbd"}},
 	{Name: "bonds", Forms: []string{"bonds:NODE:BOND"}, Accept: ByPattern, Redundancy: true, Reads: []string{"h_bonds"}},
 	{Name: "storage", Forms: []string{"storage:STORAGE", "storage:NODE:STORAGE"}, Accept: ByPattern, Reads: []string{"h_shares"}},
 	{Name: "sshd", Forms: []string{"sshd:NODE"}, Accept: ByPattern, FailsRunAnyway: []string{"*"}, Reads: []string{"h_sshd"}},

@@ -17,7 +17,7 @@ var (
 		i_uptime i_now i_boot_id f_requests f_tools f_nftables f_reports f_daemons
 		id pmxcfs quorum conf members storages datacenter users mappings configs replication running workers
 		ha_commands ha_lrm ha_rrd ha_quorate ha_time ha_guests ha_manager ha_resources ha_groups ha_rules
-		ceph ceph_conf ceph_notes h_ceph osds h_zfs zfs_pools h_shares h_sshd h_reloads well_storages
+		ceph ceph_conf ceph_notes h_ceph osds h_zfs h_drbd zfs_pools h_shares h_sshd h_reloads well_storages
 		simulation uris busy unfinished old_code
 		u_updates u_subscription u_proxy_cert u_root_cert u_backups u_backup_tasks u_recovery u_replicas
 		boot_packages boot_loader boot_staged boot_network boot_hooks boot_cards boot_dkms boot_system boot_shared

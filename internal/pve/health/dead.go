@@ -74,7 +74,7 @@ func symptomsOf(n Node, loads rrd, settled bool) symptoms {
 		s.round = max(s.round, row.Time)
 	}
 	for _, l := range n.luns() {
-		if l.working == 0 && n.Time.Unix()-s.round > reportGap {
+		if l.listed > 0 && l.working == 0 && n.Time.Unix()-s.round > reportGap {
 			s.stuckOnLUN = true
 		}
 	}

@@ -78,6 +78,9 @@ type Local struct {
 	node Node
 	// paths is, by LUN, the most paths that it has on other nodes, or had earlier.
 	paths map[string]int
+	// before is the node's earlier reading, if there is one. away are the other nodes that count as down.
+	before Node
+	away   []string
 }
 
 // LocalOf takes a node's answers to LocalReads.
@@ -96,6 +99,7 @@ func (l Local) Findings() (all []pve.Finding) {
 // Since parts the findings into those that stop a run and those that do not. A finding stops it if it is new. Where the
 // earlier reading cannot tell, as that of the zero value, its severity decides.
 func (l Local) Since(before Local) (stopping, tolerated []pve.Finding) {
+	l.before = before.node
 	l.paths = mostPaths([]Node{before.node})
 	for _, c := range localChecks() {
 		old := c.findings(before)

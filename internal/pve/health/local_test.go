@@ -29,6 +29,7 @@ func zpool(state string, disks ...string) string {
 func TestOnlyAFurtherLossIsNew(t *testing.T) {
 	const (
 		up, down = "36|active|ready\n", "36|failed|faulty\n"
+		orphan   = "36|undef|undef\n"
 		array    = " : active raid1 sda1[0]\n      1046528 blocks super 1.2 "
 		bond     = "iface bond0 inet manual\n\tbond-slaves a b\n@ /proc/net/bonding/bond0\n\tAggregator ID: 1\n" +
 			"Slave Interface: a\nMII Status: up\nAggregator ID: 1\n"
@@ -52,6 +53,13 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		"unlisted paths":   {"h_multipath", up + up + up + up, up + up, "2 of 4 paths"},
 		"an old path goes": {"h_multipath", up + up + down, up + up, ""},
 		"standby, orphan":  {"h_multipath", "", up + "36|active|ghost\n35|undef|undef\n", ""},
+		"a lost map":       {"h_multipath", up + up, orphan + orphan, "lost its multipath map"},
+		"an unlisted LUN":  {"h_multipath", up + up, "", "lost its multipath map"},
+		"a registered LUN": {"h_multipath", "", orphan + orphan + "/36/\n", "lost its multipath map"},
+		"an unused LUN":    {"h_multipath", "", orphan + orphan + "/37/\n", ""},
+		"a local disk":     {"h_multipath", orphan, orphan + "/36/\n", ""},
+		"an orphan goes":   {"h_multipath", orphan + orphan, "", ""},
+		"a dead map goes":  {"h_multipath", down + down, "", ""},
 		"a cable":          {"h_bonds", "", bond + second + "down\n", "b is down"},
 		"a lost card":      {"h_bonds", "", bond, "b is missing"},
 		"no LACP":          {"h_bonds", "", bond + second + "up\nAggregator ID: 2\n", "b is outside"},
@@ -72,6 +80,17 @@ func TestOnlyAFurtherLossIsNew(t *testing.T) {
 		require.Len(t, stopping, 1, name)
 		require.Contains(t, stopping[0].Saw, c.want, name)
 		require.Equal(t, c.read != "h_shares" && c.read != "h_reloads", stopping[0].Degraded, name)
+	}
+}
+
+func TestAMapOfAnotherNodeIsExpected(t *testing.T) {
+	for paths, lost := range map[string]bool{"36|undef|undef\n": true, "": false} {
+		r := judge(t, func(a, b map[string]string) {
+			a["h_multipath"] = "36|active|ready\n36|active|ready\n"
+			b["h_multipath"] = paths
+		})
+		isLostMap := func(f pve.Finding) bool { return f.Degraded && f.Problem().Name() == "multipath:pve2:36+2" }
+		require.Equal(t, lost, slices.ContainsFunc(r.Findings, isLostMap), paths)
 	}
 }
 
@@ -99,6 +118,9 @@ func TestAStorageIsCriticalOnlyIfDeadUnderAGuest(t *testing.T) {
 		"a snapshot":      {reads{"h_shares": hangs, "h_locks": conf + "[old]\n" + conf + disk}, false},
 		"a CD":            {reads{"h_shares": hangs, "h_locks": conf + "ide2: nas:iso/a.iso,media=cdrom\n"}, false},
 		"a bind mount":    {reads{"h_shares": "137 /srv\n", "h_locks": conf + "mp0: /srv/a,mp=/a\n"}, true},
+		"an unused LUN": {reads{
+			"h_storage": "lvm: nas\n\tvgname a\n\tshared 1\n", "h_rrd": rows(90, 90), "h_multipath": "36|undef|undef\n",
+		}, false},
 		"a dead LUN": {reads{
 			"h_storage": "lvm: nas\n\tvgname a\n\tshared 1\n", "h_rrd": rows(90, 90), "h_multipath": "36|failed|faulty\n",
 		}, true},

@@ -17,7 +17,9 @@ var (
 	// A question would start a stopped multipathd through its socket.
 	multipathRead = script("h_multipath", `command -v multipathd >/dev/null || exit 0
 systemctl -q is-active multipathd || exit 0
-exec multipathd show paths raw format "%w|%t|%T"`)
+multipathd show paths raw format "%w|%t|%T" || exit
+grep -s ^/ /etc/multipath/wwids
+exit 0`)
 	bondsRead = script("h_bonds", `set -- /proc/net/bonding/*
 [ ! -e "$1" ] || grep -hsE "^[[:space:]]*(iface|(bond[-_])?slaves)[[:space:]]" /etc/network/interfaces /etc/network/interfaces.d/*
 [ ! -e /run/openvswitch/ovs-vswitchd.pid ] || ovs-appctl -T 3 bond/show || exit
@@ -72,18 +74,22 @@ func raidLoss(state, details string) (missing int, how string) {
 	return 0, ""
 }
 
-// lun counts the paths of a multipath map.
-type lun struct{ listed, working int }
+// lun counts the paths that a LUN's multipath map lists, those of them that work, and the paths that are in no map.
+type lun struct{ listed, working, unmapped int }
 
 func parseLUNs(text string) map[string]lun {
 	luns := map[string]lun{}
 	for line := range strings.Lines(text) {
 		f := strings.Split(strings.TrimSpace(line), "|")
-		if len(f) != 3 || f[0] == "" || f[1] == "undef" { // a disk in no map
+		if len(f) != 3 || f[0] == "" {
 			continue
 		}
 		l := luns[f[0]]
-		l.listed++
+		if f[1] == "undef" {
+			l.unmapped++
+		} else {
+			l.listed++
+		}
 		if f[1] == "active" && f[2] != "faulty" {
 			l.working++
 		}
@@ -108,15 +114,25 @@ func mostPaths(nodes []Node) map[string]int {
 func (l Local) multipath(text string) (found []pve.Finding) {
 	const redundant = 2
 	luns := parseLUNs(text)
-	for _, wwid := range slices.Sorted(maps.Keys(luns)) {
-		working, expected := luns[wwid].working, max(luns[wwid].listed, l.paths[wwid], redundant)
-		if working == expected {
+	wwids := slices.Collect(maps.Keys(luns))
+	wwids = slices.AppendSeq(wwids, maps.Keys(l.before.luns())) // without multipathd, or with a new blacklist, a LUN is not listed
+	for _, wwid := range lists.SortedSet(wwids) {
+		one := luns[wwid]
+		// A local disk or an unused LUN has no map either. The file "wwids" names the LUNs that have had one.
+		isRegistered := one.unmapped >= redundant && strings.Contains(text, "/"+wwid+"/")
+		needsMap := one.listed > 0 || l.paths[wwid] > 0 || isRegistered
+		working, expected := one.working, max(one.listed, l.paths[wwid], redundant)
+		if !needsMap || working == expected {
 			continue
 		}
 		f := degraded(pve.Finding{
 			Subject: wwid, Saw: fmt.Sprintf("the multipath device %s has %d of %d paths", wwid, working, expected),
 			Remedy: "check the adapters, cables and portals that lead to the device",
 		}, expected-working)
+		if one.listed == 0 {
+			f.Saw = "the LUN " + wwid + " has lost its multipath map"
+			f.Remedy = "check multipathd, its configuration, and whether LVM uses a path directly"
+		}
 		f.Losses = losses(wwid, expected)[working:] // numbered by what is left, which holds when failed paths leave the list
 		found = append(found, f)
 	}

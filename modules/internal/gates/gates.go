@@ -15,6 +15,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
@@ -166,7 +168,7 @@ func Look(ctx context.Context, t module.Target, node string, o Options) Judgemen
 func (o Options) readOptions() ReadOptions {
 	losesVote := o.selects(Quorum) && !o.StaysUp
 	return ReadOptions{
-		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown,
+		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown, Extra: []frame.Read{health.DRBDRead},
 		noVotes: !losesVote && !o.StopsQDevice, noLinks: !o.selects(Links), noOthersGate: !o.selects(Others),
 	}
 }
@@ -212,6 +214,11 @@ func Judge(f Facts, o Options) Judgement {
 	}
 	for _, v := range f.ceph(o) {
 		add(v)
+	}
+	if !o.StaysUp {
+		for _, found := range health.LocalOf(f.Node, f.Own).DRBDObstacles(f.namesIn(o.Away)) {
+			add(closed(found.Check, found.Saw, "an up-to-date copy on another node", found.Look, found.Remedy).about(found.Problem()))
+		}
 	}
 	if f.Proxmox || f.clustered() || o.Empty {
 		add(f.tasks())
