@@ -44,7 +44,7 @@ The report also lists routine maintenance: pending and security updates, require
 subscriptions, and missing backups. The last section shows update readiness: whether pxrun could now install an update
 that needs a reboot. This section is shown even if no update is pending.
 
---failures shows instead what happens after the loss of each node, location, corosync link, storage server and the
+--failures shows instead what happens after the loss of each node, location, corosync link, shared storage and the
 QDevice. These predictions do not affect the exit status.
 
 --json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press

@@ -96,6 +96,7 @@ cluster "stretched" {
 # The QDevice host: a small Debian host at the third site. It is not a cluster member.
 host "arbiter" {
   address = "192.0.2.82"
+  vars    = { site = "c" }
 }
 
 locals {

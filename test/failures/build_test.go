@@ -43,6 +43,10 @@ func (c *cluster) startLab(t *testing.T) *lab.Lab {
 	t.Cleanup(l.Close)
 	require.NoError(t, l.Form(t.Context(), c.formed()))
 	require.NoError(t, l.Clock().Sleep(t.Context(), 3*time.Minute))
+	if c.damage != nil {
+		c.damage(t, l)
+		require.NoError(t, l.Clock().Sleep(t.Context(), 6*time.Minute)) // pvestatd's last reports expire after five minutes
+	}
 	return l
 }
 

@@ -5,6 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/lab"
 )
 
 // cluster describes a drawn cluster. Every failure gets a new lab that is built from the description.
@@ -24,6 +27,12 @@ type cluster struct {
 
 	guests []tenant
 	rules  string // rules.cfg, or groups.cfg in Proxmox VE 8
+
+	// sites has the variable "site" of nodes and servers, and undeclared the servers that the site's file omits.
+	sites      map[string]string
+	undeclared []string
+	// damage causes the fault that the cluster already has.
+	damage func(*testing.T, *lab.Lab)
 }
 
 type node struct {

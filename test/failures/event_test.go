@@ -3,6 +3,7 @@ package failures_test
 import (
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"testing"
@@ -36,6 +37,17 @@ func (c *cluster) failures() (all []failure) {
 			all = append(all, failure{part{"location", "datacenter " + name}, locations[name]})
 		}
 	}
+	for _, site := range []string{"a", "b"} {
+		f := failure{part: part{"location", "site " + site}}
+		for _, host := range slices.Sorted(maps.Keys(c.sites)) {
+			if c.sites[host] == site {
+				f.faults = append(f.faults, powerOff(host)...)
+			}
+		}
+		if f.faults != nil {
+			all = append(all, f)
+		}
+	}
 	for link := range c.links {
 		f := failure{part: part{"link", strconv.Itoa(link)}}
 		for i, n := range c.nodes {
@@ -45,6 +57,9 @@ func (c *cluster) failures() (all []failure) {
 	}
 	if c.nfsHost == "nas" {
 		all = append(all, failure{part{"storage_server", c.nasName()}, powerOff("nas")})
+	}
+	if slices.ContainsFunc(c.guests, func(g tenant) bool { return g.storage == "pool" }) {
+		all = append(all, failure{part{"storage", "pool"}, []lab.Fault{{Kind: "osd-down", Target: "pve1", Value: "0"}}})
 	}
 	if c.qdevice {
 		all = append(all, failure{part{"qdevice", arbiterAddress}, powerOff("arbiter")})

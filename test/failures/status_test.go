@@ -25,7 +25,7 @@ var builtIn = module.NewRegistry(modules.All()...)
 type row struct {
 	Kind                          string
 	Parts                         []string
-	Quorum                        bool
+	Quorum, Survives              bool
 	Restarted, Down, Hung, Paused []affectedGuest
 }
 
@@ -50,7 +50,7 @@ func (c *cluster) readPrediction(t *testing.T, l *lab.Lab) []row {
 	})
 	controller.Processes.Wait()
 	var status struct{ Failures []row }
-	require.NoError(t, json.Unmarshal([]byte(out.String()), &status), "%s%s", &out, &errs)
+	require.NoError(t, json.NewDecoder(strings.NewReader(out.String())).Decode(&status), "%s%s", &out, &errs) // an error may follow
 	require.NotEmpty(t, status.Failures, "%s%s", &out, &errs)
 	return status.Failures
 }
@@ -61,9 +61,16 @@ func (c *cluster) writeSite(t *testing.T, l *lab.Lab, dir string) (file string) 
 	require.NoError(t, os.WriteFile(key, l.ClientKey(), 0o600))
 	text := fmt.Sprintf("cluster \"lab\" {\nssh {\nuser = \"root\"\nidentity_file = %q\n}\n", key)
 	for i, n := range c.nodes {
-		text += fmt.Sprintf("node %q {\naddress = %q\nhost_key = %q\n}\n", n.name, nodeAddress(i), labkit.HostKey(t, l, n.name))
+		text += fmt.Sprintf("node %q {\naddress = %q\nhost_key = %q\n", n.name, nodeAddress(i), labkit.HostKey(t, l, n.name))
+		text += fmt.Sprintf("vars = { site = %q }\n}\n", c.sites[n.name])
+	}
+	text += "}\n"
+	for name, address := range map[string]string{"nas": nasAddress, "arbiter": arbiterAddress} {
+		if c.sites[name] != "" && !slices.Contains(c.undeclared, name) {
+			text += fmt.Sprintf("host %q {\naddress = %q\nvars = { site = %q }\n}\n", name, address, c.sites[name])
+		}
 	}
 	file = filepath.Join(dir, "site.hcl")
-	require.NoError(t, os.WriteFile(file, []byte(text+"}\n"), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	return file
 }

@@ -43,7 +43,9 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	stored, _ = s.rawReports.Load(cluster.Name)
 	report, _ := stored.(health.Report)
 	c.Replicas = report.Maintenance.Replicas
-	c.SetLocations(declaredBuckets(s.doc, cluster), groupBySiteVariable(s.doc.Site, cluster))
+	c.SetLocations(declaredBuckets(s.doc, cluster), groupBySiteVariable(s.doc.Site, cluster, members))
+	c.LocateServers(s.doc.Site)
+	c.AddFindings(report.Findings, members)
 	return c.Forecast()
 }
 
@@ -180,10 +182,10 @@ func declaredBuckets(doc *runbooks.Document, cluster *inventory.Cluster) map[str
 }
 
 // groupBySiteVariable groups the nodes by their host variable "site", with which users name a physical location.
-func groupBySiteVariable(site *inventory.Site, cluster *inventory.Cluster) map[string][]string {
+func groupBySiteVariable(site *inventory.Site, cluster *inventory.Cluster, members []pve.NodeState) map[string][]string {
 	groups := map[string][]string{}
 	for node, name := range failure.SitesOf(site, cluster.Nodes) {
-		groups["site "+name] = append(groups["site "+name], node)
+		groups["site "+name] = append(groups["site "+name], failure.NodeName(members, node))
 	}
 	return groups
 }

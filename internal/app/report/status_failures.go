@@ -44,8 +44,8 @@ func Failures(w io.Writer, clusters []Cluster, l Look) error {
 		notes = lists.AppendNew(notes, c.Report.FailureNotes...)
 	}
 	if len(notes) > 0 {
-		legend := l.failureMark(failureRow{Survived: true}) + " means that quorum and storage hold, and that all HA guests run afterwards. " +
-			"For a row with ?, pxrun cannot tell."
+		legend := l.failureMark(failureRow{Survived: true}) + " means that quorum and storage hold, " +
+			"and that all running HA guests still run afterwards. For a row with ?, pxrun cannot tell."
 		lines = append(lines, "", l.Fold(legend), l.Fold(Clean(strings.Join(notes, " "))))
 	}
 	return writeLines(w, lines)
@@ -134,7 +134,7 @@ func lostParts(row failure.Row) []string {
 	if row.Kind == failure.Cut {
 		return []string{"the line between locations"}
 	}
-	prefix := map[failure.Kind]string{failure.Link: "link ", failure.StorageServer: "server "}[row.Kind]
+	prefix := map[failure.Kind]string{failure.Link: "link ", failure.StorageServer: "server ", failure.Storage: "storage "}[row.Kind]
 	return lists.Map(row.Parts, func(part string) string { return prefix + part })
 }
 

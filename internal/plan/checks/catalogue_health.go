@@ -77,7 +77,7 @@ var maintenanceChecks = []Entry{
 	{Name: "subscription", Forms: []string{"subscription:NODE"}, Accept: ByPattern, Levels: []string{"invalid"}},
 	{Name: "support", Forms: []string{"support:RELEASE", "support:RELEASE:newer"}, Accept: ByPattern},
 	{Name: "ceph_upgrade", Forms: []string{"ceph_upgrade"}, Accept: ByPattern},
-	{Name: "failover", Forms: []string{"failover:GUEST", "failover:rule:RULE"}, Accept: ByPattern},
+	{Name: "failover", Forms: []string{"failover:GUEST", "failover:rule:RULE", "failover:corosync"}, Accept: ByPattern},
 	{Name: "stranded", Forms: []string{"stranded:DIRECTORY"}, Accept: ByFullName},
 	{Name: "backups", Forms: []string{"backups:GUEST", "backups:GUEST:FAULT"}, Accept: ByFullName},
 	{Name: "recovery", Forms: []string{"recovery:open", "recovery:job:JOB", "recovery:storage:STORAGE"}, Accept: ByFullName},

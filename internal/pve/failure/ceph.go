@@ -161,6 +161,9 @@ func (p *prediction) countCeph() {
 	p.Copies = map[string]Count{}
 	for _, pool := range p.Ceph.Map.Pools {
 		left, doubt := p.Ceph.copiesWithout(pool, p.gone)
+		if slices.Contains(p.loss.Pools, pool.Name) {
+			left = max(left-1, 0)
+		}
 		copies := Count{Left: left, Needed: pool.MinSize}
 		p.Copies[pool.Name] = copies
 		if doubt != "" && pool.Name != managerPool {

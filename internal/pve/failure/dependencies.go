@@ -74,7 +74,7 @@ func (p *prediction) followDependencies() {
 	for _, s := range lost {
 		p.LostStorages = lists.AppendNew(p.LostStorages, s.storages...)
 		roles := lists.Without(s.roles, infra.QDevice)
-		if len(s.pools) == 0 && len(roles) > 0 {
+		if s.storage == "" && len(roles) > 0 {
 			p.addReason(fmt.Sprintf("%s provides %s", s.name, strings.Join(lists.Map(roles, infra.Role.String), ", ")))
 		}
 	}
@@ -82,7 +82,13 @@ func (p *prediction) followDependencies() {
 	p.Storage = p.Storage && !slices.ContainsFunc(p.LostStorages, p.holdsDisks)
 	disturbed := p.disturbedProviders()
 	for _, g := range p.running {
-		p.addGuest(g, p.neededAmong(lost, g), p.neededAmong(disturbed, g))
+		lostServer := p.neededAmong(lost, g)
+		failed, hangs := lists.Find(p.inactive[g.Node], func(s provider) bool { return s.toRun[g.ID] })
+		if hangs && p.stopped[g.ID].staysDown() { // HA does not restart it on a node where the storage works
+			p.Storage = false
+			lostServer = failed.name
+		}
+		p.addGuest(g, lostServer, p.neededAmong(disturbed, g))
 	}
 }
 

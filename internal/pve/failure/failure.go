@@ -37,6 +37,10 @@ type Cluster struct {
 	Interfaces map[string][]string
 	// Units has the services of the nodes that were read.
 	Units map[string]map[string]pve.Unit
+	// Inactive has the findings about storages that do not work, by node.
+	Inactive map[string][]pve.Finding
+	// Doubts apply to every loss. FailoverDoubts apply only if a node or an OSD stops.
+	Doubts, FailoverDoubts []Doubt
 }
 
 // Server is a node or an external machine that provides storage or the QDevice.
@@ -44,6 +48,11 @@ type Server struct {
 	// Name is the name of the node, or the address of the external machine.
 	Name  string
 	Roles []infra.Role
+	// Storage is the ID of a shared storage whose machine is unknown, such as a Fibre Channel array.
+	Storage string
+	// Located says that the site declares the location of an external machine. Neighbours are the nodes in that location.
+	Located    bool
+	Neighbours []string
 }
 
 // Loss is a set of parts that fail at the same time, and do not return.
@@ -58,6 +67,8 @@ type Loss struct {
 	// Unreachable are what the nodes no longer reach. CephNetwork says that Ceph's daemons no longer reach each other.
 	Unreachable []infra.Role
 	CephNetwork bool
+	// Pools are Ceph pools that lose one OSD.
+	Pools []string
 	// Cut are nodes that keep running, but lose their connection to all other nodes.
 	Cut []string
 }
@@ -180,6 +191,10 @@ func (m *model) predict(loss Loss) Outcome {
 	p.countCeph()
 	p.recoverGuests()
 	p.followDependencies()
+	p.Unknown = lists.AppendNew(p.Unknown, m.Doubts...)
+	if len(p.gone)+len(p.Fenced)+len(loss.Pools) > 0 {
+		p.Unknown = lists.AppendNew(p.Unknown, m.FailoverDoubts...)
+	}
 	return p.Outcome
 }
 

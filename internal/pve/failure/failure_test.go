@@ -265,6 +265,8 @@ func TestTheTableHasEachPartOnce(t *testing.T) {
 	c.AddExternalServers()
 	c.SetLocations(map[string][]string{"room b": {"pve4"}}, map[string][]string{"site north": {"pve1", "pve2"}})
 	require.Equal(t, []string{"pve3", "pve4"}, c.Locations["room b"])
+	elsewhere := map[string]cty.Value{"site": cty.StringVal("south")}
+	c.LocateServers(&inventory.Site{Hosts: []inventory.Host{{Name: "arbiter", Vars: elsewhere}, {Name: "nas", Vars: elsewhere}}})
 	var got []string
 	for _, row := range c.Table() {
 		got = append(got, fmt.Sprintf("%s %v %t", row.Kind, row.Parts, row.Survived))
@@ -302,17 +304,21 @@ func TestALossOfSeveralNodesCoversEachFencingOrder(t *testing.T) {
 // verdict says what the table says of a kind of failure, for its first part.
 func verdict(c *failure.Cluster, kind failure.Kind) string {
 	for _, row := range c.Table() {
-		switch {
-		case row.Kind != kind:
-		case row.Survived:
-			return "survives"
-		case row.Undecided:
-			return "unknown"
-		default:
-			return "fails"
+		if row.Kind == kind {
+			return verdictOf(row)
 		}
 	}
 	return "no row"
+}
+
+func verdictOf(row failure.Row) string {
+	switch {
+	case row.Survived:
+		return "survives"
+	case row.Undecided:
+		return "unknown"
+	}
+	return "fails"
 }
 
 func TestCephsOwnAnswerDecides(t *testing.T) {

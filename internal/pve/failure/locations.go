@@ -9,6 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -21,9 +23,8 @@ func SitesOf(site *inventory.Site, nodes []string) map[string]string {
 		if !set || !v.IsKnown() || v.IsNull() || v.IsMarked() || v.Type() != cty.String {
 			continue
 		}
-		words := strings.Fields(v.AsString())
-		if key := strings.ToLower(strings.Join(words, "")); key != "" {
-			spellings[key] = cmp.Or(spellings[key], strings.Join(words, " "))
+		if key := spelling(v.AsString()); key != "" {
+			spellings[key] = cmp.Or(spellings[key], strings.Join(strings.Fields(v.AsString()), " "))
 			byNode[node] = spellings[key]
 		}
 	}
@@ -46,6 +47,65 @@ func (c *Cluster) SetLocations(buckets, sites map[string][]string) {
 		c.Locations[name] = nodes
 	}
 	maps.DeleteFunc(c.Locations, func(_ string, nodes []string) bool { return len(nodes) == 0 || len(nodes) == len(c.Ballot.Nodes) })
+}
+
+// LocateServers follows SetLocations. It takes the variable "site" from the host that has a server's address or name,
+// or the name of one of its storages. The value may also name a CRUSH bucket.
+func (c *Cluster) LocateServers(site *inventory.Site) {
+	for i := range c.Servers {
+		s := &c.Servers[i]
+		for _, host := range site.Hosts {
+			matches := host.Address == s.Name || host.Name == s.Name || slices.Contains(s.Roles, storageRole(host.Name))
+			declared := SitesOf(site, []string{host.Name})[host.Name]
+			if !matches || declared == "" || c.isNode(s.Name) {
+				continue
+			}
+			s.Located = true
+			for location, nodes := range c.Locations {
+				if _, name, _ := strings.Cut(location, " "); spelling(name) == spelling(declared) {
+					s.Neighbours = append(s.Neighbours, nodes...)
+				}
+			}
+		}
+	}
+}
+
+func spelling(name string) string { return strings.ToLower(strings.Join(strings.Fields(name), "")) }
+
+func (c Cluster) isNode(name string) bool {
+	return slices.ContainsFunc(c.Ballot.Nodes, func(v pve.Voter) bool { return v.Name == name })
+}
+
+func (c Cluster) lacksLocation(s Server) bool { return !s.Located && !c.isNode(s.Name) }
+
+// withoutLocation predicts the loss of a location with its servers. Where locations overlap, a server counts in each.
+func (m *model) withoutLocation(nodes []string) Outcome {
+	loss := Loss{Nodes: nodes}
+	for _, s := range m.Servers {
+		if lists.Overlap(s.Neighbours, nodes) {
+			loss.Servers = append(loss.Servers, s.Name)
+		}
+	}
+	o := m.predict(loss)
+	for _, s := range m.Servers {
+		if !m.lacksLocation(s) || !m.needs(loss, s) {
+			continue
+		}
+		about, declaration := OfStorage, "its address, or with the name of its storage"
+		if slices.Contains(s.Roles, infra.QDevice) {
+			about = OfQuorum
+			declaration = "this address"
+		}
+		o.addDoubt(about, "the location of "+s.Name+` is not declared: set vars = { site = "NAME" } in a host block with `+declaration)
+	}
+	return o
+}
+
+// needs reports whether a loss can only be survived with a server.
+func (m *model) needs(loss Loss, s Server) bool {
+	worse := loss
+	worse.Servers = append([]string{s.Name}, loss.Servers...)
+	return m.predict(loss).mayHold() && !m.predict(worse).mayHold()
 }
 
 func (c *Cluster) crushLocations() map[string][]string {

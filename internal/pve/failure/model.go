@@ -20,6 +20,8 @@ type model struct {
 	failover  rolling.Failover
 	index     *guest.Index
 	providers []provider
+	// inactive has the storages that already do not work, by node.
+	inactive map[string][]provider
 }
 
 // provider is something that guests or the cluster depend on. One of guest, host and pools is set.
@@ -30,6 +32,8 @@ type provider struct {
 	pools []string
 	// cephFS says that the pools also need a metadata server.
 	cephFS bool
+	// storage is the ID of a storage that has no single known machine: one on Ceph, or on an array.
+	storage string
 
 	roles    []infra.Role
 	storages []string
@@ -38,7 +42,7 @@ type provider struct {
 }
 
 func newModel(c Cluster) *model {
-	m := &model{Cluster: c, ha: &ha.State{}}
+	m := &model{Cluster: c, ha: &ha.State{}, inactive: map[string][]provider{}}
 	m.nodes = lists.Map(c.Ballot.Nodes, func(v pve.Voter) string { return v.Name })
 	slices.Sort(m.nodes)
 	if m.Site == nil {
@@ -75,16 +79,32 @@ func (m *model) addProviders() {
 		}
 	}
 	for _, s := range m.Servers {
-		m.addProvider(provider{name: s.Name, host: s.Name, roles: s.Roles})
+		m.addProvider(provider{name: s.Name, host: s.Name, storage: s.Storage, roles: s.Roles})
 	}
 	for _, s := range m.Site.Storages {
 		if pools := m.Ceph.poolsOf(s); len(pools) > 0 {
-			m.addProvider(provider{name: "storage " + s.ID, pools: pools, cephFS: s.Type == "cephfs", roles: []infra.Role{storageRole(s.ID)}})
+			m.addProvider(provider{
+				name: "storage " + s.ID, storage: s.ID, pools: pools, cephFS: s.Type == "cephfs", roles: []infra.Role{storageRole(s.ID)},
+			})
+		}
+	}
+	for node, findings := range m.Inactive {
+		for _, f := range findings {
+			place := f.Problem().Subject // the ID of a storage, or the path of a share
+			roles := []infra.Role{storageRole(place), infra.Role("mount:" + node + ":" + place)}
+			p := m.withClients(provider{name: "storage " + place, roles: roles})
+			if f.Severity != pve.Critical { // it is not known to have failed under running guests
+				clear(p.toRun)
+			}
+			m.inactive[node] = append(m.inactive[node], p)
 		}
 	}
 }
 
-func (m *model) addProvider(p provider) {
+func (m *model) addProvider(p provider) { m.providers = append(m.providers, m.withClients(p)) }
+
+// withClients completes a provider with the storages and the guests that need it.
+func (m *model) withClients(p provider) provider {
 	const id = 0 // no guest has this ID
 	server := infra.New(m.Site, infra.Roles{id: p.roles})
 	for _, node := range m.nodes {
@@ -98,7 +118,13 @@ func (m *model) addProvider(p provider) {
 			p.toRun[g.ID] = server.NeedsToRun(*g, id)
 		}
 	}
-	m.providers = append(m.providers, p)
+	return p
+}
+
+// hasDisksOn reports whether any guest has a disk on a storage.
+func (c Cluster) hasDisksOn(id string) bool {
+	isDisk := func(v guest.Volume) bool { return v.Storage == id && !v.CDROM }
+	return slices.ContainsFunc(c.Site.Guests, func(g guest.Guest) bool { return slices.ContainsFunc(g.Volumes, isDisk) })
 }
 
 func storageRole(id string) infra.Role { return infra.Role("storage:" + id) }

@@ -75,7 +75,7 @@ func (m *model) withoutNetwork(link int) Outcome {
 			switch lost := lists.Filter(hops, inside); {
 			case role == infra.QDevice && (unresolved || len(lost) > 0):
 				loss.QDevice = true
-			case slices.Contains([]infra.Role{infra.QDevice, infra.Gateway, infra.DNS, infra.NetworkAccess}, role), len(s.pools) > 0:
+			case slices.Contains([]infra.Role{infra.QDevice, infra.Gateway, infra.DNS, infra.NetworkAccess}, role), s.storage != "":
 			case len(lost) > 0 && len(lost) == len(hops):
 				loss.Unreachable = append(loss.Unreachable, role)
 			case len(lost) > 0, unresolved:
@@ -103,6 +103,12 @@ func (m *model) withCut() Outcome {
 		o.addDoubt(OfQuorum, "if a node reaches two locations that do not reach each other, corosync may never settle")
 	} else {
 		o = m.predict(Loss{Cut: one})
+	}
+	for _, s := range m.Servers {
+		inside := len(s.Neighbours) > 0 || m.lacksLocation(s)
+		if inside && m.needs(Loss{Cut: one}, s) {
+			o.addDoubt(OfGuests, "a location may not reach "+s.Name+", which is not declared to be in a third location")
+		}
 	}
 	if m.Ceph != nil && (witnessed || m.Ballot.Device > 0 || m.Ceph.Map.Stretch) {
 		o.addDoubt(OfStorage, "corosync and Ceph choose their location independently, and may keep different ones")

@@ -2,6 +2,7 @@ package failure
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // BallotOf counts the votes as the quorate members see them. The QDevice counts only if it votes on all of them.
@@ -39,16 +41,22 @@ func Observed(members []pve.NodeState, site *guest.Site, own *ceph.Cluster) Clus
 	} else {
 		c.Networks = linkNetworks(c.Corosync, members)
 		for _, dead := range pve.DeadLinks(c.Corosync, pve.Witnesses(members)) {
-			c.DeadLinks[dead.Node] = append(c.DeadLinks[dead.Node], dead.Link)
+			node := NodeName(members, dead.Node)
+			c.DeadLinks[node] = append(c.DeadLinks[node], dead.Link)
+		}
+		if why := SlowMembership(c.Corosync); why != "" && site.HA != nil && len(site.HA.Resources) > 0 {
+			c.doubtFailover(OfQuorum, why)
 		}
 	}
 	c.Units = map[string]map[string]pve.Unit{}
 	for _, s := range members {
-		c.Units[s.Hostname] = s.Units
+		c.Units[s.Hostname] = map[string]pve.Unit{}
+		maps.Copy(c.Units[s.Hostname], s.Units) // AddFindings changes the copy
 	}
 	if own != nil {
 		c.Ceph = &Ceph{Monitors: own.Status.MonMap.NumMons, Map: *own.Map, Rules: own.Rules, Filesystems: own.Filesystems}
 		c.Ceph.Unsettled = own.Status.Clean()
+		c.addCephFlags(ceph.MaintenanceFlags(own.Status, own.Map, nil))
 		if own.Conf != nil {
 			c.Ceph.Networks = ceph.Networks(own.Conf.PublicNetwork + "," + own.Conf.ClusterNetwork)
 		}
@@ -56,6 +64,11 @@ func Observed(members []pve.NodeState, site *guest.Site, own *ceph.Cluster) Clus
 		c.Ceph.MetadataServers = lists.Map(own.Conf.Daemons("mds"), func(id string) string { return nodeOfDaemon(own.Conf, "mds", id, site) })
 	}
 	return c
+}
+
+// NodeName translates the inventory's name of a node into its name in the cluster.
+func NodeName(members []pve.NodeState, host string) string {
+	return cmp.Or(lists.First(members, func(s pve.NodeState) bool { return s.Host == host }).Hostname, host)
 }
 
 // nodeOfDaemon finds the node of a Ceph daemon, whose ID need not be the node's name.
@@ -89,6 +102,22 @@ func (c *Cluster) AddExternalServers() {
 	}
 	if c.Corosync != nil && c.Corosync.Device != nil && !slices.Contains(known, infra.QDevice) {
 		c.AddServer(c.Corosync.Device.Host, infra.QDevice)
+	}
+	c.addArrays()
+}
+
+// addArrays adds a server for each shared storage with guests' disks that still has no provider.
+func (c *Cluster) addArrays() {
+	providers := newModel(*c).providers
+	for _, s := range c.Site.Storages {
+		provided := slices.ContainsFunc(providers, func(p provider) bool { return slices.Contains(p.storages, s.ID) })
+		if provided || storage.NodeLocal(s) || !c.hasDisksOn(s.ID) {
+			continue
+		}
+		c.Servers = append(c.Servers, Server{Name: "storage " + s.ID, Storage: s.ID, Roles: []infra.Role{storageRole(s.ID)}})
+		if s.Type == "drbd" {
+			c.doubtFailover(OfStorage, "pxrun cannot see which nodes have the copies of storage "+s.ID)
+		}
 	}
 }
 

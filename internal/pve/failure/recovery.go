@@ -30,7 +30,7 @@ func (p *prediction) recoverGuests() {
 		case state == "freeze", state == "error":
 			p.stopped[g.ID] = affected(g, Disarmed, "HA does not recover a resource in the state "+state)
 		case !slices.ContainsFunc(p.quorate, func(node string) bool { return p.runs(ha.UnitCRM, node) }):
-			p.stopped[g.ID] = affected(g, Disarmed, ha.UnitCRM+" runs on no remaining node")
+			p.stopped[g.ID] = affected(g, Disarmed, ha.UnitCRM+" works on no remaining node")
 		default:
 			waiting = append(waiting, g)
 		}
@@ -40,10 +40,12 @@ func (p *prediction) recoverGuests() {
 	}
 }
 
-// runs is false only for a service that is known to be stopped.
+// runs is false only for an HA service that is known not to work. It takes no lock without the watchdog.
 func (m *model) runs(unit, node string) bool {
-	state, known := m.Units[node][unit]
-	return !known || state.Running()
+	return !slices.ContainsFunc([]string{unit, "watchdog-mux"}, func(name string) bool {
+		state, known := m.Units[node][name]
+		return known && !state.Running()
+	})
 }
 
 // recoverInEachOrder covers the timing of a loss of several nodes: HA recovers a node's guests when that node's lock expires.
@@ -98,6 +100,9 @@ func (p *prediction) judgeChoices(g *guest.Guest, choices []string) Guest {
 }
 
 func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
+	if inactive := p.neededAmong(p.inactive[node], g); inactive != "" {
+		return affected(g, LocalPart, inactive+" is not active on "+node)
+	}
 	why, certain := p.index.StartObstacle(*g, node)
 	n := cmp.Or(p.Site.Nodes[node], &guest.Node{})
 	replica, replicated := p.replicaOn(g, node)
@@ -108,7 +113,7 @@ func (p *prediction) judgeStart(g *guest.Guest, node string) Guest {
 	case replicated && replica.Lacks != "":
 		return affected(g, LocalPart, node+" has no replica of "+replica.Lacks)
 	case !p.runs(ha.UnitLRM, node):
-		return affected(g, Disarmed, ha.UnitLRM+" does not run on "+node)
+		return affected(g, Disarmed, ha.UnitLRM+" does not work on "+node)
 	case g.Kind == guest.VM && n.Memory > 0 && g.Memory > n.Memory+n.Swap:
 		return affected(g, NoMemory, "larger than the memory of "+node)
 	case why != "":

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -20,6 +21,7 @@ const (
 	Cut           Kind = "cut"
 	Link          Kind = "link"
 	StorageServer Kind = "storage_server"
+	Storage       Kind = "storage"
 	QDevice       Kind = "qdevice"
 )
 
@@ -47,7 +49,7 @@ func (c Cluster) Table() (rows []Row) {
 				Kind: kind, Parts: parts, Survived: o.Survives(), Undecided: o.mayHold() && !o.Survives(), Standalone: c.Corosync == nil, Outcome: o,
 			})
 		} else {
-			rows[i].Parts = append(rows[i].Parts, parts...)
+			rows[i].Parts = lists.AppendNew(rows[i].Parts, parts...)
 		}
 	}
 	for _, node := range onlineNodes(c.Ballot) {
@@ -55,7 +57,7 @@ func (c Cluster) Table() (rows []Row) {
 	}
 	locations := slices.Sorted(maps.Keys(c.Locations))
 	for _, name := range locations {
-		add(Location, m.predict(Loss{Nodes: c.Locations[name]}), name)
+		add(Location, m.withoutLocation(c.Locations[name]), name)
 	}
 	if len(locations) > 1 {
 		add(Cut, m.withCut(), locations...)
@@ -68,14 +70,32 @@ func (c Cluster) Table() (rows []Row) {
 		case len(s.storages)+len(s.toStart) == 0:
 		case s.guest != nil:
 			add(StorageServer, m.predict(Loss{Guests: []int{s.guest.ID}}), s.guest.SID())
-		case s.host != "" && !slices.Contains(m.nodes, s.host):
-			add(StorageServer, m.predict(Loss{Servers: []string{s.host}}), s.host)
+		case len(s.pools) > 0 && m.hasDisksOn(s.storage):
+			o := m.predict(Loss{Pools: s.pools})
+			o.Reasons = append([]string{"one OSD fails"}, o.Reasons...)
+			add(Storage, o, s.storage)
+		case s.storage != "" && s.host != "":
+			add(Storage, m.withoutMachine(s.host), s.storage)
+		case s.host != "" && !c.isNode(s.host):
+			// Addresses that provide the same storage, such as iSCSI portals, count as one machine.
+			portals := lists.Filter(c.Servers, func(other Server) bool { return lists.Overlap(other.Roles, s.roles) })
+			names := lists.Map(portals, func(portal Server) string { return portal.Name })
+			add(StorageServer, m.withoutMachine(names...), strings.Join(names, " and "))
 		}
 	}
 	if c.Corosync != nil && c.Corosync.Device != nil {
 		add(QDevice, m.predict(Loss{QDevice: true}), c.Corosync.Device.Host)
 	}
 	return rows
+}
+
+// withoutMachine predicts the loss of an external machine, which may have several names.
+func (m *model) withoutMachine(names ...string) Outcome {
+	o := m.predict(Loss{Servers: names})
+	if !o.Storage {
+		o.Reasons = append(o.Reasons, "pxrun cannot see whether it is redundant")
+	}
+	return o
 }
 
 func (c Cluster) links() (numbers []int) {
@@ -110,12 +130,7 @@ func (c Cluster) Forecast() Forecast {
 }
 
 func (c Cluster) locationNotes() (notes []string) {
-	located := c.locatedNodes()
-	machines := onlineNodes(c.Ballot)
-	for _, s := range c.Servers {
-		machines = lists.AppendNew(machines, s.Name)
-	}
-	if unknown := lists.Without(machines, located...); len(unknown) > 0 {
+	if unknown := lists.Without(onlineNodes(c.Ballot), c.locatedNodes()...); len(unknown) > 0 {
 		notes = append(notes, "The location of "+humanize.Few(unknown, 5)+" is unknown, and is assumed to be a separate one.")
 	}
 	return notes

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -22,6 +23,10 @@ const CheckFailover = "failover"
 func (u *Maintenance) failover(source Node) {
 	if source.Conf == nil || len(ha.ParseResources(source.answers.Text("ha_resources"))) == 0 {
 		return
+	}
+	if why := failure.SlowMembership(source.Conf); why != "" {
+		u.warnOf(checks.Problem{Check: CheckFailover, Subject: "corosync"}, why, "corosync-cmapctl runtime.config.totem",
+			"lower token_coefficient, token or consensus in /etc/pve/corosync.conf, as the Proxmox VE manual describes")
 	}
 	state := ha.Of(source.Hostname, source.answers)
 	nodes := source.Conf.Names()

@@ -207,7 +207,7 @@ func (r *Report) memory(loads rrd, s Snapshot) {
 				Severity: pve.Warning, Node: n.Host, Check: "memory",
 				Saw:    fmt.Sprintf("the node's running guests may use %s, but only %s is free on all other nodes together", size(needs[n.Hostname]), size(elsewhere)),
 				Look:   "pvesh get /cluster/resources --type node",
-				Remedy: "add memory to other nodes. Otherwise this node cannot be drained, and some of its guests cannot restart after a node failure",
+				Remedy: "add memory to other nodes. Otherwise this node cannot be drained, and some of its guests may not restart after a node failure",
 			})
 		}
 	}
