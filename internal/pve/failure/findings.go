@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -36,6 +37,8 @@ func (c *Cluster) AddFindings(findings []pve.Finding, members []pve.NodeState) {
 				c.doubtFailover(OfGuests, f.Saw)
 			case critical && f.Check == "configuration":
 				c.doubtFailover(OfQuorum, f.Saw)
+			case f.Check == checks.DRBD: // pxrun does not know which storages are on the volume
+				c.doubtFailover(OfStorage, m.Host+": "+f.Saw)
 			case critical && f.Check == "ceph":
 				c.Doubts = append(c.Doubts, Doubt{OfStorage, f.Saw})
 			}

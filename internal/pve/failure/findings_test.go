@@ -49,6 +49,7 @@ func TestTheTableAgreesWithTheFindings(t *testing.T) {
 		"the master hangs":       {"unknown unknown", []pve.Finding{{Fault: pve.HAProblem("master")}}},
 		"corosync.conf differs":  {"unknown unknown", []pve.Finding{{Severity: pve.Critical, Check: "configuration"}}},
 		"Ceph has an error":      {"unknown unknown", []pve.Finding{{Severity: pve.Critical, Check: "ceph"}}},
+		"DRBD resyncs":           {"unknown unknown", []pve.Finding{{Severity: pve.Warning, Check: "drbd", Node: "host2", Subject: "resync"}}},
 		"Ceph warns":             {"survives survives", []pve.Finding{{Severity: pve.Warning, Check: "ceph"}}},
 	} {
 		c := cluster(3)
