@@ -268,7 +268,8 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		if slices.Contains(r.Done, h.Name) {
 			continue
 		}
-		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: slices.Contains(args.forHost(h.Name).Canary, h.Name)}
+		rank := slices.Index(args.forHost(h.Name).Canary, h.Name)
+		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: rank >= 0, Rank: rank}
 		// A node that has closed a gate is rolled back first, so that the gate can pass before the others.
 		n.Canary = n.Canary || !rollbacks.OfOwnRun(t) && sitegate.QuestionOf(ctx, t, h.Name).Repairs
 		n.Work = args.forHost(h.Name).workFor(t, h, w.ledgers[h.Name])

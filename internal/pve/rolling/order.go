@@ -71,6 +71,9 @@ func (m *sim) next(left []int) (at int, why string) {
 // before reports whether a should go before b: the one whose guests have to move again the least.
 func (m *sim) before(a, b *place, through int64) bool {
 	turnA, turnB := m.turn(a), m.turn(b)
+	if turnA == canary && turnB == canary && a.node.Rank != b.node.Rank {
+		return a.node.Rank < b.node.Rank
+	}
 	if turnA.free() && turnB.free() && a.inPlace() != b.inPlace() {
 		return a.inPlace() // guests of the others can then stay on it
 	}

@@ -98,8 +98,9 @@ type Node struct {
 	Idle string
 	// Site is the place that it stands in, for limits by site.
 	Site string
-	// Canary says that it is to go first.
+	// Canary says that it is to go first. Among such nodes, the one with the lower Rank does.
 	Canary bool
+	Rank   int
 	// ReserveBytes of memory are not for guests here: the ARC of ZFS, say.
 	ReserveBytes int64
 	// BootSeconds is how long the machine takes to come back; 0 is not known.
