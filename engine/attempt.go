@@ -82,6 +82,9 @@ func (r *run) attempt(ctx context.Context, n *node, subject string, on []invento
 	}
 	r.warm(ctx, n, c, on)
 	changes, err := n.planPastHook(ctx, look, c)
+	if err == nil && len(changes) > 0 {
+		err = look.recheckClosedGates(ctx, c)
+	}
 	if err == nil && len(changes) > 0 && (len(n.task.Checks) > 0 || look.gateRole(c)&sitegate.Leaves != 0) {
 		if err := look.checkGates(ctx, c); err != nil {
 			return err

@@ -140,6 +140,8 @@ type Config struct {
 	OutputsOfRun func(run, key string) []byte
 	// SiteTasks lists what all runbooks of the site declare. nil refuses the modules that revoke the rest.
 	SiteTasks rights.Site
+	// ClosedGates names the gates that have stopped an earlier run, as problems. They are asked before any node leaves service.
+	ClosedGates func() ([]string, error)
 	// Clock is the engine's time. Default: the system's.
 	Clock Clock
 	// PollPause is the shortest pause between two checks of a condition. With 0, each wait chooses its own pace.

@@ -97,6 +97,27 @@ func (t *target) checkGates(ctx context.Context, c *call) error {
 	return nil
 }
 
+// recheckClosedGates keeps a host in service while a gate that has stopped an earlier run is still closed on another host.
+func (t *target) recheckClosedGates(ctx context.Context, c *call) error {
+	leaves := c != nil && sitegate.RoleOf(c.args)&sitegate.Leaves != 0
+	if !leaves || len(t.n.gates) == 0 || t.e.cfg.ClosedGates == nil || t.Cluster() == nil || t.b.isRollback() {
+		return nil
+	}
+	closed, err := t.e.cfg.ClosedGates()
+	for _, host := range lists.Without(t.Cluster().Nodes, t.Host().Name) {
+		for _, gate := range t.n.gates {
+			switch problem := gate.checkProblem(host); {
+			case err != nil, !slices.Contains(closed, problem.Name()), t.AcceptPolicy().Allows(problem):
+			case t.e.limitAllows(host):
+				err = sitegate.Ask(ctx, t, host, sitegate.Back)
+			default:
+				err = refuseExcludedCheck(problem)
+			}
+		}
+	}
+	return err
+}
+
 // planGatesAfterReturn asks the gates once the task's hosts are back. Like an after hook, that stays due until it succeeds.
 func (t *target) planGatesAfterReturn(c *call, hasChanges bool, owed func(host string) bool) (changes []module.Change) {
 	if t.gateRole(c)&sitegate.Returns == 0 {

@@ -78,7 +78,7 @@ func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, 
 		return nil, err
 	}
 	if len(changes) > 0 && !p.onlyLooksForWork() && !t.isForGuess() {
-		if err := t.checkGates(ctx, c); err != nil {
+		if err := cmp.Or(t.recheckClosedGates(ctx, c), t.checkGates(ctx, c)); err != nil {
 			return nil, err
 		}
 		if err := n.runCheckBlocks(ctx, t, c, changes); err != nil {

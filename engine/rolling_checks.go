@@ -85,12 +85,15 @@ func (e *Engine) refuseFailedChecks(b *book, block *Rolling) (refused module.Ref
 			continue
 		}
 		if n := e.findFailedCheck(b, block, h.Host); n != nil {
-			problem := n.checkProblem(h.Host)
-			refused = append(refused, accept.Named(&module.Refusal{
-				Host: h.Host, Gate: "the check " + problem.Subject, Saw: "the check failed in an earlier run, and --limit excludes the node",
-				Want: "a check that passes", Fix: "add " + h.Host + " to --limit, so that the check runs again",
-			}, problem))
+			refused = append(refused, refuseExcludedCheck(n.checkProblem(h.Host)))
 		}
 	}
 	return refused
+}
+
+func refuseExcludedCheck(problem checks.Problem) *module.Refusal {
+	return accept.Named(&module.Refusal{
+		Host: problem.Node, Gate: "the check " + problem.Subject, Saw: "the check failed in an earlier run, and --limit excludes the node",
+		Want: "a check that passes", Fix: "add " + problem.Node + " to --limit, so that the check runs again",
+	}, problem)
 }

@@ -152,8 +152,8 @@ func (bu *builder) gateTasks(path string, cluster *clusterDecl) (gates []*engine
 			continue
 		}
 		gate.Path, gate.Label = path, name
-		// An undo of the gate's scripts has the same origin in all runbooks. This built-in runbook has the gates, and needs no arguments.
-		gate.Declared = "release_nodes/gates/" + name
+		// An undo of the gate's scripts has the same origin in all runbooks.
+		gate.Declared = sitegate.Runbook + "/gates/" + name
 		for _, script := range lists.Without([]*engine.Hook{gate.Before, gate.After}, nil) {
 			script.Name = fmt.Sprintf("%q script of gate %q", script.Name, name)
 		}

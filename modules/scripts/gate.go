@@ -84,8 +84,14 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		if g.asked.Name == "" {
 			return nil, errNoScript
 		}
-		g.unconcerned(ctx, t) // It warns of a tag that no guest has.
-		return nil, nil
+		isConcerned := g.unconcerned(ctx, t) == nil
+		if !isConcerned || !g.isHeldUp || (g.asked.MayOpen && !module.Performing(t)) {
+			return nil, nil
+		}
+		return nil, g.excuse(t, &module.Refusal{
+			Host: g.host, Gate: g.name(), Saw: "a drain keeps one of the gate's guests stopped", Want: "one stopped guest at a time",
+			Look: "pxrun status", Fix: "return that guest's node to service",
+		})
 	}
 	var err error
 	if g.script, err = a.origin.compile(a.Script); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
@@ -85,6 +86,9 @@ func (a luaArgs) try(ctx context.Context, t module.Target, script *lua.Script) t
 	posts := &postGuard{planning: true}
 	may := access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, posts: posts, undos: discardedUndos{}, stop: stop, sleep: briefSleep(t, stop)}
 	call := newCall(t, may, a.Args, 0)
+	if sitegate.QuestionOf(ctx, t, "").Name != "" { // No guest leaves in a test.
+		call.Globals["guests"] = []lua.Value{}
+	}
 	printed := collectPrints(&call)
 	result, err := script.Run(ctx, call)
 	if reason := whyUnfinished(ctx, posts); reason != "" {

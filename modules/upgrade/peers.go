@@ -106,7 +106,7 @@ func (f filling) planReturns(returning []guest.Guest) (changes []module.Change) 
 		}
 		move.Apply = func(ctx context.Context, t module.Target) error {
 			if closed != nil {
-				t.Warn(f.node, g.String()+" stays on "+g.Node+", because its gate is closed")
+				t.Warn(f.node, g.String()+" stays on "+g.Node+", because its gate is closed. To return it later: "+homeByHand(g, g.Node, f.node))
 				return nil
 			}
 			return f.bringHome(ctx, t, g)

@@ -204,7 +204,7 @@ func TestScenarioAnAutomaticRollbackRunsTheAfterScriptOnce(t *testing.T) {
 func TestScenarioARevertedDrainRunsTheAfterScript(t *testing.T) {
 	inService(t, oneMember(), "", func(t *testing.T, v service) {
 		v.scriptedGate("hook \"rolling_upgrade\" \"after_drain\" {\ntask \"command\" \"own\" { run = \"false\" }\n}\n")
-		v.fail(`apply rolling_upgrade --arg canary_nodes=["pve1"]` + shutsDown)
+		require.NotContains(t, v.fail(`apply rolling_upgrade --arg canary_nodes=["pve1"]`+shutsDown), "release_nodes\" has no argument")
 		require.Equal(t, beforePVE1+afterPVE1, v.takeLog())
 		require.Empty(t, v.c.pending())
 	})

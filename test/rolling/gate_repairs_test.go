@@ -47,14 +47,18 @@ func TestScenarioAGateDoesNotWaitForAGuestThatADrainKeepsStopped(t *testing.T) {
 	s.nodes, s.current, s.out = 5, 5, 2
 	const runbook = "runbook %q {\ncluster = cluster.lab\ntask \"drain\" \"it\" {\nhosts = [%[1]q]\npolicy = \"shutdown\"\n" +
 		"tagged = { db = \"shutdown\" }\ntolerate = [\"pve1\"]\n}\n}\n"
-	inService(t, s, membersGate+fmt.Sprintf(runbook, "pve1")+fmt.Sprintf(runbook, "pve2"), func(t *testing.T, v service) {
-		v.write("gate.lua", `for _, g in ipairs(guests) do if g.status ~= "running" then retry(g.name .. " is down") end end pass()`)
-		v.succeed("apply pve1")
-		began := time.Now()
-		require.Contains(t, v.fail("apply pve2"), "gate:pve2:db")
-		require.Less(t, time.Since(began), time.Minute, "in simulated time")
-		require.Len(t, v.lab.Guests().Where(202), 1)
-	})
+	for name, gate := range map[string]string{"a script": membersGate, "no script": "gate \"db\" { guests = tag(\"db\") }\n"} {
+		t.Run(name, func(t *testing.T) {
+			inService(t, s, gate+fmt.Sprintf(runbook, "pve1")+fmt.Sprintf(runbook, "pve2"), func(t *testing.T, v service) {
+				v.write("gate.lua", `for _, g in ipairs(guests) do if g.status ~= "running" then retry(g.name .. " is down") end end pass()`)
+				v.succeed("apply pve1")
+				began := time.Now()
+				require.Contains(t, v.fail("apply pve2"), "gate:pve2:db")
+				require.Less(t, time.Since(began), time.Minute, "in simulated time")
+				require.Len(t, v.lab.Guests().Where(202), 1)
+			})
+		})
+	}
 }
 
 // The update closes the gate on pve2, which is not the first node in a rollback's own order.
@@ -76,6 +80,30 @@ func TestScenarioTheNodeThatClosedAGateIsRolledBackFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScenarioAClosedGateHoldsOtherRunbooks(t *testing.T) {
+	const blocks = "gate \"agent\" { script = \"gate.lua\" }\nrunbook \"patch\" {\ncluster = cluster.lab\nscript = \"patch.lua\"\n}\n"
+	inService(t, shape{nodes: 3, current: 3, pve: nine, out: 1}, blocks, func(t *testing.T, v service) {
+		boot := func(node string) string { return v.lab.Machine(node).BootID() }
+		patch := func(node string) {
+			v.write("patch.lua", fmt.Sprintf(`task("drain", {hosts = %q}) 
+task("reboot", {hosts = %[1]q, mode = "always"}) task("release", {hosts = %[1]q})`, node))
+		}
+		v.write("gate.lua", fmt.Sprintf(`if self.name == "pve1" and not self:read("/etc/pve/repaired") and
+  not self:read("/proc/sys/kernel/random/boot_id"):find(%q, 1, true) then fail("the agent is dead") end pass()`, boot("pve1")))
+		patch("pve1")
+		require.Contains(t, v.fail("apply patch"), "gate:pve1:agent")
+		before := boot("pve2")
+		patch("pve2")
+		for _, next := range []string{"apply patch", "apply rolling_reboot --arg reboot=always --limit pve2", "apply patch"} {
+			require.Contains(t, v.fail(next), "gate:pve1:agent")
+			require.Equal(t, before, boot("pve2"))
+		}
+		v.must("pve1", "touch /etc/pve/repaired")
+		v.succeed("apply patch")
+		require.NotEqual(t, before, boot("pve2"))
+	})
 }
 
 func TestScenarioAFailedCheckHoldsLaterRuns(t *testing.T) {

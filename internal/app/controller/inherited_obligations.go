@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/controller/records"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/summary"
@@ -140,16 +141,22 @@ func hasWorkAfterHost(b *engine.Rolling) bool { return b.Soak > 0 || len(b.Betwe
 
 func hasObligations(inherited event.Inherited) bool { return len(inherited.Terms) > 0 }
 
-// findEarlierObligations returns the obligations that the current run inherits, in the order of blocks.
-func findEarlierObligations(store *journal.Store, current journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
+// listPredecessors returns the other runs that did some work on the same machines, newest first.
+func listPredecessors(store *journal.Store, current journal.Meta) ([]journal.Info, error) {
 	runs, err := store.List()
-	if err != nil {
-		return nil, err
-	}
 	runs = slices.DeleteFunc(runs, func(r journal.Info) bool {
 		return r.ID == current.ID || r.Command == "rehearse" || !sameMachines(r.Meta, current) || fulfillsNoObligation(r.Meta)
 	})
 	slices.SortStableFunc(runs, func(a, b journal.Info) int { return lastStart(b.Meta).Compare(lastStart(a.Meta)) })
+	return runs, err
+}
+
+// findEarlierObligations returns the obligations that the current run inherits, in the order of blocks.
+func findEarlierObligations(store *journal.Store, current journal.Meta, blocks []*engine.Rolling) ([]event.Inherited, error) {
+	runs, err := listPredecessors(store, current)
+	if err != nil {
+		return nil, err
+	}
 	all := make([]event.Inherited, len(blocks))
 	for i, b := range blocks {
 		candidates := runs
@@ -183,6 +190,27 @@ func withSuspects(store *journal.Store, newestFirst []journal.Info, b *engine.Ro
 		}
 	}
 	return own, err
+}
+
+// readClosedGates names the refusals of the other runs, of any runbook, back to the last one that has drained a node.
+func (s *session) readClosedGates() (problems []string, _ error) {
+	store, err := s.c.Store()
+	if err != nil {
+		return nil, err
+	}
+	runs, err := listPredecessors(store, s.run.Meta())
+	for _, r := range runs {
+		record, err := store.Load(r.ID)
+		if err != nil {
+			return nil, err
+		}
+		ended := record.History.Summary
+		problems = append(problems, lists.Map(ended.Refused, func(r *module.Refusal) string { return r.Problem })...)
+		if len(ended.Nodes) > 0 {
+			break
+		}
+	}
+	return problems, err
 }
 
 // startedSincePreviousProcess returns the runs that were started or resumed after the previous process of current began.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 )
 
 // A hook or script can register an undo, whose code is in the site's files. To run that undo later, as `pxrun release`
@@ -38,6 +39,9 @@ func (s *session) readUndoRunbook(ctx context.Context, p event.Pending) (*engine
 	if calledByScript := declaring != "" && declaring != r.Runbook; calledByScript { // r describes the calling script
 		r.Runbook = declaring
 		r.Arguments = s.req.Arguments
+		if declaring == sitegate.Runbook {
+			r.Arguments = nil
+		}
 		r.Cluster = cmp.Or(r.Cluster, r.Script.Cluster)
 		r.Script = Script{}
 	}

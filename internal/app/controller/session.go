@@ -119,6 +119,9 @@ func (s *session) startPlanEngine(signals *Interrupts) {
 func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	s.trackConnections(&cfg)
 	cfg.SiteTasks = s.siteTasks()
+	if s.run != nil {
+		cfg.ClosedGates = sync.OnceValues(s.readClosedGates)
+	}
 	s.bus = bus
 	s.signals = signals
 	s.setEngineServices(&cfg)

@@ -13,6 +13,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
+// Runbook is the built-in runbook to which the undos of all gates belong. It needs no arguments.
+const Runbook = "release_nodes"
+
 // Role says what a task does to the service of its nodes.
 type Role int
 
