@@ -12,7 +12,9 @@ import (
 func TestStoredReplacement(t *testing.T) {
 	const fields = `"format":1,"old_keys":["SHA256:old"],"new_key":"SHA256:new","powered_off":true,"removed":true,
 		"admitted":true,"ha_entries":{"node-affinity/near":"pve2:1"},"replication_jobs":["100-0"],"finished_by":"01RUN"`
-	for further, older := range map[string][]string{"": nil, `,"allow_older":["pve-manager"]`: {"pve-manager"}} {
+	for further, older := range map[string][]string{
+		"": nil, `,"allow_older":["pve-manager"]`: {"pve-manager"}, `,"held_containers":["ct:200"]`: nil,
+	} {
 		text := "{" + fields + further + "}"
 		host := storedkit.NewHost(t, storedkit.Files{"/etc/pve/priv/pxrun-replace-pve2.json": text})
 		record, err := readReplaceRecord(t.Context(), host.Target(), "pve1", "pve2")

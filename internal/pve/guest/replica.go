@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/cron"
@@ -93,8 +94,11 @@ func JudgeReplica(g Guest, node string, storages []config.Section, nodes map[str
 		r.State, r.Why, r.Lacks = Unseen, "the snapshots on "+node+" could not be listed", ""
 	case sync.Failures > 0:
 		r.State, r.Why = Failing, fmt.Sprintf("the sync to %s has failed %d times: %s", node, sync.Failures, sync.Error)
-		settled := slices.MaxFunc([]time.Time{source.Booted, target.Booted}, time.Time.Compare).Add(bootSettles)
-		r.Passing = !late && sync.LastTry < settled.Unix()
+		booted := slices.MaxFunc([]time.Time{source.Booted, target.Booted}, time.Time.Compare)
+		if strings.Contains(sync.Error, "exit code 255") && !strings.Contains(sync.Error, "pvesm export") { // ssh did not get through
+			booted = booted.Add(bootSettles)
+		}
+		r.Passing = !late && sync.LastTry < booted.Unix()
 	case r.Lacks != "":
 		r.State, r.Why = Incomplete, node+" lacks "+r.Lacks
 		r.Passing = sync.LastSync == 0 && !r.Job.Disabled

@@ -22,6 +22,7 @@ func TestAReplicaIsJudgedByItsScheduleAndItsSnapshots(t *testing.T) {
 		first, second time.Duration // the ages of the disks' snapshots
 		failedAgo     time.Duration
 		uptime        time.Duration
+		says          string
 		want          guest.ReplicaState
 		passing       bool
 	}{
@@ -35,6 +36,8 @@ func TestAReplicaIsJudgedByItsScheduleAndItsSnapshots(t *testing.T) {
 		"a new disk":               {schedule: "*/15", second: absent, want: guest.Incomplete},
 		"a failure":                {schedule: "*/15", failedAgo: time.Minute, uptime: day, want: guest.Failing},
 		"a failure in a reboot":    {schedule: "*/15", failedAgo: time.Minute, want: guest.Failing, passing: true},
+		"sshd was not up yet":      {schedule: "*/15", failedAgo: 1, uptime: time.Minute, says: "exit code 255", want: guest.Failing, passing: true},
+		"a refused stream":         {schedule: "*/15", failedAgo: 1, uptime: time.Minute, says: "pvesm export: exit code 255", want: guest.Failing},
 		"failing before a reboot":  {schedule: "*/15", first: day, failedAgo: time.Minute, want: guest.Failing},
 	} {
 		read := func(uptime time.Duration, state, snapshots string) storage.Replicas {
@@ -47,8 +50,8 @@ func TestAReplicaIsJudgedByItsScheduleAndItsSnapshots(t *testing.T) {
 				snapshots += fmt.Sprintf("tank/guests/vm-100-disk-%d@__replicate_100-0_%d__\n", i, now.Add(-age).Unix())
 			}
 		}
-		const form = `{"100":{"local/pve2":{"last_sync":1,"last_try":%d,"fail_count":%d}}}`
-		state := fmt.Sprintf(form, now.Add(-c.failedAgo).Unix(), min(c.failedAgo, 1))
+		const form = `{"100":{"local/pve2":{"last_sync":1,"last_try":%d,"fail_count":%d,"error":%q}}}`
+		state := fmt.Sprintf(form, now.Add(-c.failedAgo).Unix(), min(c.failedAgo, 1), c.says)
 		nodes := map[string]storage.Replicas{"pve1": read(day, state, ""), "pve2": read(c.uptime, "", snapshots)}
 		g := guest.Parse(guest.VM, 100, "pve1",
 			"scsi0: tank:vm-100-disk-0\nscsi1: tank:vm-100-disk-1\nscsi2: tank:vm-100-disk-2,replicate=0\nide2: tank:vm-100-cloudinit,media=cdrom\n")
