@@ -81,13 +81,17 @@ func (g gateCall) origin() undo.Origin {
 	return g.completeOrigin(undo.Origin{Kind: undo.AfterHook, Key: gateUndoKey}, g.Host().Name, module.Before)
 }
 
+// listPendingUndos includes those of earlier runs.
+func (t *target) listPendingUndos() []pendingUndo {
+	if t.isPlanning() {
+		return t.e.inherited()
+	}
+	return t.run.undos.listPending()
+}
+
 // findPendingGuests finds the guests for which a drain, in any run, has left the after script pending.
 func (g gateCall) findPendingGuests() (guests string, isPending bool) {
-	pending := g.e.inherited()
-	if !g.isPlanning() {
-		pending = g.run.undos.listPending()
-	}
-	p, isPending := lists.Find(pending, func(p pendingUndo) bool { return p.ID == undoID(g.origin()) })
+	p, isPending := lists.Find(g.listPendingUndos(), func(p pendingUndo) bool { return p.ID == undoID(g.origin()) })
 	if !isPending {
 		return "", false
 	}

@@ -103,6 +103,9 @@ func (t *target) recheckClosedGates(ctx context.Context, c *call) error {
 	if !leaves || len(t.n.gates) == 0 || t.e.cfg.ClosedGates == nil || t.Cluster() == nil || t.b.isRollback() {
 		return nil
 	}
+	if slices.ContainsFunc(t.listPendingUndos(), func(p pendingUndo) bool { return p.Undo.Host == t.Host().Name }) {
+		return nil // The host's work has begun, and a gate must not keep it out of service.
+	}
 	closed, err := t.e.cfg.ClosedGates()
 	for _, host := range lists.Without(t.Cluster().Nodes, t.Host().Name) {
 		for _, gate := range t.n.gates {

@@ -172,7 +172,7 @@ func TestScenarioTheScriptsOfAGateEncloseEachDrain(t *testing.T) {
 func TestScenarioAFailedAfterScriptStaysPending(t *testing.T) {
 	t.Parallel()
 	const upgrade = "apply rolling_upgrade --limit pve1,nas" + shutsDown
-	for name, next := range map[string]string{"resume": "resume", "new run": upgrade, "release": "release"} {
+	for name, next := range map[string]string{"resume": "resume", "new run": upgrade, "release": "release --all"} {
 		t.Run(name, func(t *testing.T) {
 			inService(t, oneMember(), "", func(t *testing.T, v service) {
 				v.scriptedGate("")

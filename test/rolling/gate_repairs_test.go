@@ -94,6 +94,7 @@ task("reboot", {hosts = %[1]q, mode = "always"}) task("release", {hosts = %[1]q}
   not self:read("/proc/sys/kernel/random/boot_id"):find(%q, 1, true) then fail("the agent is dead") end pass()`, boot("pve1")))
 		patch("pve1")
 		require.Contains(t, v.fail("apply patch"), "gate:pve1:agent")
+		v.must("pve1", "sleep 120")
 		before := boot("pve2")
 		patch("pve2")
 		for _, next := range []string{"apply patch", "apply rolling_reboot --arg reboot=always --limit pve2", "apply patch"} {
