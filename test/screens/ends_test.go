@@ -203,7 +203,7 @@ func TestEndOfARefusedUpgrade(t *testing.T) {
 
 		require.NoError(t, s.lab.ClearFault(0))
 		s.addFailingGate()
-		s.run(engine.ExitPartly, quickUpgrade).from(`^. gate "`).withoutTimes().expect("end-gate-between-nodes")
+		s.run(engine.ExitPartly, quickUpgrade).from(`^Failed`).withoutTimes().expect("end-gate-between-nodes")
 		s.run(engine.ExitRefused, quickUpgrade).from(`^Failed`).withoutTimes().expect("end-gate-inherited")
 	})
 }
