@@ -138,7 +138,8 @@ func (n *Node) replicateDue(ctx context.Context) {
 		last := n.runs[s.id]
 		due := s.values["remove_job"] != "" || s.state.LastTry == 0 || !last.known || n.elapsed()-last.tried >= wait
 		n.w.mu.Unlock()
-		if !due || s.next == 0 {
+		skipped := n.n.Machine().Now().Sub(time.Unix(s.state.LastTry, 0)) >= wait // The node's clock may have jumped.
+		if (!due && !skipped) || s.next == 0 {
 			continue
 		}
 		_ = n.replicateLocked(ctx, v, s.job) // its state says how it went
