@@ -107,7 +107,7 @@ func (f filling) planReturns(returning []guest.Guest) (changes []module.Change) 
 		move.Apply = func(ctx context.Context, t module.Target) error {
 			if closed != nil {
 				t.Warn(f.node, g.String()+" stays on "+g.Node+", because its gate is closed. To return it later: "+homeByHand(g, g.Node, f.node))
-				return nil
+				return nil //nolint:nilerr // the guest runs, and the node is back in service
 			}
 			return f.bringHome(ctx, t, g)
 		}
