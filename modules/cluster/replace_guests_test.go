@@ -41,7 +41,7 @@ var (
 func TestAGuestOfADeadNodeGoesOnlyToItsDisks(t *testing.T) {
 	const lost, moved = "no other node has the guest's scsi0", "move the config of vm 300 to "
 	job := canned.All(guestWith("tank"), canned.Read("replication", "local: 300-0\n\ttarget pve3\n"))
-	replica := canned.Says(`^pve3: .*zfs list`, "tank/vm-300-disk-0@__replicate_300-0_1772323200__\n")
+	replica := canned.Says(`(?s)^pve3: .*zfs list`, "1772323260 +0000\n\n9000.00 1.00\n\ntank/vm-300-disk-0@__replicate_300-0_1772323200__\n")
 	byPath := canned.All(
 		canned.Guest(300, "pve2", "scsi0: /dev/sdb,shared=1"),
 		canned.Fails(`test -e /dev/sdb`, ""),

@@ -376,7 +376,7 @@ func TestReplicationThatFails(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, target.Apply(changes), "replication job 100-0 failed: cannot receive: out of space")
 		require.Empty(t, target.Converge(m, "guest = 100\ntarget = \"pve2\""), "it is there, and Proxmox goes on trying")
-		require.Contains(t, strings.Join(target.Warnings(), "\n"), "replication job 100-0 has failed 1 times: cannot receive: out of space")
+		require.Contains(t, strings.Join(target.Warnings(), "\n"), "replication job 100-0 is failing: the sync to pve2 has failed 1 times: cannot receive: out of space")
 	})
 }
 

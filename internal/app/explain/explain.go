@@ -80,7 +80,7 @@ func (p Page) sections() []section {
 	case !p.Acceptable:
 		risk.title = "Why it cannot be accepted"
 	case !p.ByWildcard:
-		risk.text += "\n\nTo accept this problem, specify its full name. Wildcards do not match it."
+		risk.text += "\n\nAccept it by its full name, without wildcards."
 	}
 	return []section{{"Names", "`" + strings.Join(p.Names, "`, `") + "`"}, {"Investigate", p.Investigate}, {"Fix", p.Fix}, risk}
 }

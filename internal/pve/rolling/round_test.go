@@ -43,7 +43,7 @@ func TestNodesGoTogetherOnlyIfAllBearsIt(t *testing.T) {
 		"the first nodes are processed one at a time": {5, func(w *world) { w.s.Max.Count = 2; w.s.Canary = 1 }, [][]string{{"pve1"}, {"pve2", "pve3"}, {"pve4", "pve5"}}, "the first nodes are processed one at a time"},
 		"canaries in order": {3, func(w *world) {
 			w.node("pve1").Canary, w.node("pve1").Rank, w.node("pve3").Canary = true, 1, true
-		}, [][]string{{"pve3"}, {"pve1"}, {"pve2"}}, ""},
+		}, [][]string{{"pve3"}, {"pve1"}, {"pve2"}}, "the batch size is limited to 1"},
 		"canaries by name":    {5, func(w *world) { w.s.Max.Count = 2; w.node("pve4").Canary = true }, [][]string{{"pve4"}, {"pve1", "pve2"}, {"pve3", "pve5"}}, ""},
 		"the master not with": {5, func(w *world) { w.s.Max.Count = 2; w.guest(100, "pve5", gib).managed(100) }, [][]string{{"pve2", "pve3"}, {"pve4", "pve5"}, {"pve1"}}, "the batch size is limited to 2"},
 		"Ceph was not asked about two": {5, func(w *world) {
