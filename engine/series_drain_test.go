@@ -23,12 +23,12 @@ func TestADrainOutsideABlockAsksTheGatesOfItsHost(t *testing.T) {
 	plan, _ := w.engine(t).Plan(t.Context(), w.runbook(loneDrain(task("gate", closed))))
 	require.Equal(t, engine.ExitRefused, plan.ExitCode(false))
 
-	gate := task("gate", closed, on("b"))
-	g, book := w.engine(t), w.runbook(loneDrain(gate))
+	w.machines["a"].values["none"] = "open"
+	g, book := w.engine(t), w.runbook(loneDrain(task("gate", closed, on("a", "b"))))
 	plan, _ = g.Plan(t.Context(), book)
-	require.NoError(t, plan.Blocked(), "the gate is about another host")
+	require.NoError(t, plan.Blocked(), "the gate is closed only on another host")
 
-	on("a")(gate)
+	delete(w.machines["a"].values, "none")
 	sum, err := g.Apply(t.Context(), book, plan)
 	require.Equal(t, engine.ExitRefused, engine.ExitCode(sum, err), "it has closed since the plan")
 	require.Empty(t, w.notes())
