@@ -153,7 +153,7 @@ func TestScenarioTheSchemaRefusesWhatIsWrong(t *testing.T) {
 		`hots "web1" { address = "192.0.2.1" }`:                               "'hots'",
 		`host "web1" { adress = "192.0.2.1" }`:                                "'adress'",
 		inRunbook(`task "gate" "g" { scrip = "x" }`):                          "'scrip'",
-		inRunbook(`task "gate" "g" {}`):                                       "'script'",
+		inRunbook(`task "lua" "g" {}`):                                        "'script'",
 		inRunbook(`task "rolling_upgrade" "g" { rebot = "never" }`):           "'rebot'",
 		inRunbook("parallel {\n task \"gate\" \"g\" { script = [\"a\"] }\n}"): "/script",
 	} {
