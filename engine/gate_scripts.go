@@ -57,7 +57,7 @@ func (g gateCall) planScript(ctx context.Context, isDrained bool) ([]module.Chan
 	if guests, isPending := g.findPendingGuests(); isPending && !drains {
 		changes, err := g.planSide(ctx, g.n.task.After, module.After, guests)
 		for i := range changes {
-			changes[i].Imperative = false // so that even a host without other work gets its turn
+			changes[i].Imperative = false // so that the script runs even on a host without other work
 		}
 		return changes, err
 	}

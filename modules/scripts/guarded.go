@@ -76,7 +76,7 @@ func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdic
 		if g.args.Guests == nil && t.Host().Cluster == "" {
 			return passf("the host is not a node")
 		}
-		if readDrain(ctx, t, g.host) != nil { // The gate guards the way out of service, and must not block the way back.
+		if readDrain(ctx, t, g.host) != nil { // A gate must not keep a drained node from returning to service.
 			return passf("the node is out of service, so the gate is not asked")
 		}
 	}
