@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -224,6 +225,9 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		case m.Found == ceph.HasOSD:
 			matched[m.OSD] = true
 			mends = append(mends, w.planOSDFixes(d, m.OSD, wishes.startStopped)...)
+		case m.HadOSD && w.isDown(m.OSD): // The site must stay usable until the new disk arrives.
+			matched[m.OSD] = true
+			w.find(d.host, fmt.Sprint("osd.", m.OSD), finding.Stopped, "%s; if the disk has failed or was replaced, run %s", m.Saw, ceph.ReplaceCommand(m.OSD))
 		case (m.Found == ceph.Free || m.Found == ceph.Carries || m.Found == ceph.Cut) && !w.unused(d.host, gate, m.Disk):
 		case m.Found == ceph.Carries && !w.apart(d.host, gate, m.Disk, disks):
 		case m.Found == ceph.Free, mayWipe(m, d.Wipe):
@@ -238,6 +242,11 @@ func (w *world) osds(disks []disk, wishes osdWishes, n *networks) []module.Chang
 		w.reportLostOSDs(disks, matched)
 	}
 	return w.plan(append(creates, mends...))
+}
+
+func (w *world) isDown(id int) bool {
+	o, _ := w.Map.OSD(id)
+	return !o.Up
 }
 
 // lasting replaces the kernel's names by paths in /dev/disk/by-id. On a node with an OSD that no name leads to, the names may

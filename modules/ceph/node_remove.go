@@ -84,10 +84,14 @@ func (w *world) emptyNode(ctx context.Context, t module.Target, node string, wit
 			if err := tell(ctx, t, w.From, append([]string{"osd", "out"}, ids...)...); err != nil {
 				return err
 			}
-			return t.WaitFor(ctx, module.Condition{
+			err := t.WaitFor(ctx, module.Condition{
 				Name: "Ceph no longer needs the OSDs of " + node, Timeout: within,
 				Check: func(ctx context.Context) error { return movedAway(ctx, t) },
 			})
+			if err == nil {
+				_, err = awaitRecovery(ctx, t, w.From, within) // the checks of the drain would refuse the rest of it
+			}
+			return err
 		},
 	}}
 }

@@ -40,7 +40,7 @@ func (w *world) planOSDFixes(d disk, id int, startStopped bool) []module.Change 
 	return changes
 }
 
-// stoppedBy says why an OSD that is down looks as if a person meant it; "" if it does not. A unit that was stopped is
+// stoppedBy says why an OSD that is down is left alone: a person may have meant it, or Ceph has given it up; "" if it does not. A unit that was stopped is
 // inactive, one that broke is failed. One that never came up was never stopped: its creation has not come to its end.
 func (w *world) stoppedBy(o ceph.OSD, d ceph.Daemon) string {
 	unit := "ceph-osd@" + d.ID
@@ -53,8 +53,8 @@ func (w *world) stoppedBy(o ceph.OSD, d ceph.Daemon) string {
 		return unit + " is disabled"
 	case d.Unit.Active == "inactive":
 		return unit + " was stopped manually and did not fail"
-	case !o.In && !slices.Contains(o.State, "autoout"):
-		return "the OSD was marked out manually, not by Ceph"
+	case !o.In:
+		return "it has failed, and is marked out. If its disk is dead, run " + ceph.ReplaceCommand(o.ID)
 	}
 	return ""
 }

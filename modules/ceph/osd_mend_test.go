@@ -25,13 +25,13 @@ func TestOSDsThatAreDown(t *testing.T) {
 		told  string
 	}{
 		{name: "failed", given: down("failed enabled-runtime"), plan: start},
-		{name: "failed, and Ceph has taken it out", given: also(down("failed"), func(s *site) { s.osds[0].in, s.osds[0].state = false, []string{"autoout"} }), plan: start},
+		{name: "failed, and Ceph has taken it out", given: also(down("failed"), func(s *site) { s.osds[0].in, s.osds[0].state = false, []string{"autoout"} }), told: "replace_osd --arg osd=0"},
 		{name: "never came up", given: also(down("inactive"), func(s *site) { s.osds[0].node, s.osds[0].device = "", "" }), plan: start},
 		{name: "stopped", given: down("inactive enabled-runtime"), told: "osd.0 is down and will not be started: ceph-osd@0 was stopped manually and did not fail"},
 		{name: "stopped, and the runbook wants it", given: down("inactive"), more: "start_stopped = true", plan: start},
 		{name: "disabled", given: down("failed disabled"), told: "ceph-osd@0 is disabled"},
 		{name: "masked", given: down("inactive masked"), told: "ceph-osd@0 is masked"},
-		{name: "failed while a person had it out", given: also(down("failed"), func(s *site) { s.osds[0].in = false }), told: "the OSD was marked out manually, not by Ceph"},
+		{name: "failed while a person had it out", given: also(down("failed"), func(s *site) { s.osds[0].in = false }), told: "is marked out"},
 		{name: "failed under noup", given: also(down("failed"), func(s *site) { s.flags = []string{"noup"} }), told: "cannot come up: noup is set on the whole cluster"},
 		{name: "wanted under noup", given: also(down("inactive"), func(s *site) { s.nodeFlags = map[string][]string{"pve1": {"noup"}} }), more: "start_stopped = true", told: "noup is set on pve1 (ceph osd unset-group noup pve1 unsets it)"},
 		{name: "failed under its own noup", given: also(down("failed"), func(s *site) { s.osds[0].state = []string{"noup"} }), told: "ceph osd rm-noup 0"},

@@ -28,6 +28,8 @@ type diskRecord struct {
 	// New has the settings of the new OSD. Its Device is "" until the disk is known.
 	New        diskBlock `json:"new"`
 	FinishedBy string    `json:"finished_by,omitempty"`
+	// Run has written the record last.
+	Run string `json:"run,omitempty"`
 }
 
 const diskRecordFormat = 1
@@ -82,9 +84,8 @@ func (x *exchange) read(ctx context.Context, t module.Target) (err error) {
 		return err
 	}
 	x.old, x.exists = x.Map.OSD(x.id)
-	successorDied := x.exists && x.old.UUID != x.stored.UUID && x.old.NodeName != "" && !x.old.Up
 	switch {
-	case x.stored.Format > 0 && x.stored.FinishedBy == "" && !successorDied:
+	case x.stored.Format > 0 && x.stored.FinishedBy == "" && !x.concernsSuccessor(t.Run()):
 		x.record = x.stored
 		x.exists = x.old.UUID == x.stored.UUID
 	case !x.exists:
@@ -114,6 +115,15 @@ func (x *exchange) read(ctx context.Context, t module.Target) (err error) {
 	return nil
 }
 
+// concernsSuccessor reports whether the ID now belongs to a new OSD, and the run is not merely finishing the stored replacement.
+func (x *exchange) concernsSuccessor(run string) bool {
+	hasSuccessor := x.exists && x.old.UUID != x.stored.UUID && x.old.NodeName != ""
+	namesOtherDisk := x.args.Device != "" && x.args.Device != x.stored.New.Device
+	wasAbandoned := x.stored.Run != "" && x.Status.Clean() == "" // older releases have not recorded their run
+	isAskedAnew := x.stored.Run != run && (namesOtherDisk || !x.old.In || wasAbandoned)
+	return hasSuccessor && (!x.old.Up || isAskedAnew)
+}
+
 func (x *exchange) finished(t module.Target) bool {
 	return x.stored.FinishedBy != "" && x.stored.FinishedBy == t.Run()
 }
@@ -138,6 +148,7 @@ func readDiskRecord(ctx context.Context, t module.Target, actor string, id int) 
 }
 
 func (x *exchange) writeRecord(ctx context.Context, t module.Target) error {
+	x.record.Run = t.Run()
 	text, err := json.Marshal(x.record)
 	if err != nil {
 		return err
@@ -279,7 +290,8 @@ func (x *exchange) awaitDisk(ctx context.Context, t module.Target) error {
 			case len(now.refusals) > 0:
 				return module.Fatal(now.refusals)
 			case !now.ready:
-				return errors.New(now.describeNew() + ` is not there yet. To use another disk, or one that is an OSD already, set the argument "device"`)
+				return errors.New(now.describeNew() + ` is not there yet, or is too small or not empty. ` +
+					`To use another disk, or one that is an OSD already, set the argument "device"`)
 			}
 			return nil
 		},
@@ -318,12 +330,12 @@ func (x *exchange) createNew(ctx context.Context, t module.Target) error {
 // reportDelay is how long the monitors may still report the placement groups' states from before a change.
 const reportDelay = 15 * time.Second
 
-func (x *exchange) finish(ctx context.Context, t module.Target) error {
+// awaitRecovery waits until Ceph is as clean as its running OSDs allow, and describes what is still unclean.
+func awaitRecovery(ctx context.Context, t module.Target, actor string, within time.Duration) (unclean string, err error) {
 	if err := t.Sleep(ctx, reportDelay); err != nil {
-		return err
+		return "", err
 	}
-	var unclean string
-	err := await(ctx, t, "Ceph is clean", x.actor(), x.args.Drain, func(c *ceph.Cluster) string {
+	err = await(ctx, t, "Ceph is clean", actor, within, func(c *ceph.Cluster) string {
 		unclean = c.Status.Clean()
 		down := slices.DeleteFunc(slices.Clone(c.Map.OSDs), func(o ceph.OSD) bool { return o.Up })
 		if c.Lost(ceph.IDs(down)) != "" { // waiting for a clean state would hold up the next repair
@@ -331,6 +343,11 @@ func (x *exchange) finish(ctx context.Context, t module.Target) error {
 		}
 		return unclean
 	})
+	return unclean, err
+}
+
+func (x *exchange) finish(ctx context.Context, t module.Target) error {
+	unclean, err := awaitRecovery(ctx, t, x.actor(), x.args.Drain)
 	if err != nil {
 		return err
 	}

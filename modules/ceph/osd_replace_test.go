@@ -68,3 +68,26 @@ func TestTheOldOSDIsDestroyedOnlyAfterItsDiskHasASuccessor(t *testing.T) {
 	x := &exchange{exists: true}
 	require.Error(t, x.destroyOld(t.Context(), nil))
 }
+
+func TestAnAbandonedReplacementDoesNotTakeOverTheNextOne(t *testing.T) {
+	const clean, filling = "active+clean", "active+remapped+backfilling"
+	for name, row := range map[string]struct {
+		writer, state, device string
+		out, anew             bool
+	}{
+		"its own resume":             {writer: "this", state: clean},
+		"a repeat during the wait":   {writer: "old", state: filling, device: "new"},
+		"a later command":            {writer: "old", state: clean, anew: true},
+		"another disk":               {writer: "old", state: filling, device: "spare", anew: true},
+		"a successor that is out":    {writer: "old", state: filling, out: true, anew: true},
+		"an older release's resume":  {state: clean, device: "new"},
+		"an older release's failure": {state: clean, device: "spare", anew: true},
+	} {
+		x := &exchange{
+			world: &world{Cluster: clusterOf(row.state)}, args: osdArgs{Device: row.device}, exists: true,
+			old:    ceph.OSD{UUID: "successor", NodeName: "pve1", Up: true, In: !row.out},
+			stored: diskRecord{UUID: "first", Run: row.writer, New: diskBlock{Device: "new"}},
+		}
+		require.Equal(t, row.anew, x.concernsSuccessor("this"), name)
+	}
+}

@@ -42,6 +42,9 @@ func TestScenarioADiskIsReplaced(t *testing.T) {
 					if state == "out" {
 						<-time.After(15 * time.Minute)
 					}
+					if state == "out" || strings.HasPrefix(state, "swapped") {
+						h.apply(0, "site") // it stays usable without the disk
+					}
 					code, out := h.swapping(node, old, h.command("replace_osd", "osd="+id)...)
 					require.Zero(t, code, state+out)
 					require.Regexp(t, node+`.*ACME.SSD, serial `+strings.TrimPrefix(old, "ata-ACME_SSD_"), out)
