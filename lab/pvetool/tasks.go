@@ -44,7 +44,7 @@ type Task struct {
 // of goes to stderr in one line (reference §1.3). It returns the task's id and the exit status of the command.
 func (t *Tasks) Run(ctx context.Context, p *machine.Proc, task *Task, worker func(context.Context, io.Writer) error) (upid string, code int) {
 	ctx = context.WithValue(ctx, authorKey{}, machine.Entry{Ident: p.Name(), PID: p.PID()})
-	upid, over := t.begin(ctx, task)
+	upid, over := t.begin(ctx, task, func(machine.Signal) {})
 	defer over()
 	logged := &taskLog{t: t, name: LogPath(upid)}
 	err := worker(ctx, io.MultiWriter(p.Stdout, logged))
@@ -65,10 +65,16 @@ func (t *Tasks) Run(ctx context.Context, p *machine.Proc, task *Task, worker fun
 
 // Background runs a worker that no command waits for, such as one of the HA manager. Its log is kept all the same.
 func (t *Tasks) Background(ctx context.Context, task *Task, worker func(context.Context, io.Writer) error) (upid string, err error) {
-	upid, over := t.begin(ctx, task)
+	working, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	upid, over := t.begin(ctx, task, func(by machine.Signal) {
+		if by == machine.SIGTERM {
+			interrupt(by)
+		}
+	})
 	defer over()
 	logged := &taskLog{t: t, name: LogPath(upid)}
-	err = worker(ctx, logged)
+	err = worker(working, logged)
 	if ctx.Err() == nil {
 		t.end(ctx, upid, task, logged.String(), err)
 	}
@@ -128,13 +134,14 @@ const (
 // begin makes a task id, with the number and the start of the process that works on it (reference §1.5), and notes the task
 // as running. The process is there until over is called, or the power goes: the list of active tasks keeps what was cut off
 // until its next update.
-func (t *Tasks) begin(ctx context.Context, task *Task) (upid string, over func()) {
+func (t *Tasks) begin(ctx context.Context, task *Task, signalled func(machine.Signal)) (upid string, over func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.started++
 	pid, start := 1100+t.started, t.m.Uptime()
 	over = func() {}
-	if worker, ok := t.m.Spawn([]string{"task UPID:" + t.m.Name() + ":"}, func(machine.Signal) {}); ok {
+	title := fmt.Sprintf("task UPID:%s:0:0:0:%s:%s:root@pam:", t.m.Name(), task.Kind, task.ID) // its numbers are not known yet
+	if worker, ok := t.m.Spawn([]string{title}, signalled); ok {
 		pid, start, over = worker.PID(), worker.Started(), worker.End
 	}
 	upid = fmt.Sprintf("UPID:%s:%08X:%08X:%08X:%s:%s:root@pam:", t.m.Name(), pid, start.Milliseconds()/10, t.m.Now().Unix(), task.Kind, task.ID)
