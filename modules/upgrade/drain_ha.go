@@ -24,14 +24,13 @@ import (
 // evacuation follows the HA manager while it empties a node.
 type evacuation struct {
 	node, actor string
-	workers     int
-	args        drainArgs
+	drain       emptying
 	enter       bool
 	expected    []rolling.Plan
-	unlocked    func(context.Context, module.Target, guest.Guest) error
 
 	poll    ha.Follower
 	begun   time.Time            // by the acting node's clock
+	busy    time.Time            // when a guest was last seen on its way
 	here    map[string]bool      // guests that were on the node then
 	started map[string]time.Time // when a guest was first seen on its way
 	tries   moves.Attempts
@@ -51,6 +50,8 @@ const (
 	haEvery = 200 * time.Millisecond
 	// vainTries are how often it may fail to move a guest: it would go on forever.
 	vainTries = 3
+	// idleLimit is how long it may take without moving any guest.
+	idleLimit = 10 * time.Minute
 )
 
 func (f *evacuation) run(ctx context.Context, t module.Target) error {
@@ -89,6 +90,9 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 		return f.explain(ctx, t, since, err)
 	}
 	err = members.WhileSeen(ctx, t, []string{f.actor}, f.node, func(ctx context.Context) error { return f.awaitEmpty(ctx, t) })
+	if errors.As(err, new(*moves.StallError)) || errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return errors.Join(err, f.cancelAll(context.WithoutCancel(ctx), t))
+	}
 	if err != nil {
 		return f.explain(ctx, t, since, err)
 	}
@@ -106,29 +110,40 @@ func (f *evacuation) awaitEmpty(ctx context.Context, t module.Target) error {
 	}
 	defer moves.NewHAStarts(f.actor, containers...).Watch(ctx, t)()
 	waited := map[string]bool{}
+	limit := idleLimit + f.drain.args.Move*time.Duration(len(f.expected)) // the guests may have to take turns
 	for {
-		var locked *guest.Guest
-		err := t.WaitFor(ctx, module.Condition{Name: "all HA guests have left " + f.node, Timeout: f.limit(), Every: haEvery, Check: func(ctx context.Context) error {
+		var locked, stalled *guest.Guest
+		f.busy = time.Time{}
+		err := t.WaitFor(ctx, module.Condition{Name: "all HA guests have left " + f.node, Timeout: limit, Every: haEvery, Check: func(ctx context.Context) error {
 			s, err := f.read(ctx, t)
 			if err != nil {
 				return err
 			}
+			f.busy = cmp.Or(f.busy, s.Now)
 			f.followAll(ctx, t, s)
 			if locked, err = f.lockedGuest(ctx, t, waited); err != nil {
 				return err
 			}
-			if locked != nil {
+			if stalled = f.findStalled(ctx, t, s); locked != nil || stalled != nil {
 				return nil
 			}
-			return f.left(ctx, t, s)
+			if err = f.left(ctx, t, s); err != nil && s.Now.Sub(f.busy) > idleLimit {
+				return module.Fatal(fmt.Errorf("the HA manager has moved no guest for %s: %w", humanize.Span(idleLimit), err))
+			}
+			return err
 		}})
+		if stalled != nil {
+			if err = f.endStall(ctx, t, *stalled); err == nil {
+				continue
+			}
+		}
 		if err != nil || locked == nil {
 			return err
 		}
-		if err := f.unlocked(ctx, t, *locked); err != nil {
+		if err := f.drain.awaitUnlocked(ctx, t, *locked); err != nil {
 			return err
 		}
-		if err := moves.AwaitSync(ctx, t, *locked, f.args.Move); err != nil {
+		if err := moves.AwaitSync(ctx, t, *locked, f.drain.args.Move); err != nil {
 			return err
 		}
 		waited[locked.SID()] = true
@@ -370,6 +385,9 @@ func (f *evacuation) follow(ctx context.Context, t module.Target, s *ha.State, s
 		f.failed = append(f.failed, sid)
 		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: to, Way: "ha", Why: "drain", Error: "the HA migration failed"})
 	}
+	if moves.Migrating(svc) && svc.Node == f.node {
+		f.busy = s.Now
+	}
 	switch moving := moves.Migrating(svc); {
 	case moving && svc.Node == f.node && f.started[sid].IsZero():
 		f.started[sid] = s.Now
@@ -397,18 +415,6 @@ func (f *evacuation) name(s *ha.State, sid string) string {
 		}
 	}
 	return kind + " " + id
-}
-
-// limit is how long the HA manager may take: what the moves take after each other by as many as go at once, twice, and its rounds.
-func (f *evacuation) limit() time.Duration {
-	total := 0.0
-	for _, p := range f.expected {
-		if p.ByHA && p.Fate == rolling.Moves {
-			total += p.Seconds
-		}
-	}
-	reckoned := 10*time.Minute + 2*time.Duration(total/float64(max(f.workers, 1))*float64(time.Second))
-	return min(max(reckoned, 10*time.Minute), f.args.Move+10*time.Minute)
 }
 
 // explain adds what the HA manager's journal says of the node and its guests.

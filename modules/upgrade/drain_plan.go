@@ -295,7 +295,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	c.Facts = []any{restarted}
 	c.Impact.Routine = len(restarted) == 0
 	c.Implied = !enter && len(restarted) == 0
-	f := &evacuation{node: e.node, actor: actor, workers: e.workers, args: e.args, enter: enter, expected: plans, unlocked: e.awaitUnlocked}
+	f := &evacuation{node: e.node, actor: actor, drain: e, enter: enter, expected: plans}
 	c.Apply = f.run
 	if enter {
 		c.Apply = members.InOrder(func(ctx context.Context, t module.Target) error { return e.w.syncHAReplicas(ctx, t, plans, e.args) }, f.run)

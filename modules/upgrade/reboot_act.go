@@ -59,8 +59,12 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if s.Doubt() != "" { // and decided: the boot loader chooses
 		expect = ""
 	}
+	var stoppedOSDs []string
 	order := func(delay string) error {
-		return stopOSDsAndReboot(ctx, t, host, func() error { return send(ctx, t, host, s, expect, o.Stay, delay) })
+		return stopOSDsAndReboot(ctx, t, host, func(units []string) error {
+			stoppedOSDs = units
+			return send(ctx, t, host, s, expect, o.Stay, delay)
+		})
 	}
 	if run, ok := t.(module.Restartable); ok && d.own {
 		return run.Restart(ctx, host, func() error { return order(handOverDelay) })
@@ -71,6 +75,9 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	allowPowerCycle(ctx, t, breaker, args.Return)
 	t.Log(host, "restarting")
 	took, err := waitForStart(ctx, t, host, s.BootID, args.Return, breaker)
+	if errors.Is(err, errRebootRefused) {
+		return module.Untouched(errors.Join(err, startOSDs(ctx, t, host, stoppedOSDs)))
+	}
 	if err != nil {
 		return err
 	}
@@ -130,7 +137,14 @@ printf 'run %s\nboot_id %s\nkernel %s\nexpect %s\nat %s\n' "$2" "$1" "$3" "$4" "
 sync -f "$f.new" / /usr /boot
 mv "$f.new" "$f"
 sync "${f%/*}"
-systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active="$6" --timer-property=AccuracySec=100ms systemctl reboot`
+rm -f ` + refusalFile + `
+systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active="$6" --timer-property=AccuracySec=100ms \
+	sh -c 'systemctl reboot 2>` + refusalFile + `.new || systemctl is-system-running | grep -q stopping || mv ` + refusalFile + `.new ` + refusalFile + `'`
+
+// refusalFile has systemd's words if it has refused the reboot, as it does while a program holds an inhibitor lock.
+const refusalFile = "/run/pxrun-reboot-refused"
+
+var errRebootRefused = errors.New("systemd refused the reboot")
 
 func send(ctx context.Context, t module.Target, host string, s start, expect string, stay []string, delay string) error {
 	err := runOn(ctx, t, host, "restart", transport.Command{
@@ -145,9 +159,10 @@ func send(ctx context.Context, t module.Target, host string, s start, expect str
 // askTimeout bounds the question whether a node is back.
 const askTimeout = 20 * time.Second
 
-// startProbe asks for the identity of the running system and for the clock.
+// startProbe asks for the identity of the running system and for the clock. A refusal of the reboot goes to standard error.
 var startProbe = transport.Command{
 	Script: `read -r id </proc/sys/kernel/random/boot_id && echo "$id"; date +%s.%N
+[ ! -e ` + refusalFile + ` ] || cat ` + refusalFile + ` >&2
 while read -r key at; do [ "$key" != at ] || echo "$at"; done <` + sentFile,
 	Timeout: askTimeout,
 }
@@ -173,6 +188,8 @@ func waitForStart(
 		Check: func(ctx context.Context) error {
 			id, since, err := askStart(ctx, t, host)
 			switch {
+			case errors.Is(err, errRebootRefused):
+				return module.Fatal(err)
 			case err != nil:
 				if !w.down {
 					t.Log(host, "the node is down for its reboot")
@@ -187,14 +204,15 @@ func waitForStart(
 			return nil
 		},
 	})
-	if _, late := errors.AsType[notYetError](err); err != nil && (!late || ctx.Err() != nil) {
+	refused := errors.Is(err, errRebootRefused)
+	if _, late := errors.AsType[notYetError](err); err != nil && !refused && (!late || ctx.Err() != nil) {
 		return 0, fmt.Errorf("%s is rebooting, but pxrun stopped waiting for it: %w", host, err)
 	}
 	if breaker != nil {
 		defer func() { _ = breaker.Revoke(ctx, t) }() // a cycle has used the grant up
 	}
-	if err == nil {
-		return took, nil
+	if err == nil || refused {
+		return took, err
 	}
 	if breaker == nil || !w.down {
 		return 0, lostNode(ctx, t, host, w, limit)
@@ -241,6 +259,10 @@ func askStart(ctx context.Context, t module.Target, host string) (id string, sin
 	r, err := members.Exec(ctx, t, host, startProbe)
 	if err != nil {
 		return "", 0, err
+	}
+	if reason := firstOf(string(r.Stderr)); reason != "" {
+		return "", 0, fmt.Errorf("%w of %s: %s\n  check: systemd-inhibit --list; journalctl -u pxrun-reboot\n"+
+			"  next: let the program that blocks the reboot finish, or stop it", errRebootRefused, host, reason)
 	}
 	f := strings.Fields(r.Out())
 	if len(f) == 0 {

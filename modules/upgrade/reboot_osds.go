@@ -36,27 +36,35 @@ systemd-run --quiet --collect --unit=pxrun-osds --on-active=180 --timer-property
 const startOSDsScript = `systemctl start "$@" && systemctl stop pxrun-osds.timer`
 
 // stopOSDsAndReboot calls reboot once Ceph works without the node's OSDs. If no reboot is ordered, the OSDs start again.
-func stopOSDsAndReboot(ctx context.Context, t module.Target, host string, reboot func() error) error {
+func stopOSDsAndReboot(ctx context.Context, t module.Target, host string, reboot func(stopped []string) error) error {
 	spare, err := members.Exec(ctx, t, host, transport.Command{Script: spareOSDsScript, Timeout: 3 * time.Minute})
 	ids := strings.Fields(spare.Out())
 	if err != nil || len(ids) == 0 { // the gates have allowed the reboot, so the OSDs stop with the node
-		return reboot()
+		return reboot(nil)
 	}
 	units := lists.Map(ids, func(id string) string { return "ceph-osd@" + id })
-	run := func(ctx context.Context, what, script string) error {
-		return runOn(ctx, t, host, what, transport.Command{Script: script, Argv: units, Mutates: true, Timeout: 2 * time.Minute})
-	}
 	t.Log(host, "stopping "+strings.Join(units, ", ")+" before the monitor")
-	if err = run(ctx, "stop the OSDs", stopOSDsScript); err == nil {
+	if err = runOn(ctx, t, host, "stop the OSDs", osdCommand(stopOSDsScript, units)); err == nil {
 		err = awaitCephWithout(ctx, t, host, ids)
 	}
 	if err == nil {
-		err = reboot()
+		err = reboot(units)
 	}
 	if err != nil {
-		return errors.Join(err, run(context.WithoutCancel(ctx), "start the OSDs again", startOSDsScript))
+		return errors.Join(err, startOSDs(ctx, t, host, units))
 	}
 	return nil
+}
+
+func startOSDs(ctx context.Context, t module.Target, host string, units []string) error {
+	if len(units) == 0 {
+		return nil
+	}
+	return runOn(context.WithoutCancel(ctx), t, host, "start the OSDs again", osdCommand(startOSDsScript, units))
+}
+
+func osdCommand(script string, units []string) transport.Command {
+	return transport.Command{Script: script, Argv: units, Mutates: true, Timeout: 2 * time.Minute}
 }
 
 // awaitCephWithout waits until some OSDs are down and all placement groups are active.

@@ -20,7 +20,7 @@ func TestOSDsStopBeforeTheReboot(t *testing.T) {
 		)
 		// rebootIf stands in for the reboot, and checks the state in which it is ordered.
 		rebootIf := func(state string, outcome error) error {
-			return stopOSDsAndReboot(t.Context(), tgt, "pve2", func() error {
+			return stopOSDsAndReboot(t.Context(), tgt, "pve2", func([]string) error {
 				tgt.Must("pve1", state)
 				return outcome
 			})

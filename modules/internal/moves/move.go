@@ -69,7 +69,8 @@ type StallError struct {
 }
 
 func (e *StallError) Error() string {
-	return fmt.Sprintf("%s did not finish migrating within %s and the migration was cancelled; last output: %s", e.Guest, humanize.Span(e.After), e.Progress)
+	return fmt.Sprintf("%s did not finish migrating within %s and the migration was cancelled; last output: %s",
+		e.Guest, humanize.Span(e.After), e.Progress)
 }
 
 // Refused says why a guest cannot move any more: gates that closed since the move was decided.
