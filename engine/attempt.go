@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -239,7 +240,10 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(start), Waited: n.onlyWaits(c)}
 	done.Unchanged = r.discountChange(ctx, act, c)
 	if err != nil {
-		done.Error, done.GoesOn = err.Error(), ctx.Err() != nil || errors.Is(err, ErrInterrupted)
+		done.Error = err.Error()
+		// A command may also outlive its time limit, if it installs packages or the host cannot be reached to end it.
+		lostContact := errors.As(err, new(*transport.LostError)) || started.Receipt != nil && errors.Is(err, context.DeadlineExceeded)
+		done.GoesOn = lostContact || ctx.Err() != nil || errors.Is(err, ErrInterrupted)
 		if _, untouched := errors.AsType[*module.UntouchedError](err); untouched && c.Undo == nil {
 			r.undos.restoreCounters(c.Host, before)
 			done.Untouched = !done.GoesOn

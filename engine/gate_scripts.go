@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 )
@@ -96,6 +97,17 @@ func (g gateCall) findPendingGuests() (guests string, isPending bool) {
 		return "", false
 	}
 	return p.Undo.Origin.Record, true
+}
+
+// hasFailedAfterScript reports whether another run has left a gate's after script pending on a host that is no longer drained.
+func (t *target) hasFailedAfterScript(gate *node, host string) bool {
+	pending := lists.Filter(t.listPendingUndos(), func(p pendingUndo) bool { return p.Subject() == host })
+	isAfter := func(p pendingUndo) bool {
+		o := p.Undo.Origin
+		return o != nil && o.Key == gateUndoKey && o.Task == gate.declaredPath() && p.Run != t.e.cfg.RunID
+	}
+	isDrain := func(p pendingUndo) bool { return p.ID == nodestate.DrainID(host) }
+	return slices.ContainsFunc(pending, isAfter) && !slices.ContainsFunc(pending, isDrain)
 }
 
 // planAfterAsUndo makes the after script pending.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 )
 
@@ -110,7 +111,13 @@ func (t *target) recheckClosedGates(ctx context.Context, c *call) error {
 	for _, host := range lists.Without(t.Cluster().Nodes, t.Host().Name) {
 		for _, gate := range t.n.gates {
 			switch problem := gate.checkProblem(host); {
-			case err != nil, !slices.Contains(closed, problem.Name()), t.AcceptPolicy().Allows(problem):
+			case err != nil, t.AcceptPolicy().Allows(problem):
+			case t.hasFailedAfterScript(gate, host):
+				err = accept.Named(&module.Refusal{
+					Host: host, Gate: "the gate " + problem.Subject, Saw: "the node is back, but the gate's after script has not succeeded",
+					Want: "a node that is fully in service", Fix: "fix the cause, then run the script: pxrun release " + host,
+				}, problem)
+			case !slices.Contains(closed, problem.Name()):
 			case t.e.limitAllows(host):
 				err = sitegate.Ask(ctx, t, host, sitegate.Back)
 			default:

@@ -199,7 +199,8 @@ func (e *Engine) patiently(ctx context.Context, b *book, host string) (*link, er
 		return k, err
 	}
 	amidst := slices.IndexFunc(e.cfg.Past.Unknown, func(u event.Unfinished) bool {
-		return u.Change.Host == host && !slices.Contains(u.Change.Undoes, module.EverythingOn(host))
+		// The controller has already waited to ask for a receipt. A host that came back now would repeat its command.
+		return u.Change.Host == host && u.Receipt == nil && !slices.Contains(u.Change.Undoes, module.EverythingOn(host))
 	})
 	if amidst < 0 {
 		return k, err

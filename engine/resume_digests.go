@@ -104,7 +104,7 @@ func (r *run) newReceipt(n *node, c *call, change module.Change) *replay.Receipt
 	if !change.Impact.Opaque || isFromHook(change) || !n.isUserTask() {
 		return nil
 	}
-	receipt := &replay.Receipt{Boot: r.bootID(change.Host)}
+	receipt := &replay.Receipt{ID: rand.Text(), Boot: r.bootID(change.Host)}
 	isUsed := n.outputsUsed()
 	if script := r.b.scriptCall; script != nil {
 		if !n.isInCalledRunbook() {
@@ -113,9 +113,6 @@ func (r *run) newReceipt(n *node, c *call, change module.Change) *replay.Receipt
 		receipt.IfDone = []replay.Entry{script.SuccessEntry(r.b.describeCommand(n, c), outputsNotNeeded)}
 	}
 	receipt.NeedsOutput = isUsed || footprintOf(c.args).FailedWhen.ReadsOutput()
-	if change.Imperative {
-		receipt.ID = rand.Text()
-	}
 	return receipt
 }
 

@@ -84,8 +84,10 @@ func (e *Engine) addNodeStates(ctx context.Context, done *event.RunDone) {
 		}
 	}
 	if back := done.Summary.Rollback; back != nil {
+		// A rollback keeps Ceph's packages, and so would fail at the same package as the upgrade.
+		wouldFail := slices.ContainsFunc(nodes, func(n nodestate.Node) bool { return n.OnlyCephFails })
 		back.Ahead = slices.DeleteFunc(back.Ahead, func(host string) bool {
-			return nodes.Of(host).State == nodestate.RolledBack
+			return wouldFail || nodes.Of(host).State == nodestate.RolledBack
 		})
 	}
 }

@@ -369,8 +369,11 @@ type acting struct {
 }
 
 func (a *acting) Run(ctx context.Context, c command) (transport.Result, error) {
-	if receipt, _ := ctx.Value(receiptKey{}).(*replay.Receipt); receipt != nil {
+	if receipt, _ := ctx.Value(receiptKey{}).(*replay.Receipt); receipt != nil && c.Sheltered {
 		c.Receipt = receipt.ID
+		if deadline, ok := ctx.Deadline(); ok { // The host notes the limit for a resume. The task's own limit still ends first.
+			c.Timeout = min(c.Timeout, time.Until(deadline)+time.Second)
+		}
 	}
 	if c.Sheltered {
 		c.Warn = func(text string) { a.t.Warn(a.k.host.Name, text) }

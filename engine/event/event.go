@@ -105,7 +105,7 @@ type (
 		ID       string        `json:"id"`
 		Duration time.Duration `json:"duration_ns"`
 		Error    string        `json:"error,omitempty"`
-		// GoesOn says that the run ended before the change: what was begun on the host may go on there.
+		// GoesOn says that the run or its connection ended before the change: what was begun on the host may go on there.
 		GoesOn bool `json:"goes_on,omitempty"`
 		// Untouched says that it failed before it changed anything.
 		Untouched bool `json:"untouched,omitempty"`

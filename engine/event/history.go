@@ -172,6 +172,9 @@ func (f *Folding) Add(e Event) {
 	h.Run, h.Last = cmp.Or(e.Run, h.Run), e.Time
 	h.Step = cmp.Or(e.Step, h.Step)
 	h.Terms.Add(e)
+	if f.leavesCommandUnknown(e) {
+		return
+	}
 	f.addProgress(e)
 	f.updateNodeStates(e)
 	f.addCalls(e)

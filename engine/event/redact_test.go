@@ -19,7 +19,7 @@ var identifiers = strings.Fields(`Code ID Host Hosts Node Order About Of Block S
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
 	PackageSet.Task InPlace.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
 	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.Checksum Entry.File Entry.Tasks Origin.Limit Use.Role
-	Restoring.Upgrades HostDone.Handled Option.Kind Node.WentDown Node.Restarted Node.ResumeFlags
+	Restoring.Upgrades HostDone.Handled Option.Kind Node.Down Node.WentDown Node.Restarted Node.ResumeFlags
 	Work.Item Check.State Check.Identity Decision.Reason Choice.Occasion Identities
 	Check.Checksum Fingerprint.Arguments Fingerprint.Path Fingerprint.State Entry.SkippedKey Command.Task Command.Item Command.Arguments
 	Command.Receipt Receipt.Boot Entry.Path Chosen.NewCall FailedTask`)

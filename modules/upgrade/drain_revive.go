@@ -65,10 +65,14 @@ fi`
 
 // revertDrainRecordScript is the last undo of a drain of the node $2. Each run that still needs the drain record has a
 // "claim" on it, which is a file on the node. The script removes the claim $1. If no other claim exists, it first
-// revives all guests of the record. If a guest stays down, the script fails and keeps the claim.
+// hands the suspended guests back to HA, and revives all guests of the record.
+// If a guest stays down, the script fails and keeps the claim.
 // Before all this, it restores a kernel pin that the boot loader has lost.
 var revertDrainRecordScript = restoreKernelPinScript + reviveAllFunc + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
 if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
+	for entry in $(sed -n 's/.*"ignored":{\([^}]*\)}.*/\1/p' ` + ledgerFile + ` | tr -d '"' | tr , ' '); do
+		[ "$(ha_state "${entry%:*}")" != ignored ] || ha_manager set "${entry%:*}" --state "${entry##*:}" || exit 1
+	done
 	lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `) || {
 		failure=$?
 		echo "$lost. Fix that and run pxrun release $2, or name the guest in may_stop of the runbook release_nodes" >&2

@@ -95,6 +95,11 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 			case svc.MaintenanceNode != f.node && svc.Target != f.node && from[sid] == "":
 			case tries.Failed(sid) >= vainTries || !moving && tries.Failed(sid) > 0 && svc.Node != f.node:
 				staying = append(staying, where+", its migration failed")
+			case moving && svc.Target == f.node && hasStalled(ctx, t, sid, svc, s.Now.Sub(started[sid]), f.args.Move):
+				waiting = append(waiting, where)
+				if err := cancelMigration(ctx, t, svc.Node, sid); err != nil { // The manager has forgotten the VM's home by now.
+					return err
+				}
 			case moving:
 				waiting = append(waiting, where)
 			case svc.Node != f.node && failsBack(s, sid):

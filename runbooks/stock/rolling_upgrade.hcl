@@ -471,6 +471,10 @@ runbook "rolling_upgrade" {
     task "release" "back" {
       timeout  = arg.release_within
       may_stop = arg.may_stop
+
+      # HA guests get the same time for their return as all others.
+      move_timeout = arg.move_within
+      settle       = arg.release_within
     }
   }
 

@@ -179,6 +179,7 @@ func TestScenarioAFailedAfterScriptStaysPending(t *testing.T) {
 				v.must(witness, "touch /root/stuck")
 				require.Contains(t, v.fail(upgrade), "after.lua:1")
 				v.requireAllRun()
+				require.Contains(t, v.fail("apply rolling_upgrade --limit pve2,nas"+shutsDown), "pxrun release pve1", "no other node may leave")
 				v.fail(next)
 				require.NotEmpty(t, v.c.pending())
 				v.must(witness, "rm /root/stuck")

@@ -194,6 +194,27 @@ var guestFaults = []single{
 		stands: upgraded,
 	},
 	{
+		name: "the HA manager's migration never converges, and the policy is to block", shape: three(with("move_within=3m")),
+		what: strikes(lab.Fault{Kind: "guest-dirty", Value: "101"}),
+		code: partly, says: []string{"vm 101 (guest101)", "on_stall", "pxrun resume"}, stands: asBefore,
+	},
+	{
+		name: "the HA manager's migration never converges, and the drain's time is over", shape: three(with("drain_within=25m")),
+		what: strikes(lab.Fault{Kind: "guest-dirty", Value: "101"}),
+		code: partly, says: []string{"25m", "pxrun resume"}, stands: asBefore,
+	},
+	{
+		name:  "the HA manager's migration never converges, and the policy is to shut down",
+		shape: three(with("move_within=3m", "on_stall=shutdown"), mayStop(101)),
+		what:  strikes(lab.Fault{Kind: "guest-dirty", Value: "101"}),
+		says:  []string{"the memory of vm 101 (guest101) changes faster than it can be copied"}, stands: upgraded,
+	},
+	{
+		name: "the HA manager's migration converges after 20 minutes", shape: three(),
+		what:   strikes(lab.Fault{Kind: "slow", Phase: "migrate:transfer:101", Value: "20m"}),
+		stands: upgraded,
+	},
+	{
 		name: "a guest whose migration would never converge is to be shut down", shape: three(with(`guests={"100"="shutdown"}`), mayStop(100)),
 		what:   strikes(lab.Fault{Kind: "guest-dirty", Value: "100"}),
 		stands: upgraded,

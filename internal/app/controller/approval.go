@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -125,7 +124,7 @@ func (c *Controller) explainMissingQuestion(r Request, store *journal.Store, err
 	return err
 }
 
-// interruptedQuestionError returns the error for an answer to a run that was interrupted while it waited, or nil for
+// interruptedQuestionError returns the error for an answer to a run that has stopped and can be resumed, or nil for
 // any other run. An empty id means the newest run.
 func interruptedQuestionError(store *journal.Store, id, flags string) error {
 	if id == "" {
@@ -135,16 +134,12 @@ func interruptedQuestionError(store *journal.Store, id, flags string) error {
 	if !journal.ValidID(id) {
 		return nil
 	}
-	record, err := store.Load(id)
-	if err != nil || record.State != journal.Interrupted {
+	run, err := store.Info(id)
+	if err != nil || !Incomplete(run, true) {
 		return nil //nolint:nilerr // the caller has an error already
 	}
-	hostAwaitsAnswer := func(host event.HostTerms) bool { return host.Attempt.Question != nil }
-	if _, wasWaiting := record.History.Terms.Find(hostAwaitsAnswer); !wasWaiting {
-		return nil
-	}
-	return Invalid("run %s was interrupted while it waited, so your answer was not recorded. The run will not continue without an answer.\n"+
-		"Answer again after the run has been resumed. To resume the run on this machine: pxrun resume %[1]s%s", id, flags)
+	return Invalid("run %s has stopped, so your answer was not recorded.\n"+
+		"Resume the run, and answer if it asks again: pxrun resume %[1]s%s", id, flags)
 }
 
 // OpenQuestion returns the open question of a running run according to the local store, or "".

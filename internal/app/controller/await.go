@@ -273,7 +273,7 @@ func (s *session) describeCephRecovery(ctx context.Context, h inventory.Host) st
 		return ""
 	}
 	if whyNotClean := c.Status.Clean(); whyNotClean != "" {
-		return "Ceph has not recovered yet (" + whyNotClean + ")"
+		return "Ceph has not recovered yet (" + whyNotClean + "; if the node has not rebooted, its timer pxrun-osds starts the OSDs within 3 minutes)"
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/summary"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
@@ -26,9 +27,8 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 	if s.run == nil {
 		return nil
 	}
-	progress := s.run.History().Nodes
 	for _, cluster := range s.doc.Site.Clusters {
-		states := progress.List(cluster.Nodes)
+		states := recordedStates(s.run.History(), cluster.Nodes)
 		if len(states) == 0 && !summary.Succeeded(status) && s.beganWithUnfinishedNode(cluster.Nodes) {
 			// This run has drained nothing, but may have failed on an earlier run's node. The placeholders are read below.
 			states = lists.Map(cluster.Nodes, func(name string) nodestate.Node { return nodestate.Node{Name: name, State: nodestate.Unknown} })
@@ -41,6 +41,21 @@ func (s *session) readNodeStates(ctx context.Context, status event.Status) (all 
 		all = append(all, states...)
 	}
 	return all
+}
+
+// recordedStates are the states that a run's journal gives. A guest counts as down while its start is pending.
+func recordedStates(h event.History, nodes []string) nodestate.Nodes {
+	states := h.Nodes.List(nodes)
+	for i, n := range states {
+		var down []string
+		for _, start := range lists.Filter(h.Pending, startsGuestOn(n.Name)) {
+			if isShutDown := start.Undo.State != ""; isShutDown {
+				down = append(down, start.Undo.Guest.Guest)
+			}
+		}
+		states[i].Down = humanize.Few(down, nodestate.MostGuests)
+	}
+	return states
 }
 
 // beganWithUnfinishedNode reports whether this run has begun and has a rolling block, and another run has left one of the nodes
@@ -84,7 +99,7 @@ func (m *Monitor) lastKnownStates(fromNodes nodestate.Nodes, pendingUndos []even
 			break // the state stays unknown
 		}
 		if record, err := store.Load(p.Run); err == nil {
-			known = append(known, record.History.Nodes.List([]string{node})...)
+			known = append(known, recordedStates(record.History, []string{node})...)
 		}
 	}
 	return known

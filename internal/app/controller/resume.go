@@ -256,7 +256,7 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	for _, text := range powerCycleMessages { // only now do warnings reach the journal
 		s.warn(text)
 	}
-	return s.recordSucceeded(ctx, s.askHostsAboutCommands(ctx, record))
+	return s.settleCommands(ctx, record)
 }
 
 // awaitRecovery waits for the nodes that were restarting, for the node on which the run's last process ran, and for Ceph.

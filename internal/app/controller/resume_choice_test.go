@@ -22,7 +22,9 @@ func TestOnlyTheSameWorkReplacesARun(t *testing.T) {
 		replaces bool
 	}{
 		"repeated":          {"site", func(*run) {}, true},
-		"newer version":     {"site", argument("version=2"), true},
+		"newer version":     {"site", argument("version=2"), false},
+		"other variables":   {"site", func(r *run) { r.VarFiles = []string{"/north/wiki.hcl"} }, false},
+		"other OSD":         {"replace_osd", argument("osd=2"), false},
 		"named by its file": {"site", func(r *run) { r.Files = []string{"/north/site.hcl"} }, true},
 		"all hosts named":   {"site", func(r *run) { r.Limit = []string{"a", "b"} }, true},
 		"other soak":        {"rolling_upgrade", argument("soak=600"), true},

@@ -1,13 +1,17 @@
 package controller
 
 import (
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestTheRunsOwnRebootIsExpected(t *testing.T) {
@@ -22,4 +26,18 @@ func TestTheRunsOwnRebootIsExpected(t *testing.T) {
 	assert.Equal(t, "2", expected(command("stop", "1"), reboot, command("start", "2")))
 	assert.Empty(t, expected(command("stop", "1"), reboot, command("start", "1")))
 	assert.Empty(t, expected(event.ChangeStarted{Raw: true}), "an older release has recorded no boot")
+}
+
+func TestStoredReceipts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := labkit.New(t, 1, nil)
+		target.Must("pve1", `mkdir -p /run/lock/pxrun; cd /run/lock; echo OLD >pxrun/receipts; echo ROTATED >pxrun.root.old
+printf '%s\n' DONE:60:1 DONE FAILED:60:1 FAILED:failed KILLED:60:99999 RUNS:60:1 >pxrun.root`)
+		for id, want := range map[string]string{
+			"OLD": "OLD", "ROTATED": "ROTATED", "DONE": "DONE", "RUNS": "RUNS:60:1", "FAILED": "", "KILLED": "", "UNSENT": "",
+		} {
+			require.Equal(t, want, strings.TrimSpace(target.Must("pve1", "set -- "+id+"\n"+receiptScript)), id)
+		}
+	})
 }

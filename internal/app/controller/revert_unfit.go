@@ -132,7 +132,7 @@ func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n un
 	f := drainrecord.ReadFacts(ctx, n.name, s.net.Conn)
 	rolledBack := f.Upgrade.RolledBack > 0 && !f.Unfinished
 	hasOldPackages := f.Upgrade.HasArchives
-	if rolledBack || !hasOldPackages {
+	if rolledBack || !hasOldPackages || f.CephFailed {
 		return
 	}
 	if !f.Record.DrainedBy(f.Upgrade.Run) { // the node's last upgrade is unrelated to this drain

@@ -64,6 +64,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 		report = health.Judge(snapshot, wanted)
 	}
 	report.Findings = slices.Concat(report.Findings, findingsOfRecords)
+	report.Unfinished = status.Report.Unfinished
 	m.keepResumeLimits(report)
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.
 	report.FitRemedies(maintenance.Findings)

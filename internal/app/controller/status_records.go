@@ -30,6 +30,7 @@ func (m *Monitor) addUnfinishedWork(
 	ctx, cancel := context.WithTimeout(ctx, recordsWithin)
 	defer cancel()
 	m.addTemporaryChanges(ctx, s, cluster, lookout, status)
+	m.addFailedRun(s, cluster, status)
 	openRuns := lookout.Unsettled()
 	for _, id := range openRuns {
 		if question := m.c.OpenQuestion(id); question != "" {
@@ -45,6 +46,24 @@ func (m *Monitor) addUnfinishedWork(
 			Saw:    fmt.Sprintf("messages that have not been delivered: %d; the oldest is %s", len(waiting), waiting[0].Describe()),
 			Remedy: "fix the notification service or its URL; delivery is retried by the timer, by pxrun serve or by the next run",
 		})
+	}
+}
+
+// addFailedRun names the newest unfinished run that has failed after a change, as at a gate. Other runs are named by their
+// temporary changes.
+func (m *Monitor) addFailedRun(s *monitoredSite, cluster *inventory.Cluster, status *ClusterStatus) {
+	store, err := m.c.Store()
+	if err != nil {
+		return // addTemporaryChanges reports it
+	}
+	runs, _ := store.List()
+	for _, run := range unfinishedRuns(runs) {
+		onCluster := run.Cluster == cluster.Name && run.Lab == s.Request.Lab && !isDifferentLab(run.LabID, labOf(s.net))
+		failed := run.Ended != nil && run.Ended.Changes > 0 && (run.Ended.Status == event.Failed || run.Ended.Status == event.Refused)
+		if onCluster && failed && !slices.Contains(runsOf(status.Left), run.ID) && ReplacedBy(store, run.Meta) == "" {
+			status.Report.Unfinished = run.ID
+			return
+		}
 	}
 }
 

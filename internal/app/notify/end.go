@@ -45,6 +45,9 @@ func (t *tracker) ended(b event.RunDone) Message {
 		subject = run.Down.Headline() + ": " + subject
 		end.result = slices.Insert(end.result, 0, run.Down.Text()+".")
 	}
+	for _, start := range slices.Backward(run.Startable(b.Summary).Starts(t.SharedFlags)) {
+		end.result = slices.Insert(end.result, 1, strings.TrimSpace(start.String()))
+	}
 	return t.compose("", subject, slices.Concat(end.result, t.standing(b, run), end.next, []string{t.footer()}))
 }
 

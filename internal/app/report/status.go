@@ -21,7 +21,7 @@ func Status(w io.Writer, r health.Report, l Look) error {
 	if l.isScreen() {
 		return writeLines(w, l.statusScreen(r))
 	}
-	lines := append(l.statusHead(r), l.maintenanceHead(r)...)
+	lines := slices.Concat(l.statusHead(r), l.stoppedWork(r), l.maintenanceHead(r))
 	lines[0] += l.labRemark()
 	lines = slices.Concat(lines, []string{""}, l.nodes(r).lines(), l.statesOfNodes(r), l.quorum(r.Quorum))
 	declared := l.declared(r)
@@ -137,6 +137,8 @@ func runningGuests(r health.Report) string {
 func withoutFindings(r health.Report) cell {
 	const healthy = "Healthy now, but "
 	switch u := r.Maintenance; {
+	case r.Unfinished != "":
+		return cell{"The nodes are healthy, but a run is unfinished.", caution}
 	case slices.ContainsFunc(r.Findings, isAccepted):
 		return cell{"All problems that were found are accepted.", good}
 	case u == nil:

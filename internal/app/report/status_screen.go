@@ -38,7 +38,7 @@ func (l Look) statusScreen(r health.Report) []string {
 // statusLines only counts routine maintenance during an outage or an unfinished upgrade, and beside many problems.
 func (l Look) statusLines(r health.Report, level brevity) []string {
 	isUrgent := hasOutage(r) || hasUnfinishedWork(r)
-	lines := l.statusHead(r)
+	lines := append(l.statusHead(r), l.stoppedWork(r)...)
 	lines[0] += l.labRemark()
 	table := append([]string{""}, l.nodes(r).lines()...)
 	if level >= omitsTable {

@@ -72,6 +72,26 @@ func shortFindings(r health.Report, stopped nodestate.Nodes) (short []pve.Findin
 	return short
 }
 
+// stoppedWork precedes all other advice. It says how to start the guests that are down, and how to continue a failed run.
+func (l Look) stoppedWork(r health.Report) []string {
+	lines := l.startLines(r.States, "")
+	if r.Unfinished != "" {
+		lines = append(lines, l.suggest("A run has failed. To finish it:", l.Advice("pxrun resume "+r.Unfinished))...)
+	}
+	return lines
+}
+
+func (l Look) startLines(nodes nodestate.Nodes, flags string) (lines []string) {
+	for _, way := range nodes.Starts(flags) {
+		if way.Command == "" {
+			lines = append(lines, wrap(Clean(way.Lead), l.Width)...)
+		} else {
+			lines = append(lines, l.suggest(Clean(way.Lead), l.Advice(way.Command))...)
+		}
+	}
+	return lines
+}
+
 // stoppedNodeLines give the state of the nodes, and the commands that end that state.
 func (l Look) stoppedNodeLines(stopped nodestate.Nodes) (lines []string) {
 	for _, state := range stopped.Lines() {

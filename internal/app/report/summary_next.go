@@ -85,6 +85,8 @@ func (t transcript) next(b event.RunDone) []string {
 	}
 	if t.start.Command == rehearsal {
 		b.Summary.Rollback = nil
+	} else {
+		lines = append(lines, t.startLines(t.overall.Run().Startable(b.Summary), t.Site+t.Flags)...)
 	}
 	resume := rollbacks.Way{Lead: lead, Command: Look{Lab: t.Lab}.Advice(command)}
 	if t.start.Urgent {

@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -23,6 +24,14 @@ func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*re
 		slices.Reverse(ways)
 	}
 	return BesideRollback(s.Remedy, s.Rollback), ways
+}
+
+// Startable are the nodes whose guests the advice may offer to start. After a failed start, its cause must be fixed first.
+func (r Run) Startable(s event.Summary) nodestate.Nodes {
+	if len(r.Down.Failed()) > 0 {
+		return nil
+	}
+	return s.Nodes
 }
 
 // RollbackFirst reports whether a rollback does less harm than a resume: after an incident, and if a guest is down

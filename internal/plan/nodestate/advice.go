@@ -87,6 +87,36 @@ func (n Node) Advice() string {
 	return strings.Join(ways, "; ")
 }
 
+// Starts say how to start the guests that a stopped run has left down. A way without a command says why that must wait.
+// pxrun release starts them even on a node that it refuses to return to service. flags follow the command.
+func (all Nodes) Starts(flags string) (ways []rollbacks.Way) {
+	for _, n := range all {
+		if n.Down == "" || n.Running {
+			continue
+		}
+		way := rollbacks.Way{Lead: "To start " + n.Down + " again:", Command: "pxrun release " + n.Name + flags}
+		if why := n.obstacleToStart(); why != "" {
+			way = rollbacks.Way{Lead: "It is not safe to start " + n.Down + " yet: " + n.Name + " " + why + "."}
+		}
+		ways = append(ways, way)
+	}
+	return ways
+}
+
+func (n Node) obstacleToStart() string {
+	switch {
+	case n.Silent:
+		return "is not responding"
+	case n.Manual:
+		return "is reserved for manual work"
+	case n.State == Installing, n.State == Rebooting:
+		return "is still " + n.State.String()
+	case n.MixesReleases:
+		return "has not finished its major upgrade"
+	}
+	return ""
+}
+
 // Cautions say what a person must know before continuing a run that has stopped.
 func (all Nodes) Cautions() (sentences []string) {
 	for _, n := range all {

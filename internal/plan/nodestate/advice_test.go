@@ -32,3 +32,22 @@ func TestAdviceNamesOnlyCommandsThatFit(t *testing.T) {
 		assert.True(t, nodestate.Nodes{n}.Releasable("another"))
 	}
 }
+
+func TestAGuestIsStartedOnlyWhereThatIsSafe(t *testing.T) {
+	for n, safe := range map[nodestate.Node]bool{
+		{State: nodestate.Drained}:                            true,
+		{State: nodestate.HalfInstalled}:                      true,
+		{State: nodestate.HalfInstalled, MixesReleases: true}: false,
+		{State: nodestate.Installing}:                         false,
+		{State: nodestate.Rebooting}:                          false,
+		{State: nodestate.Drained, Silent: true}:              false,
+		{State: nodestate.Drained, Manual: true}:              false,
+	} {
+		n.Name = "pve1"
+		assert.Empty(t, nodestate.Nodes{n}.Starts(""))
+		n.Down = "ct 200"
+		assert.Equal(t, safe, nodestate.Nodes{n}.Starts(" --lab")[0].Command == "pxrun release pve1 --lab", "%+v", n)
+		n.Running = true
+		assert.Empty(t, nodestate.Nodes{n}.Starts(""), "the run starts the guest itself")
+	}
+}

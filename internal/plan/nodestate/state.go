@@ -28,6 +28,9 @@ const (
 
 func (s State) String() string { return strings.ReplaceAll(string(s), "_", " ") }
 
+// MostGuests limits the names in Node.Down.
+const MostGuests = 5
+
 // Node is the state of one node.
 type Node struct {
 	Name  string `json:"node"`
@@ -47,6 +50,10 @@ type Node struct {
 	Rollback string `json:"rollback_run,omitempty"`
 	// OnlyCephFails says that the cluster's only faults are Ceph's, for which a rollback is no remedy.
 	OnlyCephFails bool `json:"-"`
+	// Down names the guests that ran on the node before its drain, and run nowhere now.
+	Down string `json:"guests_down,omitempty"`
+	// MixesReleases says that the node is between two major releases, so that no guest may start on it.
+	MixesReleases bool `json:"mixed_releases,omitempty"`
 	// WentDown names the guests that were left running on the node, and no longer run there. These guests have no undo.
 	WentDown string `json:"-"`
 	// Restarted has a line for each guest that the drain has shut down, and that runs on the node again.

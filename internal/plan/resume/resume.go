@@ -33,6 +33,7 @@ const (
 
 // The reasons for which a resume asks the user.
 const (
+	StillRunning        Reason = "still_running"         // Its command still runs on the host, after its time limit.
 	EditUnknown         Reason = "edit_unknown"          // The runbook was edited, perhaps in this work.
 	MayFollow           Reason = "may_follow"            // Earlier work is new or restores a state, and may need this work after it.
 	AnswerChanged       Reason = "answer_changed"        // It has read a value from a host, and that value is different now.

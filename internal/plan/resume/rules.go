@@ -9,6 +9,7 @@ package resume
 
 // History has the facts about one piece of work. Several may be true at once.
 type History struct {
+	StillRunning        bool // its command runs on the host, and the resume has waited for it in vain
 	Finished            bool // it has neither failed nor been interrupted
 	BeforePlace         bool // it precedes the place of --from, which answers a doubt with "continue"
 	FromPlace           bool // it is at or after that place
@@ -43,6 +44,7 @@ type Rule struct {
 
 // Rules lists the rows. The first one that applies decides, and the last one always applies.
 var Rules = []Rule{
+	{Decision{Ask, StillRunning}, "the command still runs on the host after its time limit", func(h History) bool { return h.StillRunning }},
 	{Decision{Retry, Failed}, "it failed or was interrupted", func(h History) bool { return !h.Finished }},
 	{Decision{StartOver, Chosen}, "you have chosen the place with --from", func(h History) bool { return h.FromPlace }},
 	{Decision{StartOver, CleanedUp}, "its step or block failed and cleaned up", func(h History) bool { return h.CleanedUp }},

@@ -68,6 +68,8 @@ func ParseFacts(node string, answers frame.Answers) Facts {
 	f.Node = node
 	unfinished, err := major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
 	f.Unfinished = f.Unfinished || unfinished.String() != ""
+	f.MixesReleases = unfinished.Stage != major.Old
+	f.CephFailed = unfinished.CephFailed
 	f.Unread = err != nil || slices.ContainsFunc([]frame.Read{RecordRead, JobsRead, StateRead}, func(r frame.Read) bool {
 		return !answers.Has(r.Name) || answers.Get(r.Name).RC != 0
 	})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 )
@@ -19,6 +20,8 @@ type Facts struct {
 	Running []string
 	// Installing says that a job of pxrun installs packages, and Unfinished that an installation has not ended.
 	Installing, Unfinished bool
+	// MixesReleases says that it is a major upgrade. CephFailed says that a package of Ceph has failed, which a rollback would keep.
+	MixesReleases, CephFailed bool
 	// PackagesChanged is when dpkg last wrote its database.
 	PackagesChanged int64
 	// Upgrade is the last upgrade that pxrun began on the node.
@@ -91,6 +94,20 @@ func (f Facts) wentDown() string {
 	return strings.Join(lists.Map(down, func(g Guest) string { return g.Guest }), ", ")
 }
 
+// down names the guests of the record that run on no node. A guest that has migrated may run on a node that was not read.
+func (f Facts) down(cluster []Facts) (guests []string) {
+	for _, g := range f.Record.Guests {
+		mayRunOn := func(n Facts) bool {
+			mayBeThere := n.Node == f.Node || !g.DownWithNode()
+			return slices.Contains(n.Running, g.SID) || mayBeThere && (n.Silent || n.Unread)
+		}
+		if !slices.ContainsFunc(cluster, mayRunOn) {
+			guests = append(guests, g.Guest)
+		}
+	}
+	return guests
+}
+
 func (f Facts) restarted() string {
 	up := lists.Filter(f.Record.Guests, func(g Guest) bool { return g.DownWithNode() && slices.Contains(f.Running, g.SID) })
 	return strings.Join(lists.Map(up, func(g Guest) string { return g.Guest }), "\n")
@@ -105,6 +122,9 @@ func States(cluster []Facts, lastKnown nodestate.Nodes, unfinished ...string) no
 		n := nodestate.Node{Name: f.Node, State: f.State(current), OutOfService: f.outOfService(), Manual: f.Manual}
 		if f.Record != nil {
 			n.Run = f.Record.Run
+			n.Down = humanize.Few(f.down(cluster), nodestate.MostGuests)
+			n.MixesReleases = f.MixesReleases
+			n.OnlyCephFails = f.CephFailed
 			n.WentDown = f.wentDown()
 			n.Restarted = f.restarted()
 		}

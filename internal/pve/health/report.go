@@ -28,6 +28,8 @@ type Report struct {
 	OutOfService map[string]bool `json:"-"`
 	// States has the state of each node.
 	States nodestate.Nodes `json:"node_states,omitempty"`
+	// Unfinished is the newest run that can be resumed after a failure, and has left no temporary change.
+	Unfinished string `json:"unfinished_run,omitempty"`
 	// Storages are those of storage.cfg.
 	Storages []Storage `json:"storages,omitempty"`
 	// Stale is the node whose memory HA, storages and guests are told from, because no node that answered is quorate; "" while one is. What it

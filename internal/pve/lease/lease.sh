@@ -216,6 +216,8 @@ cluster_lease() {
 stopping() { [ "$verb" = keep ] && [ "$(systemctl is-system-running 2>/dev/null)" = stopping ]; }
 
 echo "boot $boot"
+receipts=$dir.$LOGNAME # /run/lock is small, and a resume may still need the newest receipts
+[ $does != drop ] || [ ! -O "$receipts" ] || find "$receipts" -size +512 -exec mv {} "$receipts.old" \;
 if [ $does = take ] && [ -e "$yield" ]; then echo "local off"; exit 0; fi
 first=$verb
 [ "$verb" != keep ] || [ -e "$dir/lease.json" ] || first=take # a former holder must not occupy a host that has restarted

@@ -6,6 +6,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
@@ -28,11 +29,15 @@ const UnfinishedLook = "dpkg --audit; pveversion"
 type Unfinished struct {
 	// Packages are those that dpkg has not finished with.
 	Packages []string
+	// CephFailed says that one of them has failed itself, and belongs to Ceph.
+	CephFailed bool
 	// Interrupted says that apt refuses to work before dpkg --configure -a.
 	Interrupted bool
 	// Stage is Torn or Installed if pxrun has begun to install Proxmox VE 9 and the node has not booted it, and else Old.
 	Stage Stage
 }
+
+var cephPackage = lazy.Compile(`^(lib|python3-)?(ceph|rados|rbd|rgw)`)
 
 // ParseUnfinished reads the answer to UnfinishedRead.
 func ParseUnfinished(a frame.Answer) (Unfinished, error) {
@@ -49,6 +54,7 @@ func ParseUnfinished(a frame.Answer) (Unfinished, error) {
 			u.Interrupted = true
 		case "half-installed", "half-configured", "unpacked", "triggers-awaited", "triggers-pending":
 			u.Packages = append(u.Packages, name)
+			u.CephFailed = u.CephFailed || strings.HasPrefix(word, "half-") && cephPackage.MatchString(name)
 		case "installed":
 			has9 = pve.Major(version) == 9
 		case "kernel":

@@ -2,11 +2,11 @@ package sshx
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,8 +128,11 @@ func mark(marker, status string) string {
 	return line + ";" + line + " >&2"
 }
 
-// definition gives a shared shell the function that ends each frame. The function keeps the exit status, unless it is given one.
-const definition = `__pxrun(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};`
+// definition gives a shared shell its functions. __pxrun ends each frame, and keeps the exit status, unless it is given one.
+// __note adds a line to the receipts. Everybody can write to their folder, so it avoids a link and another user's file.
+const definition = `__pxrun(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};` +
+	`__note(){ set -- "$1" ` + transport.ReceiptFile + `;` +
+	`{ [ -e "$2" ]||(set -C;:>"$2");[ ! -L "$2" ]&&[ -O "$2" ]&&echo "$1" >>"$2";} 2>/dev/null;};`
 
 // replacedWord is printed by a zsh that the login started in place of /bin/sh.
 const replacedWord = "pxrun-found-zsh"
@@ -181,12 +184,14 @@ func builtin(c transport.Command) []string {
 	return words
 }
 
-// endWithReceipt ends a line without starting a process. It avoids another user's folder, in which the file could be a link.
-const endWithReceipt = ";__exit=$?;case $__exit in %[1]s)[ ! -L %[2]s ]&&[ -O %[2]s ]&&[ -e %[2]s/lease.json ]&&" +
-	"echo %[3]s >>%[4]s;;esac 2>/dev/null;__pxrun %[5]s $__exit\n"
+// endWithReceipt ends a line without starting a process.
+const endWithReceipt = ";__exit=$?;case $__exit in %s)__note %[2]s;;*)__note %[2]s:failed;;esac;__pxrun %s $__exit\n"
 
 // appendLine appends one command as it is written to a shared shell.
 func appendLine(b []byte, c transport.Command, marker string) []byte {
+	if c.Receipt != "" {
+		b = fmt.Appendf(b, "__note %s:%.0f:$$;", quote(c.Receipt), timeoutOf(c).Seconds())
+	}
 	if c.EmptyIf != "" {
 		b = append(b, "{ "+c.EmptyIf+";} 2>/dev/null||"...)
 	}
@@ -199,9 +204,9 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 		b = appendQuoted(append(b, "printf %s "...), string(c.Stdin))
 		b = appendSubshell(append(b, " 2>/dev/null|"...), c)
 	}
-	if c.Receipt != "" && len(c.OKExit) > 0 {
+	if c.Receipt != "" {
 		statuses := strings.Join(lists.Map(c.OKExit, strconv.Itoa), "|")
-		return fmt.Appendf(b, endWithReceipt, statuses, path.Dir(transport.ReceiptFile), quote(c.Receipt), transport.ReceiptFile, marker)
+		return fmt.Appendf(b, endWithReceipt, cmp.Or(statuses, "none"), quote(c.Receipt), marker)
 	}
 	b = append(append(b, ";__pxrun "...), marker...)
 	return append(b, '\n')

@@ -59,8 +59,8 @@ type Command struct {
 	// Sheltered is for a command of the user that may install packages. While it does, neither its limit nor its context kills
 	// it, and it outlives the connection. It first waits for installations that an earlier connection has left that way.
 	Sheltered bool `json:"-"`
-	// Receipt, if set, is a word that the host adds to ReceiptFile if the command ends with a status in OKExit, even after the
-	// connection is gone. A command that needs a session of its own leaves no receipt.
+	// Receipt, if set, is a word under which the host notes the start and the end of the command in ReceiptFile, even after the
+	// connection is gone. A status in OKExit is a success. A command that needs a session of its own leaves no notes.
 	Receipt string `json:"-"`
 	OKExit  []int  `json:"-"`
 	// Warn is told that a sheltered command waits, or is left running. May be nil.
@@ -76,8 +76,10 @@ type Command struct {
 	Reads any `json:"-"`
 }
 
-// ReceiptFile lists the commands that have succeeded. It is written only while the lease's file exists, and is removed with that file.
-const ReceiptFile = "/run/lock/pxrun/receipts"
+// ReceiptFile is a shell word for the file with the notes of a user's commands. A line is RECEIPT:SECONDS:PID at the start, with
+// the time limit and the shell's process. At the end, it is RECEIPT after a success, and RECEIPT:failed otherwise.
+// The file outlives the lease, whose script rotates it.
+const ReceiptFile = `"/run/lock/pxrun.$LOGNAME"`
 
 // DefaultTimeout bounds a command that names no other limit.
 const DefaultTimeout = 60 * time.Second

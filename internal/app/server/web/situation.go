@@ -94,7 +94,7 @@ func (s situation) Stopped() fleet.Run {
 }
 
 func (s situation) needsAttention() bool {
-	return len(s.Incidents()) > 0 || (s.Stopped().ID != "" && s.Active().ID == "")
+	return len(s.Incidents()) > 0 || len(s.Nodes().Starts("")) > 0 || (s.Stopped().ID != "" && s.Active().ID == "")
 }
 
 func hasSucceeded(r fleet.Run) bool {

@@ -1,0 +1,115 @@
+package rolling_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/lab"
+	"github.com/stretchr/testify/require"
+)
+
+const onPVE1 = "apply rolling_upgrade --limit pve1,nas" + shutsDown
+
+func (v service) inject(f lab.Fault) {
+	v.t.Helper()
+	_, err := v.lab.AddFault(f)
+	require.NoError(v.t, err)
+}
+
+func (v service) status() string {
+	_, out := v.c.run("status", "-i", v.path("site.hcl"), "--no-readiness")
+	v.t.Log(out)
+	return out
+}
+
+// firstAdvice is the first pxrun command that changes something.
+func firstAdvice(t *testing.T, out string) string {
+	t.Helper()
+	for line := range strings.Lines(out) {
+		for _, verb := range []string{"release", "resume", "apply rollback --arg run"} {
+			if _, rest, found := strings.Cut(line, "pxrun "+verb); found {
+				return verb + " " + strings.Fields(rest)[0]
+			}
+		}
+	}
+	return ""
+}
+
+func TestScenarioTheFirstAdviceStartsAGuestThatIsDown(t *testing.T) {
+	inService(t, oneMember(), "", func(t *testing.T, v service) {
+		v.inject(lab.Fault{Kind: "apt-broken", Target: "pve1", Value: "pve-manager"})
+		require.Equal(t, "release pve1", firstAdvice(t, v.fail(onPVE1)))
+		require.Empty(t, v.lab.Guests().Where(201))
+		status := v.status()
+		require.Equal(t, "release pve1", firstAdvice(t, status))
+
+		v.command("release pve1")
+		require.Equal(t, []string{"pve1"}, v.lab.Guests().Where(201))
+		status = v.status()
+		require.NotContains(t, status, "pxrun release", "the node is half installed, and no guest is down")
+	})
+}
+
+func TestScenarioNoRollbackIsAdvisedForAPackageOfCeph(t *testing.T) {
+	s := oneMember()
+	s.ceph = true
+	inService(t, s, "", func(t *testing.T, v service) {
+		require.NoError(t, v.lab.AddUpdates(s.names(), "ceph"))
+		v.inject(lab.Fault{Kind: "apt-broken", Target: "pve1", Value: "ceph-base"})
+		failure := v.fail(onPVE1)
+		require.Contains(t, failure, "ceph-base")
+		status := v.status()
+		_, release := v.command("release pve1")
+		require.NotContains(t, failure+status+release, "apply rollback --arg")
+	})
+}
+
+func TestScenarioARefusedRebootFailsAtOnce(t *testing.T) {
+	s := oneMember()
+	s.ceph = true
+	inService(t, s, "", func(t *testing.T, v service) {
+		const reason = "Call to Reboot failed: Access denied"
+		v.inject(lab.Fault{Kind: "fail", Target: "pve1", Match: "^systemctl reboot", Value: reason})
+		began := time.Now()
+		require.Contains(t, v.fail(onPVE1+" --arg return_within=3h"), reason)
+		require.Less(t, time.Since(began), time.Hour, "by the simulated clock")
+		v.must("pve1", "systemctl is-active ceph-osd@0 && ! systemctl is-active pxrun-osds.timer && sleep 60")
+		v.succeed("resume")
+		v.requireAllRun()
+	})
+}
+
+func TestScenarioAStalledReturnOfAnHAGuestIsCancelled(t *testing.T) {
+	inService(t, three(), "", func(t *testing.T, v service) {
+		stallTheReturn := func() {
+			if !v.lab.Machine("pve1").Up() {
+				v.lab.Guests().SetDirty(101, true)
+			}
+		}
+		v.beside(stallTheReturn, func() {
+			v.succeed("apply rolling_upgrade --limit pve1 --arg soak=0s --arg containers=restart_container --arg move_within=20m")
+		})
+		require.Equal(t, []string{"pve2"}, v.lab.Guests().Where(101))
+		v.must("pve2", "sleep 60; ! qm config 101 | grep lock:")
+	})
+}
+
+func TestScenarioStatusNamesARunThatAGateHasStopped(t *testing.T) {
+	inService(t, oneMember(), `gate "db" { script = "gate.lua" }`, func(t *testing.T, v service) {
+		closeTheGate := func() {
+			if !v.lab.Machine("pve1").Up() {
+				v.closeGate()
+			}
+		}
+		v.beside(closeTheGate, func() { v.fail("apply rolling_upgrade" + startsAtPVE1 + shutsDown) })
+		require.Empty(t, v.c.pending())
+		status := v.status()
+		require.Contains(t, status, "pxrun resume ")
+
+		v.openGate()
+		v.succeed("resume")
+		status = v.status()
+		require.NotContains(t, status, "pxrun resume ")
+	})
+}
