@@ -56,11 +56,13 @@ mutants: ## remove each listed safeguard in turn, and want a test of its package
 soak: ## run everything, as long as it takes or FOR=30m: all tests, most with the race detector, new mixes of faults, fuzzing
 	$(RACE) $(NEW_PATH) PLAIN='$(PLAIN)' GO='$(GO)' tools/soak.sh $(FOR)
 
-lint: ## check formatting and suspicious code, in what is new since the first release; needs shellcheck
+lint: ## check formatting and suspicious code, in what is new since the first release; needs shellcheck, flake8 and mypy
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "not formatted:"; echo "$$unformatted"; exit 1; fi
 	shellcheck --severity=warning $(SCRIPTS)
 	shellcheck --severity=warning --shell=dash --exclude=$(EXPECTED) $(FRAGMENTS)
+	flake8 --max-line-length 140 $(PYTHON)
+	mypy --strict --cache-dir /dev/null $(PYTHON)
 	$(PLAIN) $(ACTIONLINT)
 	$(LINTING) $(LINTER) run $(CHANGED)
 	cd bench && $(LINTING) $(LINTER) run

@@ -144,10 +144,13 @@ func (g *ping) probe(from, to netip.Addr) (time.Duration, bool) {
 	return max(20*time.Microsecond, path.RTT+time.Duration((jitter-0.5)*0.1*float64(path.RTT))), true
 }
 
-// runPython interprets no Python. It recognizes the program that sends ARP and neighbour discovery, which pass a firewall.
+// runPython interprets no Python. It recognizes the program that asks Ceph, and the one that sends ARP and neighbour discovery, which pass a firewall.
 // Announcing has no effect, since no machine of the lab remembers a MAC address.
-func runPython(_ context.Context, p *Proc) int {
+func runPython(ctx context.Context, p *Proc) int {
 	args := p.Args()
+	if len(args) > 4 && strings.Contains(args[2], "import rados") {
+		return askCeph(ctx, p, args[3], args[4:])
+	}
 	if len(args) < 3 || args[0] != "-c" || !strings.Contains(args[1], "AF_PACKET") {
 		return p.Fail(1, "this call is not simulated")
 	}

@@ -221,11 +221,31 @@ func TestSignalEndsTheSession(t *testing.T) {
 	require.Equal(t, "TERM", exit.Signal())
 }
 
+func TestACommandWithoutATerminalOutlivesItsConnection(t *testing.T) {
+	h := newHost(t, sshd.Options{})
+	client := h.client()
+	s, err := client.NewSession()
+	require.NoError(t, err)
+	out, err := s.StdoutPipe()
+	require.NoError(t, err)
+	_, err = s.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, s.Start("echo ready; cat; sleep 0.2; touch /tmp/after"))
+	_, err = bufio.NewReader(out).ReadString('\n')
+	require.NoError(t, err)
+	require.NoError(t, client.Close())
+	require.Eventually(t, func() bool {
+		_, err := h.m.FS.Stat("/tmp/after")
+		return err == nil
+	}, time.Minute, time.Millisecond)
+}
+
 func TestClosedChannelEndsForegroundOnly(t *testing.T) {
 	h := newHost(t, sshd.Options{})
 	client := h.client()
 	s, err := client.NewSession()
 	require.NoError(t, err)
+	require.NoError(t, s.RequestPty("xterm", 24, 80, nil))
 	out, err := s.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, s.Start("nohup sleep 1001 >/dev/null 2>&1 & systemd-run -q --unit=keep sleep 1002; echo ready; sleep 1003"))
@@ -248,6 +268,7 @@ func TestHungUpShellCleansUp(t *testing.T) {
 			h := newHost(t, sshd.Options{})
 			s, err := h.client().NewSession()
 			require.NoError(t, err)
+			require.NoError(t, s.RequestPty("xterm", 24, 80, nil))
 			out, err := s.StdoutPipe()
 			require.NoError(t, err)
 			require.NoError(t, s.Start("trap 'rm -f /tmp/half' EXIT; trap 'exit 1' HUP; touch /tmp/half; echo ready; "+wait+"; touch /tmp/after"))

@@ -28,15 +28,15 @@ func run(ctx context.Context, t module.Target, host string, argv ...string) erro
 	})
 }
 
-// ask asks the monitors something. A status other than 0 is an error.
-func ask(ctx context.Context, t module.Target, host string, question ...string) error {
-	_, err := answer(ctx, t, host, question...)
+// ask asks Ceph anew about some daemons. A status other than 0 is an error.
+func ask(ctx context.Context, t module.Target, host, question string, ids ...string) error {
+	_, err := answer(transport.Afresh(ctx), t, host, ceph.Question{Prefix: question, IDs: ids})
 	return err
 }
 
 // answer is ask for a question whose answer is printed.
-func answer(ctx context.Context, t module.Target, host string, question ...string) (string, error) {
-	r, err := members.Exec(ctx, t, host, ceph.Query(statusTimeout, question...))
+func answer(ctx context.Context, t module.Target, host string, question ceph.Question) (string, error) {
+	r, err := members.Exec(ctx, t, host, ceph.Query(question))
 	return strings.TrimSpace(string(r.Stdout)), err
 }
 
@@ -107,7 +107,7 @@ func readNode(ctx context.Context, t module.Target, host string) (*ceph.Node, er
 
 // status asks for the health alone.
 func status(ctx context.Context, t module.Target, host string) (*ceph.Status, error) {
-	r, err := members.Exec(ctx, t, host, ceph.StatusCommand(statusTimeout))
+	r, err := members.Exec(ctx, t, host, ceph.StatusCommand)
 	if err != nil {
 		return nil, fmt.Errorf("%s: ceph -s: %s", host, said(err))
 	}

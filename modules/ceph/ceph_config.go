@@ -126,12 +126,12 @@ func (a configArgs) Validate() error {
 }
 
 // askJSON asks the monitors. Without any, the answer stays as it is.
-func askJSON(ctx context.Context, s *reconcile.Session, answer any, question ...string) error {
+func askJSON(ctx context.Context, s *reconcile.Session, answer any, question ceph.Question) error {
 	const script = `timeout -k 1 10 sh -c '` + frame.Present + `present "$1" && grep -qs mon.host "$1"' sh /etc/pve/ceph.conf
 case $? in 0) ;; 1|2) exit 0;; *) exit 1;; esac
 (` + ceph.IfAble + `) || { printf elsewhere; exit 0; }
-exec ` + ceph.Concurrent + ` "$@" -f json`
-	out, err := s.Run(ctx, transport.Command{Script: script, Argv: question})
+`
+	out, err := s.Run(ctx, transport.Command{Script: script + ceph.Script(ceph.Seconds, question)})
 	if err != nil || out == "" {
 		return err
 	}
@@ -163,7 +163,7 @@ var settings = &reconcile.Collection{
 	Name: "ceph_config", Noun: "Ceph setting", Path: "/ceph/config",
 	List: func(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
 		var rows []struct{ Section, Mask, Name, Value string }
-		err := askJSON(ctx, s, &rows, "config", "dump")
+		err := askJSON(ctx, s, &rows, ceph.Ask("", "config dump"))
 		all := object.Objects{}
 		for _, r := range rows {
 			all[strings.TrimSuffix(r.Section+"/"+r.Mask, "/")+" "+r.Name] = object.Values{"value": r.Value}
@@ -216,7 +216,7 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 		return false, nil
 	}
 	o, err := module.Remember(s.Target, "ceph option "+name, module.AcrossSettings, func() (o ceph.Option, err error) {
-		return o, askJSON(ctx, s, &o, "config", "help", name)
+		return o, askJSON(ctx, s, &o, ceph.Question{Prefix: "config help", Key: name})
 	})
 	if exit, ok := errors.AsType[*transport.ExitError](err); ok && exit.Exit == 2 { // ENOENT
 		return false, unknownSetting(ctx, s, name)
@@ -256,7 +256,7 @@ func unknownSetting(ctx context.Context, s *reconcile.Session, name string) erro
 		fix = "correct the name, or enable the setting's module with an earlier ceph_mgr_module task"
 	}
 	var names []string
-	if err := askJSON(ctx, s, &names, "config", "ls"); err != nil {
+	if err := askJSON(ctx, s, &names, ceph.Ask("", "config ls")); err != nil {
 		return err
 	}
 	return s.Refuse("Ceph has no setting "+name+"."+diag.DidYouMean(name, names), "a valid Ceph setting", fix)
@@ -273,7 +273,7 @@ func writeSetting(ctx context.Context, s *reconcile.Session, step reconcile.Step
 	// Without arguments, ceph reads commands, in which it takes no "--". Its status says nothing: the next plan is the proof.
 	quoted := "'--value=" + strings.ReplaceAll(step.Want.Secrets["value"][0].Reveal(), "'", `'\''`) + "'"
 	_, err := s.Run(ctx, transport.Command{
-		Script: "exec " + ceph.Concurrent + " >/dev/null 2>&1", Stdin: fmt.Appendf(nil, "config set %s %s %s\n", who, name, quoted), Mutates: true,
+		Script: "exec " + ceph.Program + " >/dev/null 2>&1", Stdin: fmt.Appendf(nil, "config set %s %s %s\n", who, name, quoted), Mutates: true,
 	})
 	return err
 }

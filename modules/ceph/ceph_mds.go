@@ -101,7 +101,7 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 }
 
 func removeMDS(ctx context.Context, t module.Target, host, id string) error {
-	if err := ask(ctx, t, host, "mds", "ok-to-stop", id); err != nil {
+	if err := ask(ctx, t, host, "mds ok-to-stop", id); err != nil {
 		return &module.Refusal{Host: host, Gate: "remove metadata server " + id, Saw: said(err),
 			Want: "file systems that keep working without this metadata server", Look: "ceph mds ok-to-stop " + id}
 	}

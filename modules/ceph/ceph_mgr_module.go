@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -59,7 +60,7 @@ type moduleList struct {
 
 func readModules(ctx context.Context, s *reconcile.Session) (moduleList, error) {
 	return module.Remember(s.Target, "ceph modules", module.UntilWrite, func() (list moduleList, err error) {
-		err = askJSON(ctx, s, &list, "mgr", "module", "ls")
+		err = askJSON(ctx, s, &list, ceph.Ask("", "mgr module ls"))
 		return list, err
 	})
 }

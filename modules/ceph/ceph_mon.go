@@ -333,7 +333,7 @@ func removeMonitor(ctx context.Context, t module.Target, host, actor, id string)
 			Want: fmt.Sprintf("at least %d remaining monitors", fewestMons), Look: "ceph mon dump"}
 	}
 	if s.InQuorum(id) {
-		if err := ask(ctx, t, actor, "mon", "ok-to-stop", id); err != nil {
+		if err := ask(ctx, t, actor, "mon ok-to-stop", id); err != nil {
 			return &module.Refusal{Host: host, Gate: "remove monitor " + id, Saw: said(err), Want: "a quorum without this monitor",
 				Look: "ceph mon ok-to-stop " + id, Fix: "start the other monitors first"}
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
@@ -69,7 +70,7 @@ func cephRestart() module.Module {
 	}, module.Funcs[restartArgs, struct{}]{
 		Probes: func(t module.Target, _ restartArgs) (list []module.Probe) {
 			for _, h := range t.Hosts() {
-				list = append(list, module.Probe{Host: h.Name, Command: glanceProbe})
+				list = append(list, module.Probe{Host: h.Name, Command: glanceProbe(h.Name == t.Hosts()[0].Name)})
 			}
 			return list
 		},
@@ -78,14 +79,17 @@ func cephRestart() module.Module {
 }
 
 // glanceProbe is all that a cluster without anything to restart is asked. It ends at once on a node without daemons.
-var glanceProbe = frame.Command(time.Minute,
-	frame.Read{Name: "ceph_notes", Seconds: 20, Command: "sh -c " + shellescape.Quote(ceph.IfDaemons+ceph.AskFunctions+
-		`echo daemons; [ ! -d "$1" ] || q config-key dump `+ceph.NotePrefix)},
-	frame.Read{
+// One node also asks for the notes of earlier runs.
+func glanceProbe(asksNotes bool) transport.Command {
+	guard := ceph.IfDaemons + "echo daemons\n"
+	if !asksNotes {
+		guard += "exit\n"
+	}
+	return frame.Command(time.Minute, ceph.Read("ceph_notes", 15, guard, ceph.NotesQuestion("")), frame.Read{
 		Name: oldcode.Read.Name, Seconds: oldcode.Read.Seconds,
 		Command: "sh -c " + shellescape.Quote(ceph.IfDaemons+oldcode.Read.Command),
-	},
-)
+	})
+}
 
 // glance is what a node says, and what earlier tasks will do to it.
 type glance struct {
@@ -95,8 +99,9 @@ type glance struct {
 	old   []string
 	noted bool
 	// coming is the version of Ceph that the node is going to get. unsure says that it may get one.
-	coming string
-	unsure bool
+	coming     string
+	unsure     bool
+	hasDaemons bool
 	// reboots says that all its daemons restart anyway.
 	reboots bool
 }
@@ -105,8 +110,8 @@ func (g glance) hasWork() bool { return len(g.old) > 0 || g.noted || g.willBeOld
 
 func (g glance) willBeOld() bool { return g.coming != "" && !g.reboots }
 
-func (a restartArgs) glance(ctx context.Context, t module.Target, host string) glance {
-	answers, err := members.Answers(ctx, t, host, glanceProbe)
+func (a restartArgs) glance(ctx context.Context, t module.Target, host string, asksNotes bool) glance {
+	answers, err := members.Answers(ctx, t, host, glanceProbe(asksNotes))
 	if err != nil {
 		return glance{host: host, err: err}
 	}
@@ -121,7 +126,7 @@ func (a restartArgs) glance(ctx context.Context, t module.Target, host string) g
 			g.old = append(g.old, p.Service)
 		}
 	}
-	if strings.HasPrefix(notes, "daemons") {
+	if g.hasDaemons = strings.HasPrefix(notes, "daemons"); g.hasDaemons {
 		g.foresee(forecast.Of(t).On(host))
 	}
 	return g
@@ -147,7 +152,11 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 	if t.Cluster() == nil {
 		return nil, errNoCluster
 	}
-	seen := wait.All(t.Cluster().Nodes, 64, func(host string) glance { return a.glance(ctx, t, host) })
+	nodes := t.Cluster().Nodes
+	seen := wait.All(nodes, 64, func(host string) glance { return a.glance(ctx, t, host, host == nodes[0]) })
+	if i := slices.IndexFunc(seen, func(g glance) bool { return g.hasDaemons && g.err == nil }); i > 0 {
+		seen[i] = a.glance(ctx, t, nodes[i], true)
+	}
 	policy := accept.PolicyOf(t).With(checks.Overrides{Tolerate: a.Tolerate})
 	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && policy.Allows(pve.OfflineProblem(g.host)) })
 	unread := !a.Optional && slices.ContainsFunc(seen, func(g glance) bool { return g.err != nil })

@@ -136,7 +136,7 @@ func (w *world) guardOSD(ctx context.Context, t module.Target, id int) {
 
 // guardSuccessor refuses to remove an OSD that has taken over the ID of a removed one, unless it has been marked out.
 func (w *world) guardSuccessor(ctx context.Context, t module.Target, o ceph.OSD, fix string) {
-	removed, err := answer(ctx, t, w.actor(), "config-key", "dump", removedKeys)
+	removed, err := answer(ctx, t, w.actor(), ceph.Question{Prefix: "config-key dump", Key: removedKeys})
 	if err != nil {
 		w.fail(fmt.Errorf("cannot read which OSDs were removed earlier: %w", err))
 	}

@@ -51,7 +51,7 @@ func (w *world) monitorsOf(ctx context.Context, t module.Target, node string) (m
 }
 
 func askMonitors(ctx context.Context, t module.Target, host, what string, into any) error {
-	text, err := answer(ctx, t, host, "mon", what, "-f", "json")
+	text, err := answer(ctx, t, host, ceph.Ask("", "mon "+what))
 	if err == nil {
 		err = json.Unmarshal([]byte(unread.FiniteJSON(text)), into)
 	}

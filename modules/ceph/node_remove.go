@@ -67,7 +67,7 @@ func (w *world) emptyNode(ctx context.Context, t module.Target, node string, wit
 	own := w.OSDsOn(node)
 	ids := idWords(own)
 	movedAway := func(ctx context.Context, t module.Target) error {
-		return ask(ctx, t, w.From, append([]string{"osd", "safe-to-destroy"}, ids...)...)
+		return ask(ctx, t, w.From, "osd safe-to-destroy", ids...)
 	}
 	if len(own) == 0 || movedAway(ctx, t) == nil {
 		return nil
@@ -178,7 +178,7 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 		if !rebalances {
 			return unsettled(c, own)
 		}
-		if err := ask(ctx, t, actor, append([]string{"osd", "safe-to-destroy"}, idWords(own)...)...); err != nil {
+		if err := ask(ctx, t, actor, "osd safe-to-destroy", idWords(own)...); err != nil {
 			return said(err)
 		}
 		return ""

@@ -22,7 +22,7 @@ set -e
 umask 077
 mkdir -p ` + exportFolder + `
 while [ $# -gt 0 ]; do
-	` + ceph.Concurrent + ` config-key get "$1" -o "$2" </dev/null
+	` + ceph.Program + ` config-key get "$1" -o "$2" </dev/null
 	[ -s "$2" ]
 	shift 2
 done`

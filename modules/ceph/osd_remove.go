@@ -118,7 +118,7 @@ func stopOSD(ctx context.Context, t module.Target, host, actor string, id int, a
 		if why != "" {
 			return why + " (check: ceph health detail)"
 		}
-		if err := ask(ctx, t, actor, "osd", question, fmt.Sprint(id)); err != nil {
+		if err := ask(ctx, t, actor, "osd "+question, fmt.Sprint(id)); err != nil {
 			return fmt.Sprintf("%s (check: ceph osd %s %d; ceph -s)", said(err), question, id)
 		}
 		return ""
@@ -216,7 +216,7 @@ func (w *world) purge(o ceph.OSD) module.Change {
 				refusal.Saw, refusal.Fix = "the OSD is now running or belongs to a host", "plan again"
 				return refusal
 			case !now.NeverIn():
-				if err := ask(ctx, t, actor, "osd", "safe-to-destroy", fmt.Sprint(o.ID)); err != nil {
+				if err := ask(ctx, t, actor, "osd safe-to-destroy", fmt.Sprint(o.ID)); err != nil {
 					refusal.Saw, refusal.Fix = "the OSD had the status \"in\" earlier and may contain data: "+said(err),
 						"if the disk still exists, start the OSD and wait until its data has moved to other OSDs"
 					return refusal

@@ -131,7 +131,7 @@ func (x *exchange) finished(t module.Target) bool {
 func readDiskRecord(ctx context.Context, t module.Target, actor string, id int) (record diskRecord, err error) {
 	key := diskRecordKey(id)
 	var values map[string]string
-	text, err := answer(ctx, t, actor, "config-key", "dump", key)
+	text, err := answer(ctx, t, actor, ceph.Question{Prefix: "config-key dump", Key: key})
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &values)
 	}

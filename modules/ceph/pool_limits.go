@@ -15,7 +15,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 const (
@@ -233,7 +235,9 @@ func (w *world) readLimit(ctx context.Context, t module.Target) (int, error) {
 	if coming := cmp.Or(planned(leader), planned("mon"), planned("global")); text == "" && coming != "" {
 		text = coming
 	} else if w.Answers {
-		printed, err := answer(ctx, t, w.actor(), "tell", leader, "config", "get", limitSetting)
+		argv := append(strings.Fields(ceph.Program), "tell", leader, "config", "get", limitSetting) // only that daemon can answer
+		r, err := members.Exec(ctx, t, w.actor(), transport.Command{Argv: argv})
+		printed := r.Out()
 		var values map[string]string
 		if err == nil {
 			err = json.Unmarshal([]byte(unread.FiniteJSON(printed)), &values)

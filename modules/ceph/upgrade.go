@@ -246,22 +246,19 @@ func (u *upgrade) okToStop(ctx context.Context, t module.Target, batch []ceph.Pr
 	if u.single() { // nothing else could serve: the plan says that I/O waits
 		return nil
 	}
-	question := []string{batch[0].Kind, "ok-to-stop"}
+	question := ceph.AskStop("", batch[0].Kind)
 	for _, p := range batch {
-		question = append(question, p.ID)
+		question.IDs = append(question.IDs, p.ID)
 	}
-	r, err := members.Exec(ctx, t, u.admin, transport.Command{Script: ceph.AskFunctions + `settled "$@"`, Argv: question, Timeout: 3 * time.Minute})
+	_, err := answer(transport.Afresh(ctx), t, u.admin, question)
 	if _, no := errors.AsType[*transport.ExitError](err); !no {
 		return err
 	}
-	why := said(err)
-	if _, reason, ok := strings.Cut(r.Out(), "Error "); ok {
-		why, _, _ = strings.Cut(reason, "\n")
-	}
+	why := strings.TrimPrefix(said(err), "Error ")
 	if !ceph.RefusesStop(why) {
-		return fmt.Errorf("no answer from ceph %s: %s", strings.Join(question, " "), why)
+		return fmt.Errorf("no answer from ceph %s: %s", question, why)
 	}
-	return fmt.Errorf("%w: ceph %s: %s", errNeeded, strings.Join(question, " "), why)
+	return fmt.Errorf("%w: ceph %s: %s", errNeeded, question, why)
 }
 
 // refuseLasting refuses what no wait resolves: flags of others, and daemons that failed and have left Ceph's maps.

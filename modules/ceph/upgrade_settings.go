@@ -18,16 +18,25 @@ import (
 // from any machine, can tell it from an admin's setting and restore it.
 type setting struct {
 	key, note string
-	// set and restore are scripts over ceph.AskFunctions; args are theirs.
+	// set and restore are scripts that call ceph through q; args are theirs.
 	set, restore                      string
 	args                              []string
 	summary, reverting, state, byHand string
 }
 
+// cephFunction gives ceph a pipe of its own, because it leaves its standard error non-blocking.
+const cephFunction = `q() {
+	reply=$(` + ceph.Program + ` "$@" 2>&1 </dev/null)
+	set -- $?
+	printf '%s\n' "$reply"
+	return "$1"
+}
+`
+
 func (s setting) command(script string) transport.Command {
 	return transport.Command{
-		Script: ceph.AskFunctions + "key=$1 note=$2; shift 2\n" + script,
-		Argv:   append([]string{ceph.NotePrefix + s.key, s.note}, s.args...), Mutates: true, Timeout: 2 * time.Minute,
+		Script: cephFunction + "key=$1 note=$2; shift 2\n" + script,
+		Argv:   append([]string{ceph.NotePrefix + s.key, s.note}, s.args...), Mutates: true, Timeout: 4 * time.Minute,
 	}
 }
 

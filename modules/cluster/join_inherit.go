@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -29,8 +30,8 @@ done | grep -v media=cdrom
 exit 0`
 
 // cephDaemons lists Ceph's daemons by host. It asks Ceph only while a member is offline.
-const cephDaemons = `grep -qs mon_host /etc/pve/ceph.conf && grep -q '"online": 0' /etc/pve/.members || exit 0
-exec ceph --connect-timeout 5 node ls -f json 2>/dev/null`
+var cephDaemons = `grep -qs mon_host /etc/pve/ceph.conf && grep -q '"online": 0' /etc/pve/.members || exit 0
+` + ceph.Script(5, ceph.Ask("", "node ls")) + " 2>/dev/null"
 
 // unlessMember begins a read that only concerns a node which has yet to join.
 const unlessMember = "[ ! -e /etc/corosync/corosync.conf ] || exit 0\n"

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -48,8 +46,7 @@ func readCephView(ctx context.Context, t module.Target, hosts []string) (*cephVi
 		if !c.Answers {
 			return nil, errors.New(c.Silence)
 		}
-		argv := append(strings.Fields(ceph.Concurrent), "node", "ls", "-f", "json")
-		out, err := act(ctx, t, host, transport.Command{Argv: argv, Timeout: removeTimeout})
+		out, err := act(ctx, t, host, ceph.Query(ceph.Ask("", "node ls")))
 		if err != nil {
 			return nil, err
 		}

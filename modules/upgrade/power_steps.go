@@ -87,7 +87,7 @@ func forGuestsByNode(ctx context.Context, guests []guest.Guest, do func(context.
 }
 
 func nooutCommand(verb string) transport.Command {
-	return transport.Command{Script: ceph.Concurrent + " osd " + verb + " noout", Mutates: true, Timeout: time.Minute}
+	return transport.Command{Script: ceph.Program + " osd " + verb + " noout", Mutates: true, Timeout: time.Minute}
 }
 
 // setHAState sets the requested HA state of the guest sid, such as vm:100. The command runs on the node via.

@@ -18,12 +18,11 @@ import (
 // When an OSD stops, its placement groups need new OSD maps before they accept writes again. The monitors issue no map
 // during an election. A shutdown stops a node's OSDs and its monitor together, so all writes would wait for the election.
 
-// spareOSDsScript prints the IDs of the running OSDs if the node has a monitor, and Ceph agrees to their stop.
-const spareOSDsScript = ceph.AskFunctions + `ls -d /var/lib/ceph/mon/ceph-* >/dev/null 2>&1 || exit 0
+// runningOSDsScript prints the IDs of the running OSDs if the node has a monitor.
+const runningOSDsScript = `ls -d /var/lib/ceph/mon/ceph-* >/dev/null 2>&1 || exit 0
 for dir in /var/lib/ceph/osd/ceph-*; do
-	if systemctl is-active --quiet "ceph-osd@${dir##*-}"; then set -- "$@" "${dir##*-}"; fi
-done
-[ $# -gt 0 ] && settled osd ok-to-stop "$@" >/dev/null && echo "$@"`
+	if systemctl is-active --quiet "ceph-osd@${dir##*-}"; then echo "${dir##*-}"; fi
+done`
 
 // stopOSDsScript first sets up its undo on the node: a timer, which works without pxrun, and which the reboot discards.
 // It fires before a resumed run gives up waiting for Ceph, and before Ceph marks the OSDs out.
@@ -37,8 +36,11 @@ const startOSDsScript = `systemctl start "$@" && systemctl stop pxrun-osds.timer
 
 // stopOSDsAndReboot calls reboot once Ceph works without the node's OSDs. If no reboot is ordered, the OSDs start again.
 func stopOSDsAndReboot(ctx context.Context, t module.Target, host string, reboot func(stopped []string) error) error {
-	spare, err := members.Exec(ctx, t, host, transport.Command{Script: spareOSDsScript, Timeout: 3 * time.Minute})
-	ids := strings.Fields(spare.Out())
+	running, err := members.Exec(ctx, t, host, transport.Command{Script: runningOSDsScript})
+	ids := strings.Fields(running.Out())
+	if err == nil && len(ids) > 0 {
+		_, err = members.Exec(transport.Afresh(ctx), t, host, ceph.Query(ceph.AskStop("", "osd", ids...)))
+	}
 	if err != nil || len(ids) == 0 { // the gates have allowed the reboot, so the OSDs stop with the node
 		return reboot(nil)
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -14,28 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
-
-// stopScript asks Ceph whether it bears that sets of daemons stop. Each argument is a set: its OSDs and monitors, "0 1/pve1 pve2".
-// It prints a line for each answer: the set's number, yes or no, and Ceph's word. Sixteen questions are asked at once.
-const stopScript = ceph.AskFunctions + `word() { printf '%s\n' "$1" | grep -m 1 '^Error' || printf '%s\n' "$1" | head -n 1 | cut -c 1-200; }
-ask() {
-	i=$1 what=$2; shift 2
-	if out=$(settled "$what" ok-to-stop "$@"); then echo "$i yes"; else echo "$i no ceph $what ok-to-stop: $(word "$out")"; fi
-}
-full() { n=$((n+1)); if [ $((n % 16)) -eq 0 ]; then wait; fi; }
-n=1 i=0
-( if out=$(q mgr stat -f json); then echo "mgr $(printf '%s\n' "$out" | tr '\n' ' ')"; fi ) &
-for set in "$@"; do
-	if [ -n "${set%%/*}" ]; then ask "$i" osd ${set%%/*} & full; fi
-	if [ -n "${set#*/}" ]; then ask "$i" mon ${set#*/} & full; fi
-	i=$((i+1))
-done
-wait
-echo end`
 
 // cephFacts are what a proof wants to know of Ceph: whether it bears that each of the nodes stops, together with those that are
 // away.
@@ -47,8 +28,7 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []st
 		return &rolling.Ceph{Unknown: w.silence}
 	}
 	c := &rolling.Ceph{OSDs: w.ceph.Map.OSDsByNode(), Monitors: w.monitors(), Quorum: w.ceph.Status.QuorumNames}
-	var sets []string
-	var asked [][]string
+	var sets []stopSet
 	for _, group := range w.stopGroups(nodes, away) {
 		var osds, mons []string
 		for _, name := range group {
@@ -62,10 +42,10 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []st
 		if why := w.ceph.Map.StretchForbidsStop(w.ceph.Status, osds, mons); why != "" {
 			c.Stop = append(c.Stop, rolling.StopAnswer{Nodes: group, Said: why})
 		} else if len(osds)+len(mons) > 0 {
-			asked, sets = append(asked, group), append(sets, strings.Join(osds, " ")+"/"+strings.Join(mons, " "))
+			sets = append(sets, stopSet{group, ceph.StopQuestions(strconv.Itoa(len(sets)), osds, mons)})
 		}
 	}
-	w.askStops(ctx, t, c, sets, asked)
+	w.askStops(ctx, t, c, sets)
 	return c
 }
 
@@ -152,48 +132,40 @@ func (w *world) monitors() []string {
 	return lists.SortedSet(w.ceph.Conf.Daemons("mon"), w.ceph.Status.QuorumNames) // a monitor needs no section
 }
 
-func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, sets []string, asked [][]string) {
+// stopSet has the questions whether some nodes may be down together.
+type stopSet struct {
+	nodes     []string
+	questions []ceph.Question
+}
+
+func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, sets []stopSet) {
 	if len(sets) == 0 {
 		return
 	}
-	r, err := members.Try(ctx, t, w.ceph.From, transport.Command{Script: stopScript, Argv: sets, Timeout: time.Duration(2+len(sets)/4) * time.Minute})
+	questions := []ceph.Question{ceph.Ask("mgr", "mgr stat")}
+	for _, set := range sets {
+		questions = append(questions, set.questions...)
+	}
+	r, err := members.Exec(ctx, t, w.ceph.From, ceph.Query(questions...))
+	if err == nil {
+		err = forms.CephAnswers(r.Out())
+		w.cephUnread = refuseOutput(w.ceph.From, forms.EssentialUnreadIn(err))
+	}
 	if err != nil {
 		c.Unknown = err.Error()
 		return
 	}
-	answers := make([][]rolling.StopAnswer, len(sets)) // one of its OSDs, one of its monitors
-	ended := false
-	for line := range strings.Lines(r.Out()) {
-		line = strings.TrimSpace(line)
-		var i int
-		var said string
-		if n, _ := fmt.Sscanf(line, "%d %s", &i, &said); n == 2 && i >= 0 && i < len(asked) {
-			_, why, _ := strings.Cut(strings.TrimPrefix(line, fmt.Sprintf("%d %s", i, said)), " ")
-			answers[i] = append(answers[i], rolling.StopAnswer{Nodes: asked[i], OK: said == "yes", Said: strings.TrimSpace(why)})
-		}
-		if stat, ok := strings.CutPrefix(line, "mgr"); ok {
-			if c.Manager, err = ceph.ParseActiveManager(stat); err != nil {
-				t.Warn(w.ceph.From, err.Error()) // the manager only affects the order of the nodes
+	answers := ceph.ParseAnswers(r.Out())
+	if c.Manager, err = ceph.ParseActiveManager(answers.Text("mgr")); err != nil && answers.Failure("mgr") == "" {
+		t.Warn(w.ceph.From, err.Error()) // the manager only affects the order of the nodes
+	}
+	for _, set := range sets {
+		answer := rolling.StopAnswer{Nodes: set.nodes, OK: true}
+		for _, q := range set.questions {
+			if why := answers.Failure(q.Name); why != "" && answer.OK {
+				answer = rolling.StopAnswer{Nodes: set.nodes, Said: "ceph " + q.Prefix + ": " + why, Unanswered: !ceph.RefusesStop(why)}
 			}
 		}
-		ended = ended || line == "end"
-	}
-	for i, set := range sets {
-		osds, mons, _ := strings.Cut(set, "/")
-		questions := min(len(osds), 1) + min(len(mons), 1)
-		if len(answers[i]) != questions {
-			ended = false
-			break
-		}
-		answer := answers[i][0]
-		if questions == 2 && answer.OK {
-			answer = answers[i][1] // the one that says no, if there is one
-		}
-		answer.Unanswered = !answer.OK && !ceph.RefusesStop(answer.Said)
 		c.Stop = append(c.Stop, answer)
-	}
-	if !ended {
-		c.Unknown = "Ceph did not respond to all queries"
-		w.cephUnread = refuseOutput(w.ceph.From, forms.EssentialUnreadIn(forms.CephStops(r.Out())))
 	}
 }

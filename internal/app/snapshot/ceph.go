@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -196,7 +195,7 @@ func bucketsOf(list []ceph.Bucket) []Bucket {
 
 // activeManager returns the name of Ceph's active manager, or "" if there is none.
 func activeManager(ctx context.Context, conn transport.Conn) (string, error) {
-	command := ceph.Query(30*time.Second, "mgr", "stat", "-f", "json")
+	command := ceph.Query(ceph.Ask("", "mgr stat"))
 	r, err := conn.Run(ctx, command)
 	if err = cmp.Or(err, r.Err(command)); err != nil {
 		return "", err

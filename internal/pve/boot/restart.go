@@ -129,7 +129,7 @@ func (l loader) lists(kernel string) bool {
 }
 
 // cephRead asks the monitors from a node that has daemons. If they are silent, the gates of Ceph refuse.
-var cephRead = script("boot_ceph", ceph.IfDaemons+ceph.VersionsQuestion)
+var cephRead = script("boot_ceph", ceph.IfDaemons+ceph.Script(ceph.Seconds, ceph.Ask("", "versions"))+" 2>/dev/null")
 
 func (s State) proveCeph() (f findings) {
 	installed := s.installed["ceph-base"]

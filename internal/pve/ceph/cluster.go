@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -37,31 +36,34 @@ type Cluster struct {
 	// NotUnderstood is the unread output in the answers.
 	NotUnderstood forms.List
 
-	// store is the answer to askStore.
+	// store is the answers to keysQuestion and sizesQuestion.
 	store map[string]string
 	// unable says that the node did not ask the monitors at all.
 	unable bool
 }
 
-// cephSeconds bounds the whole conversation with the monitors, clusterTimeout everything.
-const (
-	cephSeconds    = 90
-	clusterTimeout = 120 * time.Second
-	// notHere is the status of the conversation on a node from which Ceph cannot be asked.
-	notHere = 3
-)
+// clusterTimeout bounds all reads of clusterProbe.
+const clusterTimeout = 120 * time.Second
 
-// Without a quorum of monitors the ceph program would hang for minutes, so each question is bounded. Every question starts an
-// interpreter, so all are asked at once: each stands in a pipe behind the one before it, keeps its own answer until it has passed
-// that one's on, and the answers come in order without a file. An answer is one line; its status stands beside its name.
+// MapQuestions are those that ParseDump and Locate need.
+var MapQuestions = []Question{Ask("dump", "osd dump"), Ask("tree", "osd tree"), Ask("metadata", "osd metadata")}
+
+var clusterQuestions = slices.Concat([]Question{Ask("status", "status")}, MapQuestions,
+	[]Question{Ask("rules", "osd crush rule dump"), Ask("fs", "fs ls"), sizesQuestion, keysQuestion})
+
+// monitorsRead needs pmxcfs, which has Ceph's configuration and key.
+func monitorsRead() frame.Read {
+	read := Read("ceph", Seconds, IfAble, clusterQuestions...)
+	read.Pmxcfs = true
+	return read
+}
+
 var clusterProbe = frame.Command(clusterTimeout, frame.InFamily(forms.Ceph,
 	pve.CephFile.Read("conf"),
 	frame.Read{Name: "keyring", Seconds: readSeconds, Command: ifPresent("ls", "/etc/pve/priv/ceph.client.admin.keyring"), Pmxcfs: true},
 	pve.StorageFile.Read("storages"),
 	frame.Read{Name: "firewall", Seconds: readSeconds, Command: ifPresent(`grep -isE "^ *enable: *[1-9]"`, "/etc/pve/firewall/cluster.fw"), Pmxcfs: true},
-	frame.Read{Name: "ceph", Seconds: cephSeconds, Pmxcfs: true, Command: `sh -c '` + IfAble + askStore + askAtOnce + `
-: | q status -s | q dump osd dump | q tree osd tree | q metadata osd metadata | q rules osd crush rule dump | q fs fs ls |
-	store; echo; echo "#end"'`},
+	monitorsRead(),
 )...)
 
 // ifPresent returns a command that runs a program on a file of pmxcfs. If the file is absent, it fails without output
@@ -138,23 +140,25 @@ func ParseCluster(host string, answers frame.Answers) *Cluster {
 
 // conversation reads what the monitors said.
 func (c *Cluster) conversation(a frame.Answer) {
-	parts, failed, ended := splitAnswers(string(a.Text))
-	if failed != nil {
-		a = *failed
+	parts := ParseAnswers(string(a.Text))
+	for _, q := range clusterQuestions {
+		if a.RC == 0 && parts[q.Name].RC != 0 {
+			a = parts[q.Name]
+		}
 	}
 	switch {
-	case a.RC == notHere, a.RC != 0 && c.Conf.lacksMonitors():
+	case a.RC == Elsewhere, a.RC != 0 && c.Conf.lacksMonitors():
 		c.Silence = "this node has no connection to a monitor"
 		c.unable = true
 		return
 	case a.Hung():
 		c.Silence = "the monitors did not respond"
 		return
-	case a.RC != 0 || !ended:
+	case a.RC == 1 && strings.Contains(string(a.Text), "timed out"):
+		c.Silence = "the monitors did not respond within 10 s"
+		return
+	case a.RC != 0:
 		c.Silence = fmt.Sprintf("ceph failed (exit %d): %s", a.RC, lastLine(a.Text))
-		if a.RC == 1 && strings.Contains(string(a.Text), "timed out") {
-			c.Silence = "the monitors did not respond within 10 s"
-		}
 		return
 	}
 	var err error
@@ -164,23 +168,23 @@ func (c *Cluster) conversation(a frame.Answer) {
 		}
 	}
 	var e error
-	if c.Status, e = ParseStatus(JSONOf(parts["status"])); e != nil {
+	if c.Status, e = ParseStatus(JSONOf(parts.Text("status"))); e != nil {
 		fail(e)
 	}
-	if c.Map, e = ParseDump(JSONOf(parts["dump"])); e != nil {
+	if c.Map, e = ParseDump(JSONOf(parts.Text("dump"))); e != nil {
 		fail(e)
 	} else {
-		if e = c.Map.addTree(JSONOf(parts["tree"])); e != nil {
+		if e = c.Map.addTree(JSONOf(parts.Text("tree"))); e != nil {
 			fail(e)
 		}
-		if e = c.Map.addMetadata(JSONOf(parts["metadata"])); e != nil {
+		if e = c.Map.addMetadata(JSONOf(parts.Text("metadata"))); e != nil {
 			fail(e)
 		}
 	}
-	if c.Rules, e = ParseRules(JSONOf(parts["rules"])); e != nil {
+	if c.Rules, e = ParseRules(JSONOf(parts.Text("rules"))); e != nil {
 		fail(e)
 	}
-	if c.Filesystems, e = ParseFilesystems(JSONOf(parts["fs"])); e != nil {
+	if c.Filesystems, e = ParseFilesystems(JSONOf(parts.Text("fs"))); e != nil {
 		fail(e)
 	}
 	if err != nil {
@@ -188,27 +192,8 @@ func (c *Cluster) conversation(a frame.Answer) {
 		c.NotUnderstood = slices.Concat(c.NotUnderstood, forms.EssentialUnreadIn(err))
 		return
 	}
-	c.store = parseStore(parts["store"])
+	c.store = parseStore(parts.Text(keysQuestion.Name) + "\n" + parts.Text(sizesQuestion.Name))
 	c.Answers = true
-}
-
-// splitAnswers takes the conversation apart at its lines "#name status". failed is the first question that was not answered.
-func splitAnswers(text string) (parts map[string]string, failed *frame.Answer, ended bool) {
-	parts = map[string]string{}
-	for part := range strings.SplitSeq("\n"+text, "\n#") {
-		head, body, _ := strings.Cut(part, "\n")
-		name, status, _ := strings.Cut(strings.TrimSpace(head), " ")
-		switch name {
-		case "status", "dump", "tree", "metadata", "rules", "fs", "store":
-			parts[name] = body
-			if rc, err := strconv.Atoi(status); err == nil && rc != 0 && failed == nil {
-				failed = &frame.Answer{Text: []byte(body), RC: rc}
-			}
-		case "end":
-			ended = true
-		}
-	}
-	return parts, failed, ended
 }
 
 // JSONOf is the line that holds the answer; Ceph's libraries print warnings of their own around it.
@@ -254,15 +239,8 @@ func (c *Cluster) Rule(name string) (Rule, bool) {
 	return Rule{}, false
 }
 
-// Query returns the command that asks the monitors a question. The ceph program hangs for minutes without a quorum, so it is bounded.
-func Query(limit time.Duration, question ...string) transport.Command {
-	return transport.Command{Argv: append([]string{"timeout", "-k", "2", "15", "ceph", "--connect-timeout", "10"}, question...), Timeout: limit}
-}
-
 // StatusCommand asks for the status alone, for waits.
-func StatusCommand(limit time.Duration) transport.Command {
-	return Query(limit, "-s", "-f", "json")
-}
+var StatusCommand = Query(Ask("", "status"))
 
 // StatusOf reads the answer to StatusCommand.
 func StatusOf(out []byte) (*Status, error) { return ParseStatus(JSONOf(string(out))) }

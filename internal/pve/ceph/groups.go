@@ -19,7 +19,7 @@ type Group struct {
 }
 
 // GroupsProbe is the command that ReadGroups runs.
-var GroupsProbe = transport.Command{Timeout: clusterTimeout, Script: IfAble + Concurrent + " pg dump pgs_brief -f json </dev/null"}
+var GroupsProbe = Query(Question{Prefix: "pg dump", Contents: []string{"pgs_brief"}})
 
 // ReadGroups asks Ceph's manager where the copies of all placement groups are.
 func ReadGroups(ctx context.Context, conn transport.Conn) ([]Group, error) {

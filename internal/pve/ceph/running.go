@@ -1,13 +1,11 @@
 package ceph
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/unread"
@@ -82,35 +80,41 @@ func (m MDSMap) Single() bool { return len(m.Ranks) == 1 && len(m.Servers) == 1 
 
 // ProbeRunning is the command whose output ParseRunning reads.
 func ProbeRunning() transport.Command {
-	return transport.Command{Timeout: time.Minute, Script: askAtOnce + `
-: | q status -s | q dump osd dump | q mon mon metadata | q mgr mgr metadata | q osd osd metadata | q mds mds metadata |
-	q active mgr stat | q fs fs dump | q versions versions | q notes config-key dump ` + NotePrefix}
+	questions := []Question{Ask("active", "mgr stat"), Ask("versions", "versions"), NotesQuestion("notes")}
+	return Query(append(questionsAbout(RestartOrder...), questions...)...)
+}
+
+// NotesQuestion asks for the entries below NotePrefix.
+func NotesQuestion(name string) Question {
+	return Question{Name: name, Prefix: "config-key dump", Key: NotePrefix}
 }
 
 // ProbeKind is the command whose output ParseKind reads. Waits repeat it, so it asks only what concerns one kind of daemon.
-func ProbeKind(kind string) transport.Command {
-	more := map[string]string{"osd": " | q dump osd dump", "mds": " | q fs fs dump"}[kind]
-	return transport.Command{Timeout: time.Minute, Script: askAtOnce + "\n" + `: | q status -s | q "$1" "$1" metadata` + more, Argv: []string{kind}}
+func ProbeKind(kind string) transport.Command { return Query(questionsAbout(kind)...) }
+
+func questionsAbout(kinds ...string) []Question {
+	maps := map[string][]Question{"osd": {Ask("dump", "osd dump")}, "mds": {Ask("fs", "fs dump")}}
+	questions := []Question{Ask("status", "status")}
+	for _, kind := range kinds {
+		questions = append(append(questions, Ask(kind, kind+" metadata")), maps[kind]...)
+	}
+	return questions
 }
 
-// answerReader decodes the answers to askAtOnce and keeps the first error.
+// answerReader decodes answers, and keeps the first error.
 type answerReader struct {
-	text string
-	err  error
+	Answers
+	err error
 }
 
 func (a *answerReader) decode(name string, into any) {
-	_, rest, found := strings.Cut(a.text, "\n#"+name+" ")
-	rest, _, _ = strings.Cut(rest, "\n#")
-	status, body, _ := strings.Cut(rest, "\n")
+	body := a.Text(name)
 	switch {
 	case a.err != nil:
-	case !found:
-		a.err = fmt.Errorf("ceph: the output of query %q is missing", name)
-	case status == "124" || status == "137": // the body may be a whole answer that came too late
+	case a.Answers[name].Hung():
 		a.err = fmt.Errorf("ceph: query %q timed out (check: ceph -s; uptime)", name)
-	case status != "0":
-		a.err = fmt.Errorf("ceph failed (exit %s): %s", status, cmp.Or(lastLine([]byte(body)), "the monitors did not respond"))
+	case a.Failure(name) != "":
+		a.err = fmt.Errorf("ceph: query %q failed: %s", name, a.Failure(name))
 	default:
 		// Some answers span lines whatever the format.
 		start := max(0, strings.Index(body, "\n"+string(JSONOf(body))))
@@ -124,7 +128,7 @@ func (a *answerReader) decode(name string, into any) {
 func ParseRunning(out []byte) (*Running, error) {
 	var r Running
 	var stat json.RawMessage
-	a := &answerReader{text: string(out)}
+	a := &answerReader{Answers: ParseAnswers(string(out))}
 	r.add(a, RestartOrder...)
 	a.decode("notes", &r.Notes)
 	a.decode("versions", &r.Versions)
@@ -141,7 +145,7 @@ func ParseRunning(out []byte) (*Running, error) {
 // ParseKind reads the output of ProbeKind: the status, the processes of that kind, and the map that they belong to.
 func ParseKind(out []byte, kind string) (*Running, error) {
 	var r Running
-	a := &answerReader{text: string(out)}
+	a := &answerReader{Answers: ParseAnswers(string(out))}
 	if r.add(a, kind); a.err != nil {
 		return nil, a.err
 	}

@@ -6,16 +6,12 @@ import (
 	"strings"
 )
 
-// askStore defines a question for the pipeline of askAtOnce. It prints the names of the OSDs' encryption keys, and the
-// configured sizes of databases and logs. No other value leaves the node: the monitors' store holds secrets.
-const askStore = `store() {
-	o=$(` + Concurrent + ` config-key ls 2>&1 </dev/null); r=$?; s=
-	case $o in */bluestore_block_*) s=$(` + Concurrent + ` config-key dump config/ 2>/dev/null </dev/null); r=$?;; esac
-	cat; printf "\n#store %s\n" "$r"
-	printf "%s\n" "$o" | grep -oE "dm-crypt/osd/[0-9a-f-]+/luks|^Error.*"
-	printf "%s\n" "$s" | grep -oE "config/(osd|global)/bluestore_block_(db|wal)_size[^,}]*"
-}
-`
+// The monitors' store holds secrets. Only the names of the OSDs' encryption keys leave the node, and the configured sizes of
+// databases and logs.
+var (
+	keysQuestion  = Question{Name: "store", Prefix: "config-key ls", Keep: `dm-crypt/osd/[0-9a-f-]+/luks`}
+	sizesQuestion = Question{Name: "sizes", Prefix: "config-key dump", Key: "config/", Keep: `config/(?:osd|global)/bluestore_block_(?:db|wal)_size[^,}\n]*`}
+)
 
 func parseStore(text string) map[string]string {
 	store := map[string]string{}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -28,7 +27,7 @@ type Stretch struct {
 
 // ReadStretch reads the tie-breaker and the monitors' locations of a kind.
 func ReadStretch(ctx context.Context, conn transport.Conn, kind string) (*Stretch, error) {
-	command := transport.Command{Argv: strings.Fields(Concurrent + " mon dump -f json"), Timeout: time.Minute}
+	command := Query(Ask("", "mon dump"))
 	r, err := conn.Run(ctx, command)
 	if err = cmp.Or(err, r.Err(command)); err != nil {
 		return nil, err

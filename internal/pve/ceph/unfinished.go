@@ -12,20 +12,16 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/releases"
 )
 
-const (
-	// VersionsQuestion is the command whose output ParseVersions reads.
-	VersionsQuestion = Concurrent + " versions -f json 2>/dev/null"
-	// IfDaemons ends a script on a node that has no daemon of Ceph.
-	IfDaemons = `set -- /var/lib/ceph/mon/ceph-* /var/lib/ceph/mgr/ceph-* /var/lib/ceph/osd/ceph-* /var/lib/ceph/mds/ceph-*
+// IfDaemons ends a script on a node that has no daemon of Ceph.
+const IfDaemons = `set -- /var/lib/ceph/mon/ceph-* /var/lib/ceph/mgr/ceph-* /var/lib/ceph/osd/ceph-* /var/lib/ceph/mds/ceph-*
 for d in "$@" none; do [ ! -d "$d" ] || break; done
 [ "$d" != none ] || exit 0
 `
-)
 
 // Versions counts the running daemons by kind and version banner.
 type Versions map[string]map[string]int
 
-// ParseVersions reads the answer to VersionsQuestion. It is nil if there is none.
+// ParseVersions reads the answer to the question "versions". It is nil if there is none.
 func ParseVersions(text string) Versions {
 	var v Versions
 	if json.NewDecoder(strings.NewReader(text[max(0, strings.Index(text, "{")):])).Decode(&v) != nil {

@@ -107,8 +107,7 @@ func TestUnframedScriptsHaveForms(t *testing.T) {
 		{Locations, "Welcome\ndns - ::2 ::2 dev a FAILED\n::2 dev b FAILED \nserver a ::1  routed\n", "dns - ::2 "},
 		{Locations, "own - 127.0.0.1\nserver a -\ngateway - ::1  \n", "own - "},
 		{RebootNotes, "# /a\nrun 1\n# /b\n", "# /a\n"},
-		{CephStops, "0 yes\n\n1 no why\n{}\nend", "0 "},
-		{CephState, "\n#status\n{}", "#end\n"},
+		{CephAnswers, "\n#status 0\n{}\n#osd1 16\nwhy", "#end\n"},
 	} {
 		assert.NoError(t, c.judge(c.known))
 		assert.ErrorContains(t, c.judge("~ changed\n"), "~ changed")
@@ -117,7 +116,7 @@ func TestUnframedScriptsHaveForms(t *testing.T) {
 }
 
 func TestOnlyEssentialOutputExplainsWhyItCannotBeAccepted(t *testing.T) {
-	err := CephStops("changed")
+	err := CephAnswers("changed")
 	assert.Contains(t, EssentialUnreadIn(err)[0].Remedy(), "guess")
 	assert.Equal(t, remedy, AcceptableUnreadIn(err)[0].Remedy())
 }

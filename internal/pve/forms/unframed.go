@@ -11,8 +11,7 @@ var (
 		where(`^`+serverKinds+` \S+ \S+ +\S`, `^\S+ \S+ \S+ +(routed$|[[:xdigit:].:]+ (.* )?dev \S)`))
 	ownAddresses = where(`^own `, `^own - [[:xdigit:]]*[.:]`)
 	rebootNotes  = all(some(`^# /`), sections("# /", "# /", keywords("run boot_id kernel expect at old new before way tried")))
-	cephStops    = rows(`^(\d+ (yes$|no )|mgr\b|end$)|\{`)
-	cephState    = some(`^#(status|failed)`)
+	cephAnswers  = some(`^#\w+ \d`)
 )
 
 // errorIn returns the error for the first line that does not fit the shape, or nil.
@@ -34,11 +33,8 @@ func Locations(text string) error {
 // RebootNotes judges the records of a reboot and of a kernel pin, each of which follows a heading with its path.
 func RebootNotes(text string) error { return rebootNotes.errorIn("/var/lib/pxrun", text) }
 
-// CephStops judges the output of the script that asks Ceph which sets of daemons may stop.
-func CephStops(text string) error { return cephStops.errorIn("ceph osd ok-to-stop", text) }
-
-// CephState judges whether the output of the gates' script has any of Ceph's answers. CephGate judges those answers.
-func CephState(text string) error { return cephState.errorIn("ceph -s -f json", text) }
+// CephAnswers judges whether the output of a query has any of Ceph's answers. CephGate judges those answers.
+func CephAnswers(text string) error { return cephAnswers.errorIn("ceph", text) }
 
 // Record is the unread content of an essential file that pxrun has written and can no longer parse.
 func Record(file string, content []byte) Unread {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 )
 
@@ -62,6 +63,18 @@ type Answers struct {
 
 // Of puts single answers together.
 func Of(byName map[string]Answer) Answers { return Answers{byName: byName} }
+
+// With adds the answers of a later script. They replace those of the same name.
+func (a Answers) With(later Answers) Answers {
+	merged := Answers{Ahead: a.Ahead, byName: maps.Clone(a.byName), corrected: maps.Clone(a.corrected)}
+	for name, answer := range later.byName {
+		merged.byName[name] = answer
+		merged.corrected[name] = later.Get(name)
+	}
+	stillUnknown := lists.Filter(a.unknown, func(u forms.Unread) bool { return !later.Has(u.Read) })
+	merged.unknown = append(stillUnknown, later.unknown...)
+	return merged
+}
 
 // Get returns the answer to a read. One that is absent or not understood has failed.
 func (a Answers) Get(name string) Answer {

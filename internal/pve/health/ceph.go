@@ -137,9 +137,6 @@ func countDaemons(f pve.Finding, c *Ceph) pve.Finding {
 	return f
 }
 
-// versionsMark parts Ceph's status from the versions of its daemons. Both are asked for at once.
-const versionsMark = "#versions"
-
 // cephUpgrade is an upgrade of Ceph that has begun and not ended.
 func (s Snapshot) cephUpgrade() ceph.Unfinished {
 	if s.shared < 0 {
@@ -152,6 +149,5 @@ func (s Snapshot) cephUpgrade() ceph.Unfinished {
 		}
 	}
 	_, rest, _ := s.cephAnswer() // its failure is a finding of health
-	versions, _, _ := strings.Cut(rest, osdMapMark)
-	return ceph.ParseVersions(versions).Unfinished(installed...)
+	return ceph.ParseVersions(rest.Text("versions")).Unfinished(installed...)
 }

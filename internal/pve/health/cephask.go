@@ -2,78 +2,94 @@ package health
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
-// cephElsewhere is the status of cephRead on a node that leaves the question to others.
-const cephElsewhere = 3
+// The first node asks Ceph beside its other reads. Only an OSD that is down or flagged needs cephMapRead, which is large.
+var (
+	cephRead    = readCeph()
+	cephMapRead = readCeph(ceph.Ask("osdmap", "osd dump"), ceph.Ask("tree", "osd tree"), ceph.Ask("metadata", "osd metadata"))
+)
 
-// cephRead asks Ceph on nodes with a monitor, and on a witness that has its configuration. A node that only computes
-// has none, and to find that out first would cost a round trip. ceph must not inherit stderr: see ceph.AskFunctions.
-func cephRead(witness bool) frame.Read {
-	able := `[ -d "$1" ] || exit 3; present /etc/pve/ceph.conf || exit 0`
-	if witness {
-		able = `present /etc/pve/ceph.conf || exit 0; [ -d "$1" ] || [ -L /etc/ceph/ceph.conf ] || exit 3`
-	}
-	return frame.Read{Name: "h_ceph", Seconds: cephSeconds, Command: `sh -c 'set -- /var/lib/ceph/mon/ceph-*; ` + frame.Present + able + `
-ceph --connect-timeout 10 versions -f json 2>/dev/null |
-	{ s=$(ceph --connect-timeout 10 -s -f json 2>&1 </dev/null) || { r=$?; printf "%s\n" "$s"; exit $r; }
-	printf "%s\n" "$s" "` + versionsMark + `"; cat
-	` + osdMapScript + `; }'`}
+func readCeph(more ...ceph.Question) frame.Read {
+	questions := append([]ceph.Question{ceph.Ask("", "status"), ceph.Ask("versions", "versions")}, more...)
+	return ceph.Read("h_ceph", cephSeconds, frame.Present+"present /etc/pve/ceph.conf || exit 0\n"+ceph.IfAble, questions...)
 }
 
-// osdMapScript adds the OSD map if the status $s has OSDs that are down or flagged, since it does not name them. If some are down,
-// it also adds their nodes and disks. The pipe asks all questions at once.
-const osdMapScript = `all=${s#*num_osds?:}; up=${s#*num_up_osds?:}
-	add() { o=$(timeout 4 ceph osd "$1" -f json 2>/dev/null </dev/null); cat; printf "%s\n" "$2" "$o"; }
-	if [ "${all%%[!0-9]*}" != "${up%%[!0-9]*}" ]; then
-		: | add dump "` + osdMapMark + `" | add tree "` + treeMark + `" | add metadata "` + metadataMark + `"
-	else case $s in *OSD_FLAGS*) : | add dump "` + osdMapMark + `";; esac; fi`
+// completeCeph asks further nodes until one has Ceph's answer, and then that one for the OSD map if it is needed.
+func (s *Snapshot) completeCeph(ctx context.Context, connect Connector) {
+	if s.shared < 0 {
+		return
+	}
+	ask := func(n *Node, read frame.Read) {
+		if again := readNode(ctx, n.Host, probeOf([]frame.Read{read}), connect); again.Err == nil {
+			n.answers = n.answers.With(again.answers)
+		}
+	}
+	order := []int{0, s.shared}
+	for i := range s.Nodes {
+		order = lists.AppendNew(order, i)
+	}
+	tries := 0
+	for _, i := range slices.Compact(order) {
+		n := &s.Nodes[i]
+		if n.Err == nil && !n.answers.Has(cephRead.Name) {
+			ask(n, cephRead)
+		}
+		status, _, err := s.cephAnswer()
+		if status != nil && (status.OSDs.Up < status.OSDs.Total || status.Health.Checks["OSD_FLAGS"].Severity != "") {
+			ask(n, cephMapRead)
+		}
+		if rc := n.answers.Get(cephRead.Name).RC; rc > 0 && rc != ceph.Elsewhere {
+			tries++
+		}
+		if err == nil || tries == ceph.Tries {
+			return
+		}
+	}
+}
 
-const osdMapMark, treeMark, metadataMark = "#osdmap", "#tree", "#metadata"
-
-// osdMapIn reads what osdMapScript has added; nil if there is no map.
-func osdMapIn(text string) *ceph.OSDMap {
-	_, dump, _ := strings.Cut(text, osdMapMark)
-	dump, tree, _ := strings.Cut(dump, treeMark)
-	tree, metadata, _ := strings.Cut(tree, metadataMark)
-	m, err := ceph.ParseDump([]byte(strings.TrimSpace(dump)))
+// osdMapIn reads what cephMapRead has added; nil if there is no map.
+func osdMapIn(answers ceph.Answers) *ceph.OSDMap {
+	m, err := ceph.ParseDump(ceph.JSONOf(answers.Text("osdmap")))
 	if err != nil {
 		return nil
 	}
-	_ = m.Locate([]byte(tree), []byte(metadata)) // without these, the nodes' folders tell where the OSDs are
+	_ = m.Locate(answers["tree"].Text, answers["metadata"].Text) // without these, the nodes' folders tell where the OSDs are
 	return m
 }
 
 // cephAnswer is the first answer that a node has got. Without Ceph there is neither a status nor an error.
-func (s Snapshot) cephAnswer() (status *ceph.Status, rest string, failure error) {
+func (s Snapshot) cephAnswer() (status *ceph.Status, rest ceph.Answers, failure error) {
 	source := s.Nodes[s.shared]
 	for i, n := range slices.Concat([]Node{source}, s.Nodes) {
 		text, err := n.text("h_ceph")
 		hasNone := err == nil && strings.TrimSpace(text) == ""
 		if hasNone && i == 0 {
-			return nil, "", nil
+			return nil, nil, nil
 		}
-		if hasNone || n.Err != nil || n.answers.Get("h_ceph").RC == cephElsewhere {
+		if hasNone || !n.answers.Has("h_ceph") || n.answers.Get("h_ceph").RC == ceph.Elsewhere {
 			continue
 		}
-		text, rest, _ = strings.Cut(text, versionsMark)
+		rest = ceph.ParseAnswers(text)
 		if err == nil {
-			status, err = ceph.StatusOf([]byte(text))
+			status, err = ceph.StatusOf(rest[""].Text)
 		}
 		if err == nil {
 			return status, rest, nil
 		}
 		failure = cmp.Or(failure, err)
 	}
-	return nil, "", cmp.Or(failure, errors.New("no reachable node has a monitor"))
+	return nil, nil, cmp.Or(failure, errors.New("no reachable node has a monitor"))
 }
 
 // cephSilent reports a Ceph that no node can ask.

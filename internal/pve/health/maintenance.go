@@ -76,6 +76,9 @@ func ReadWithMaintenance(ctx context.Context, hosts []string, connect Connector,
 		} else {
 			reads = append(reads, StorageConfigRead) // The readiness check needs it, and here it costs no process.
 		}
+		if host == hosts[0] {
+			reads = append(reads, cephRead)
+		}
 		if host == hosts[0] && lists.byID == nil {
 			return untilDeadline(ctx, withLists(probeWith(shared, slices.Concat(reads, []frame.Read{listsRead}, api)...), "$(remote 2>/dev/null)"))
 		}

@@ -30,7 +30,7 @@ const (
 	readSeconds = 10
 	// cephSeconds bounds the question to the monitors: without a quorum of them the client hangs for minutes.
 	// It equals the limit of sharesRead, so that both share a worker.
-	cephSeconds  = 20
+	cephSeconds  = 15
 	probeTimeout = 60 * time.Second
 )
 
@@ -75,6 +75,7 @@ var sharedReads = []frame.Read{
 var (
 	nodeProbe   = sync.OnceValue(func() transport.Command { return probeWith(false) })
 	sharedProbe = sync.OnceValue(func() transport.Command { return probeWith(true) })
+	firstProbe  = sync.OnceValue(func() transport.Command { return probeWith(true, cephRead) })
 )
 
 func probeWith(shared bool, more ...frame.Read) transport.Command {
@@ -87,7 +88,7 @@ func probeOf(reads []frame.Read) transport.Command {
 
 func readsWith(shared bool, more []frame.Read) []frame.Read {
 	more = lists.AppendNew(slices.Clone(more), packages.NextBootReads()...)
-	more = slices.Concat(LocalReads(), []frame.Read{cephRead(shared)}, more)
+	more = slices.Concat(LocalReads(), more)
 	reads := slices.Concat(ownReads(), nodeReads, more)
 	if shared {
 		reads = slices.Concat(pve.NodeReads(), nodeReads, ha.ReadsBesideNode(), sharedReads, more)
@@ -98,7 +99,7 @@ func readsWith(shared bool, more []frame.Read) []frame.Read {
 // ReusableReads are the reads of Read whose answers may be some seconds old. Those of HA are compared with the node's clock.
 func ReusableReads() []frame.Read {
 	return slices.Concat(nodeReads, LocalReads(), packages.NextBootReads(),
-		[]frame.Read{StorageConfigRead, storageTimeRead, monitorsRead, cephRead(true), cephRead(false)})
+		[]frame.Read{StorageConfigRead, storageTimeRead, monitorsRead, cephRead, cephMapRead})
 }
 
 // ownGuests is the list of guests of a node that is in no cluster. A member's is the same on every node, and long.
@@ -120,6 +121,9 @@ const witnesses = 2
 
 // Probe is what Read runs on the i-th node of a cluster.
 func Probe(i int) transport.Command {
+	if i == 0 {
+		return firstProbe()
+	}
 	if i < witnesses {
 		return sharedProbe()
 	}
@@ -150,7 +154,10 @@ type Snapshot struct {
 // Read reads nodes at once, each in one round trip. If none of the first two could tell what all have alike, or both have lost the quorum that
 // others have, the others are asked one after the other.
 func Read(ctx context.Context, hosts []string, connect func(ctx context.Context, host string) (transport.Conn, error)) Snapshot {
-	return readAll(ctx, hosts, connect, func(_ string, shared bool) transport.Command {
+	return readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
+		if host == hosts[0] {
+			return firstProbe()
+		}
 		if shared {
 			return sharedProbe()
 		}
@@ -177,6 +184,7 @@ func readAll(ctx context.Context, hosts []string, connect Connector, probe func(
 	}
 	s.shareGuests()
 	s.remeasure(ctx, connect)
+	s.completeCeph(ctx, connect)
 	return s
 }
 

@@ -39,7 +39,7 @@ func (r *recording) find(q readings.Question) (found readings.Read) {
 		if read.Name != q.Name {
 			continue
 		}
-		if score := similarity(read.Command, q.Command); score > best {
+		if score := similarity(withoutCephProgram(read.Command), withoutCephProgram(q.Command)); score > best {
 			found, best = read, score
 		}
 	}
@@ -85,6 +85,9 @@ func joinLines(lines []string) []byte { return []byte(strings.Join(lines, "\n"))
 // Run implements transport.Conn.
 func (c conn) Run(_ context.Context, command transport.Command) (transport.Result, error) {
 	reads := frame.Commands(command)
+	if old, found := c.findShellStops(command); found {
+		return old, nil
+	}
 	if reads == nil {
 		a := c.answer(readings.QuestionOf(command))
 		if a.Error != "" {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -36,7 +37,7 @@ var BaselineReads = slices.Concat(
 	slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name != "links" }),
 	[]frame.Read{{
 		Name: "osds", Family: forms.Gates, Seconds: readSeconds,
-		Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do if [ -d "$d" ]; then exec ceph osd dump -f json 2>/dev/null; fi; done'`,
+		Command: "sh -c " + shellescape.Quote(`set -- /var/lib/ceph/osd/ceph-*; [ ! -d "$1" ] || `+ceph.Script(readSeconds, ceph.Ask("", "osd dump"))),
 	}},
 )
 

@@ -35,47 +35,16 @@ type CephFacts struct {
 	osdStates map[string]frame.Answers
 }
 
-// notHere is the status of the script on a node from which Ceph cannot be asked.
-const notHere = 3
-
-// stateScript asks Ceph for its state. Every question starts an interpreter, so all are asked at once: each stands in a pipe behind
-// the one before it, and keeps its answer until it has passed that one's on. With $1 nothing more is asked.
-const stateScript = ceph.IfAble + asking + `first=$(: | ask status -s -f json | ask dump osd dump -f json | ask tree osd tree -f json | ask metadata osd metadata -f json | ask mons mon dump -f json)
-printf '%s\n' "$first"
-case $first in *"
-#failed "*) exit 1;; esac
-say state
-if [ -n "$1" ]; then say end; fi`
-
-// bearScript asks whether Ceph bears that OSDs ($1) and monitors ($2) stop, all at once. HEALTH_OK says nothing about that (reference
-// §8.6).
-const bearScript = asking + `say "asked osd" "$1"
-say "asked mon" "$2"
-: | if [ -n "$1" ]; then stop osd ok-to-stop $1; else cat; fi | if [ -n "$2" ]; then stop mon ok-to-stop $2; else cat; fi
-say end`
-
-const asking = ceph.AskFunctions + `say() { printf '\n#%s\n%s\n' "$1" "$2"; }
-ask() { k=$1; shift; o=$(` + ceph.Concurrent + ` "$@" 2>&1 </dev/null); r=$?; cat
-	case $r in 0) say "$k" "$o";; 124|137) say "failed $k" "no answer within its time limit";; *) say "failed $k" "$o";; esac; }
-stop() { o=$(settled "$@"); r=$?; cat; say "$1 stop" "$o
-exit $r"; }
-`
+var stateQuestions = slices.Concat([]ceph.Question{ceph.Ask("status", "status")}, ceph.MapQuestions, []ceph.Question{ceph.Ask("mons", "mon dump")})
 
 // converse asks Ceph for its state, and whether it bears that the daemons of some nodes stop, together with further OSDs and monitors.
 // A monitor is asked about only if it is in the monmap: for an unknown name Ceph says yes. here is false where Ceph cannot be asked.
 func converse(ctx context.Context, conn transport.Conn, nodes []string, osds []int, mons []string, noStop bool) (c CephFacts, here bool, err error) {
-	state := transport.Command{Script: stateScript, Timeout: cephTimeout}
-	if noStop {
-		state.Argv = []string{"1"}
-	}
-	r, err := conn.Run(ctx, state)
-	if err != nil || r.Exit == notHere {
+	r, err := conn.Run(ctx, ceph.Query(stateQuestions...))
+	if err != nil || r.Exit == ceph.Elsewhere {
 		return c, false, err
 	}
-	if noStop {
-		return ParseCeph(r.Stdout, r.Exit), true, nil
-	}
-	if c = ParseCeph(append(slices.Clone(r.Stdout), "\n#end\n"...), r.Exit); c.Silence != "" {
+	if c = ParseCeph(r); noStop || c.Silence != "" {
 		return c, true, nil
 	}
 	var ids, names []string
@@ -94,15 +63,24 @@ func converse(ctx context.Context, conn transport.Conn, nodes []string, osds []i
 			names = append(names, m)
 		}
 	}
-	bears, err := conn.Run(ctx, transport.Command{Script: bearScript, Argv: []string{strings.Join(ids, " "), strings.Join(names, " ")}, Timeout: cephTimeout})
-	if err != nil {
-		return c, false, err
+	if questions := ceph.StopQuestions("", ids, names); len(questions) > 0 {
+		r, err = conn.Run(transport.Afresh(ctx), ceph.Query(questions...))
+		c.addStops(ids, names, ceph.ParseAnswers(r.Out()))
 	}
-	return ParseCeph(slices.Concat(r.Stdout, bears.Stdout), max(r.Exit, bears.Exit)), true, nil
+	return c, err == nil, err
 }
 
-// cephTimeout is longer than the script takes when every answer comes at its last moment.
-const cephTimeout = 150 * time.Second
+// addStops notes Ceph's word on the stop of some OSDs and monitors. HEALTH_OK says nothing about that (reference §8.6).
+func (c *CephFacts) addStops(osds, mons []string, answers ceph.Answers) {
+	c.Asked = osds
+	c.AskedMons = mons
+	if len(osds) > 0 {
+		c.OSDRefusal = answers.Failure("osd")
+	}
+	if len(mons) > 0 {
+		c.MonRefusal = answers.Failure("mon")
+	}
+}
 
 // askCeph asks one of the nodes that stay, or the node itself if Ceph cannot be asked from another.
 func (r *reader) askCeph(ctx context.Context) {
@@ -188,12 +166,11 @@ func ReadCephStatus(ctx context.Context, t module.Target, host string) (*ceph.St
 	if err != nil {
 		return nil, err
 	}
-	c := transport.Command{Script: ceph.IfAble + ceph.AskFunctions + "q -s -f json", Timeout: cephTimeout}
-	r, err := conn.Run(ctx, c)
+	r, err := conn.Run(ctx, ceph.StatusCommand)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Err(c); err != nil {
+	if err := r.Err(ceph.StatusCommand); err != nil {
 		return nil, err
 	}
 	return ceph.StatusOf(r.Stdout)
@@ -241,42 +218,33 @@ func (r *reader) daemons() (osds []int, mons []string) {
 	return osds, mons
 }
 
-// ParseCeph reads what the scripts printed, the one after the other.
-func ParseCeph(out []byte, exit int) CephFacts {
+// ParseCeph reads the answers to stateQuestions.
+func ParseCeph(r transport.Result) CephFacts {
 	c := CephFacts{OSDs: map[string][]int{}}
-	parts := map[string]string{}
-	last, failed := "", false
-	for part := range strings.SplitSeq("\n"+string(out), "\n#") {
-		name, body, _ := strings.Cut(part, "\n")
-		if name = strings.TrimSpace(name); name != "" && !failed {
-			parts[name], last = strings.TrimSpace(body), name
-			failed = strings.HasPrefix(name, "failed ")
-		}
+	if err := r.Err(transport.Command{Script: "python3"}); err != nil {
+		return CephFacts{Silence: "Ceph is not responding: " + err.Error()}
 	}
-	if err := forms.CephState(string(out)); err != nil && exit == 0 {
+	if err := forms.CephAnswers(r.Out()); err != nil {
 		return CephFacts{Silence: err.Error(), unread: forms.EssentialUnreadIn(err)}
 	}
-	_, known := parts["state"]
-	if _, ended := parts["end"]; exit != 0 || !known || !ended {
-		question := strings.TrimPrefix(last, "failed ")
-		c.Silence = "Ceph is not responding (" + question + "): " + complaint(parts[last])
-		if strings.TrimSpace(parts[last]) == "" {
-			c.Silence = "Ceph is not responding (" + question + ")"
+	parts := ceph.ParseAnswers(r.Out())
+	for _, q := range stateQuestions {
+		if why := parts.Failure(q.Name); why != "" {
+			return CephFacts{Silence: "Ceph is not responding (" + q.Name + "): " + why}
 		}
-		return c
 	}
-	err := forms.CephGate(parts["status"], parts["dump"], parts["tree"], parts["metadata"])
+	err := forms.CephGate(parts.Text("status"), parts.Text("dump"), parts.Text("tree"), parts.Text("metadata"))
 	if err == nil {
-		c.Status, err = ceph.StatusOf([]byte(parts["status"]))
-	}
-	if err == nil {
-		c.Map, err = ceph.ParseDump(ceph.JSONOf(parts["dump"]))
+		c.Status, err = ceph.StatusOf([]byte(parts.Text("status")))
 	}
 	if err == nil {
-		err = c.Map.Locate(ceph.JSONOf(parts["tree"]), ceph.JSONOf(parts["metadata"]))
+		c.Map, err = ceph.ParseDump(ceph.JSONOf(parts.Text("dump")))
 	}
 	if err == nil {
-		c.Mons, err = ceph.MonNames(ceph.JSONOf(parts["mons"]))
+		err = c.Map.Locate(ceph.JSONOf(parts.Text("tree")), ceph.JSONOf(parts.Text("metadata")))
+	}
+	if err == nil {
+		c.Mons, err = ceph.MonNames(ceph.JSONOf(parts.Text("mons")))
 	}
 	if err != nil {
 		c.Silence = "cannot parse Ceph's response: " + err.Error()
@@ -284,8 +252,6 @@ func ParseCeph(out []byte, exit int) CephFacts {
 		return c
 	}
 	c.OSDs = c.Map.OSDsByNode()
-	c.Asked, c.AskedMons = strings.Fields(parts["asked osd"]), strings.Fields(parts["asked mon"])
-	c.OSDRefusal, c.MonRefusal = refusalIn(parts, "osd stop", c.Asked), refusalIn(parts, "mon stop", c.AskedMons)
 	return c
 }
 
@@ -300,35 +266,4 @@ func (c *CephFacts) buckets(nodes []string) []string {
 		}
 	}
 	return out
-}
-
-// refusalIn is Ceph's word against a stop; "" if it answered with exit 0, or was not asked because there is nothing to stop.
-func refusalIn(parts map[string]string, name string, asked []string) string {
-	body, was := parts[name]
-	switch {
-	case len(asked) == 0:
-		return ""
-	case !was:
-		return "the query did not run"
-	case body == "exit 0" || strings.HasSuffix(body, "\nexit 0"):
-		return ""
-	}
-	return complaint(body)
-}
-
-// complaint is the line of an answer that says why; the rest may be a page of JSON.
-func complaint(body string) string {
-	lines := strings.Split(strings.TrimSpace(body), "\n")
-	for _, line := range lines {
-		if strings.HasPrefix(line, "Error") {
-			return line
-		}
-	}
-	if lines[0] == "exit 124" || lines[0] == "exit 137" {
-		return "no response within 15 s"
-	}
-	if len(lines[0]) > 200 {
-		return lines[0][:200] + "…"
-	}
-	return lines[0]
 }

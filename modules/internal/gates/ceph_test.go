@@ -13,9 +13,9 @@ import (
 // A task on another node closes the gate if it restarts Ceph's daemons, and the noout that it has set is waited for.
 func TestCephTasksOfOtherNodes(t *testing.T) {
 	t.Parallel()
-	flagged := ParseCeph([]byte(cephSays(func(p map[string]string) {
+	flagged := factsOf(cephSays(func(p map[string]string) {
 		p["dump"] = strings.Replace(p["dump"], `["exists","up"]`, `["exists","up","noout"]`, 1)
-	})), 0)
+	}), 0)
 	for task, disturbs := range map[string]bool{
 		"srvrestart:cluster-mon": true, "srvrestart:pve1-osd": true, "srvstop:osd.3": true, "srvrestart:ceph.target": true, "cephdestroyosd:osd.3": true,
 		"srvrestart:pveproxy": false, "srvrestart:monit": false, "vzdump:100": false,
@@ -45,7 +45,7 @@ func TestCephStopsWithItsOnlyNode(t *testing.T) {
 		"an OSD elsewhere":          {1, func(f *Facts) { f.Ceph.OSDs["pve1"] = []int{0} }, false},
 		"a monitor elsewhere":       {1, func(f *Facts) { f.Ceph.AskedMons = nil }, false},
 	} {
-		c := ParseCeph([]byte(cephSays(nil)), 0)
+		c := factsOf(cephSays(nil), 0)
 		c.OSDs, c.AskedMons, c.OSDRefusal = map[string][]int{"pve1": {0, 1, 2}}, c.Mons, "EBUSY"
 		f := cluster(row.nodes, 0, func(f *Facts) { f.Node, f.Ceph = "pve1", &c })
 		row.change(&f)
@@ -56,7 +56,7 @@ func TestCephStopsWithItsOnlyNode(t *testing.T) {
 func TestUnknownOutputOfCephClosesItsGate(t *testing.T) {
 	for _, question := range []string{"status", "dump", "tree", "metadata", "mons"} {
 		for _, answer := range []string{"a new format", `{"renamed":[]}`} {
-			c := ParseCeph([]byte(cephSays(func(p map[string]string) { p[question] = answer })), 0)
+			c := factsOf(cephSays(func(p map[string]string) { p[question] = answer }), 0)
 			refusals := Judge(cluster(3, 0, func(f *Facts) { f.Ceph = &c }), Options{}).Refusals("pve2")
 			require.Len(t, refusals, 1, question)
 			require.Equal(t, "read:pve2:ceph+essential", refusals[0].Problem, question)
@@ -70,7 +70,7 @@ func TestOnlyHarmlessHealthChecksPassCephsGate(t *testing.T) {
 		"POOL_TOO_MANY_PGS": true, "DAEMON_OLD_VERSION": true,
 		"AUTH_BAD_CAPS": false, "AUTH_EMERGENCY_CIPHERS_SET": false, "POOL_NO_REDUNDANCY": false, "PG_DAMAGED": false, "NEW_CHECK": false,
 	} {
-		c := ParseCeph([]byte(cephSays(nil)), 0)
+		c := factsOf(cephSays(nil), 0)
 		c.Status.Health.Checks = map[string]ceph.Check{check: {Severity: "HEALTH_ERR"}}
 		assert.Equal(t, passes, cluster(3, 0, func(f *Facts) { f.Ceph = &c }).CephHealth(Options{}).OK, check)
 	}

@@ -80,11 +80,11 @@ func TestWhatAnOfflineNodeExplainsInCeph(t *testing.T) {
 		"another OSD":     {off, `"osd":0,"up":1`, `"osd":0,"up":0`, "ceph:OSD_DOWN:osd.0"},
 		"a recovery":      {off, resting, resting + "+recovering", "ceph_recovery"},
 		"inactive groups": {off, resting, "undersized+peered", "ceph_unavailable"},
-		"not ok to stop":  {off, "exit 0", "exit 16", "ceph_stop:pve2"},
+		"not ok to stop":  {off, "#mon 0\n", "#mon 16\nError EBUSY", "ceph_stop:pve2"},
 	} {
 		said := strings.NewReplacer(`"osd":2,"up":1`, `"osd":2,"up":0`, `"pve2","pve3"]`, `"pve2"]`, "active+clean", resting,
 			`"checks":{}`, `"checks":{"PG_DEGRADED":{},"MON_DOWN":{}}`).Replace(cephSays(nil))
-		facts := ParseCeph([]byte(strings.ReplaceAll(said, c.from, c.to)), 0)
+		facts := factsOf(strings.ReplaceAll(said, c.from, c.to), 0)
 		f := cluster(5, 0, func(f *Facts) { gone(f, 3) })
 		f.Ceph = &facts
 		assert.Equal(t, c.want, strings.Join(stoppedBy(Judge(f, c.o).Verdicts), " "), name)
@@ -109,11 +109,11 @@ func TestADeadOSDDoesNotStopTheRepairOfItsNode(t *testing.T) {
 		"another OSD is behind":  {repair, resting, "active+recovering+degraded", "ceph_recovery"},
 		"a recovery is stuck":    {repair, resting, resting + "+backfill_toofull", "ceph_recovery"},
 		"some groups are absent": {repair, resting, "undersized+peered", "ceph_unavailable"},
-		"not ok to stop":         {repair, "exit 0", "exit 16", "ceph_stop:pve2"},
+		"not ok to stop":         {repair, "#mon 0\n", "#mon 16\nError EBUSY", "ceph_stop:pve2"},
 	} {
 		said := strings.NewReplacer(`"osd":1,"up":1`, `"osd":1,"up":0`, "active+clean", resting, `"checks":{}`, `"checks":{"PG_DEGRADED":{}}`,
 			`"crush_node_flags"`, `"pools":[{"pool_name":"vm","size":3}],"crush_node_flags"`).Replace(cephSays(nil))
-		facts := ParseCeph([]byte(strings.ReplaceAll(said, c.from, c.to)), 0)
+		facts := factsOf(strings.ReplaceAll(said, c.from, c.to), 0)
 		f := cluster(5, 0, func(f *Facts) { f.Ceph = &facts })
 		assert.Equal(t, c.want, strings.Join(stoppedBy(Judge(f, c.o).Verdicts), " "), name)
 	}

@@ -2,15 +2,19 @@ package gates
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/stretchr/testify/require"
 )
 
@@ -260,26 +264,36 @@ func TestGates(t *testing.T) {
 	}
 }
 
-// cephSays is the script's output about a cluster that is well.
+// cephSays is the script's output about a cluster that is well. A part "STATUS|TEXT" has failed.
 func cephSays(change func(parts map[string]string)) string {
 	parts := map[string]string{
-		"status": `{"health":{"status":"HEALTH_OK","checks":{}},"quorum_names":["pve1","pve2","pve3"],"monmap":{"num_mons":3},"pgmap":{"pgs_by_state":[{"state_name":"active+clean","count":33}],"num_pgs":33},"mgrmap":{"available":true}}`,
-		"dump":   `{"flags_set":["sortbitwise","recovery_deletes"],"crush_node_flags":{},"osds":[{"osd":0,"up":1,"in":1,"state":["exists","up"]},{"osd":1,"up":1,"in":1,"state":["exists","up"]},{"osd":2,"up":1,"in":1,"state":["exists","up"]}]}`,
-		"mons":   "dumped monmap epoch 3\n" + `{"mons":[{"name":"pve1"},{"name":"pve2"},{"name":"pve3"}]}`,
-		"state":  "", "tree": `{"nodes":[{"id":-1,"name":"default","type":"root","children":[-2,-3,-4]},` + hostNode(-2, "pve1", 0) + "," + hostNode(-3, "pve2", 1) + "," + hostNode(-4, "pve3", 2) + `]}`,
+		"status":    `{"health":{"status":"HEALTH_OK","checks":{}},"quorum_names":["pve1","pve2","pve3"],"monmap":{"num_mons":3},"pgmap":{"pgs_by_state":[{"state_name":"active+clean","count":33}],"num_pgs":33},"mgrmap":{"available":true}}`,
+		"dump":      `{"flags_set":["sortbitwise","recovery_deletes"],"crush_node_flags":{},"osds":[{"osd":0,"up":1,"in":1,"state":["exists","up"]},{"osd":1,"up":1,"in":1,"state":["exists","up"]},{"osd":2,"up":1,"in":1,"state":["exists","up"]}]}`,
+		"mons":      "dumped monmap epoch 3\n" + `{"mons":[{"name":"pve1"},{"name":"pve2"},{"name":"pve3"}]}`,
+		"tree":      `{"nodes":[{"id":-1,"name":"default","type":"root","children":[-2,-3,-4]},` + hostNode(-2, "pve1", 0) + "," + hostNode(-3, "pve2", 1) + "," + hostNode(-4, "pve3", 2) + `]}`,
 		"metadata":  `[{"id":0,"hostname":"pve1"},{"id":1,"hostname":"pve2"},{"id":2,"hostname":"pve3"}]`,
-		"asked osd": "1", "osd stop": "{\"ok_to_stop\":true}\nexit 0", "asked mon": "pve2", "mon stop": "exit 0", "end": "",
+		"asked osd": "1", "osd": `{"ok_to_stop":true}`, "asked mon": "pve2", "mon": "",
 	}
 	if change != nil {
 		change(parts)
 	}
 	var b strings.Builder
-	for _, name := range []string{"status", "dump", "tree", "metadata", "mons", "error", "state", "asked osd", "osd stop", "asked mon", "mon stop", "end"} {
-		if body, ok := parts[name]; ok {
-			fmt.Fprintf(&b, "\n#%s\n%s\n", name, body)
+	for _, name := range slices.Sorted(maps.Keys(parts)) {
+		status, body, failed := strings.Cut(parts[name], "|")
+		if !failed {
+			status, body = "0", parts[name]
 		}
+		fmt.Fprintf(&b, "\n#%s %s\n%s\n", strings.ReplaceAll(name, " ", "_"), status, body)
 	}
 	return b.String()
+}
+
+// factsOf reads what cephSays has returned as both rounds of a conversation.
+func factsOf(said string, exit int) CephFacts {
+	c := ParseCeph(transport.Result{Stdout: []byte(said), Exit: exit})
+	answers := ceph.ParseAnswers(said)
+	c.addStops(strings.Fields(answers.Text("asked_osd")), strings.Fields(answers.Text("asked_mon")), answers)
+	return c
 }
 
 // An override is recorded where it was needed, and only there.
@@ -298,11 +312,11 @@ func TestOverridesThatWereNeeded(t *testing.T) {
 		}
 		return out
 	}
-	well := ParseCeph([]byte(cephSays(nil)), 0)
+	well := factsOf(cephSays(nil), 0)
 	require.Empty(t, used(cluster(5, 0, func(f *Facts) { f.Ceph = &well }), all))
-	full := ParseCeph([]byte(cephSays(func(p map[string]string) {
+	full := factsOf(cephSays(func(p map[string]string) {
 		p["status"] = strings.Replace(p["status"], `"status":"HEALTH_OK","checks":{}`, `"status":"HEALTH_WARN","checks":{"POOL_FULL":{"severity":"HEALTH_WARN","summary":{"message":"1 pool(s) full"}}}`, 1)
-	})), 0)
+	}), 0)
 	require.Equal(t, map[string]string{
 		Others: `tolerate = ["pve4"]: pve4 is down`, Ceph: `ceph_accept = ["POOL_FULL"]: POOL_FULL: 1 pool(s) full`, Tasks: `ignore = ["tasks"]: in progress: vzdump 100 on pve2`,
 	}, used(cluster(5, 0, func(f *Facts) {
@@ -393,28 +407,28 @@ func TestGatesOfCeph(t *testing.T) {
 			p["dump"] = strings.Replace(p["dump"], `["exists","up"]`, `["exists","up","noout"]`, 1)
 		}), want: map[string]string{CephFlags: "noout on osd.0"}},
 		"it would stop data": {out: cephSays(func(p map[string]string) {
-			p["osd stop"] = "{\"ok_to_stop\":false}\nError EBUSY: unsafe to stop osd(s) at this time (12 PGs are or would become offline)\nexit 16"
+			p["osd"] = "16|Error EBUSY: unsafe to stop osd(s) at this time (12 PGs are or would become offline)"
 		}), want: map[string]string{CephStop: "Error EBUSY: unsafe to stop osd(s) at this time (12 PGs are or would become offline)"}},
 		"it would stop monitors": {out: cephSays(func(p map[string]string) {
-			p["mon stop"] = "Error EBUSY: not enough monitors would be available (pve1)\nexit 16"
+			p["mon"] = "16|Error EBUSY: not enough monitors would be available (pve1)"
 		}), want: map[string]string{CephStop: "ceph mon ok-to-stop pve2: Error EBUSY"}},
-		"no word on OSDs":           {out: cephSays(func(p map[string]string) { p["osd stop"] = "exit 124" }), want: map[string]string{CephStop: "no response within 15 s"}},
-		"OSDs were not asked about": {out: cephSays(func(p map[string]string) { delete(p, "osd stop") }), want: map[string]string{CephStop: "the query did not run"}},
+		"no word on OSDs":           {out: cephSays(func(p map[string]string) { p["osd"] = "124|late" }), want: map[string]string{CephStop: "no answer from"}},
+		"OSDs were not asked about": {out: cephSays(func(p map[string]string) { delete(p, "osd") }), want: map[string]string{CephStop: "the answer is missing"}},
 		"no daemons on the node": {out: cephSays(func(p map[string]string) {
 			p["asked osd"], p["asked mon"] = "", ""
-			delete(p, "osd stop")
-			delete(p, "mon stop")
+			delete(p, "osd")
+			delete(p, "mon")
 		})},
-		"cut off":             {out: cephSays(func(p map[string]string) { delete(p, "end") }), want: map[string]string{Ceph: "Ceph is not responding"}},
-		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "state") }), want: map[string]string{Ceph: "Ceph is not responding"}},
+		"cut off":             {out: cephSays(func(p map[string]string) { delete(p, "mons") }), want: map[string]string{Ceph: "Ceph is not responding"}},
+		"cut off before that": {out: cephSays(func(p map[string]string) { delete(p, "tree") }), want: map[string]string{Ceph: "Ceph is not responding"}},
 		"nothing":             {exit: 1, want: map[string]string{Ceph: "Ceph is not responding"}},
-		"an error":            {out: "\n#status\nError connecting to cluster: TimedOut\n", exit: 1, want: map[string]string{Ceph: "Ceph is not responding (status): Error connecting to cluster: TimedOut"}},
+		"an error":            {out: "\n#status 1\nError connecting to cluster: TimedOut\n", want: map[string]string{Ceph: "Ceph is not responding (status): Error connecting to cluster: TimedOut"}},
 		"no sense": {out: cephSays(func(p map[string]string) { p["dump"] = "{" }),
 			want: map[string]string{Ceph: "does not understand the output of ceph osd dump"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := ParseCeph([]byte(test.out), test.exit)
+			c := factsOf(test.out, test.exit)
 			f := cluster(5, 0, func(f *Facts) { f.Ceph = &c })
 			got := map[string]string{}
 			for _, v := range Judge(f, test.o).Verdicts {
@@ -434,7 +448,7 @@ func FuzzParseCeph(f *testing.F) {
 	f.Add([]byte(cephSays(nil)), 0)
 	f.Add([]byte("\n#status\n{}\n#end\n"), 0)
 	f.Fuzz(func(t *testing.T, out []byte, exit int) {
-		c := ParseCeph(out, exit)
+		c := factsOf(string(out), exit)
 		facts := cluster(3, 0, func(f *Facts) { f.Ceph = &c })
 		if exit != 0 && len(Judge(facts, Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}).Refusals("x")) == 0 {
 			t.Error("a script that failed lets pass")

@@ -42,8 +42,10 @@ type port struct {
 
 var guestPort = lazy.Compile(`^(tap|veth|fwpr|fwln)\d+[ip]\d+$`)
 
-const withCeph = `sh -c '` + frame.Reappears + `if [ -e /etc/ceph/ceph.conf ] || { [ -L /etc/ceph/ceph.conf ] && reappears /etc/pve/ceph.conf; }; ` +
-	`then exec ceph --connect-timeout 4 "$@" -f json 2>/dev/null; fi' sh `
+// cephRead prints nothing on a node without Ceph, and fails silently if Ceph does not answer.
+func cephRead(name, question string) frame.Read {
+	return ceph.Read(name, 4, "exec 2>/dev/null; ("+ceph.IfAble+") || exit 0\n", ceph.Ask("", question))
+}
 
 // readHealth reads a node's health, and tries whether it reaches some OSDs. The uptime is read first: nothing else is older.
 func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort) (health, error) {
@@ -53,10 +55,10 @@ func readHealth(ctx context.Context, conn transport.Conn, osds []netip.AddrPort)
 		{Name: "links", Seconds: 5, Command: "corosync-cfgtool -n"},
 		{Name: "token", Seconds: 5, Command: "corosync-cmapctl runtime.config.totem.token"},
 		{Name: "ports", Seconds: 5, Command: "ip -j link"},
-		{Name: "ceph", Seconds: 6, Command: withCeph + "status"},
+		cephRead("ceph", "status"),
 	}
 	if osds == nil {
-		reads = append(reads, frame.Read{Name: "osds", Seconds: 6, Command: withCeph + "osd dump"})
+		reads = append(reads, cephRead("osds", "osd dump"))
 	}
 	for _, osd := range osds {
 		reads = append(reads, frame.Read{Name: "osd_" + osd.String(), Seconds: 2, Command: fmt.Sprintf("nc -z -w 1 %s %d", osd.Addr(), osd.Port())})
