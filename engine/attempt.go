@@ -191,6 +191,9 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 		return err
 	}
 	defer leave()
+	if lost, ok := r.e.lostCommands.Load(c.Host); ok && n.isUserTask() { // As after a kill, only a resume continues there.
+		return fmt.Errorf("not started, because an earlier command may still be running: %w", lost.(error))
+	}
 	if err := r.confirm(ctx, c.Host); err != nil {
 		return err
 	}
@@ -241,8 +244,12 @@ func (r *run) change(ctx context.Context, n *node, act *target, c module.Change)
 	done.Unchanged = r.discountChange(ctx, act, c)
 	if err != nil {
 		done.Error = err.Error()
+		lost, isLost := errors.AsType[*transport.LostError](err)
+		if isLost && started.Receipt != nil {
+			r.e.lostCommands.Store(c.Host, lost)
+		}
 		// A command may also outlive its time limit, if it installs packages or the host cannot be reached to end it.
-		lostContact := errors.As(err, new(*transport.LostError)) || started.Receipt != nil && errors.Is(err, context.DeadlineExceeded)
+		lostContact := isLost || started.Receipt != nil && errors.Is(err, context.DeadlineExceeded)
 		done.GoesOn = lostContact || ctx.Err() != nil || errors.Is(err, ErrInterrupted)
 		if _, untouched := errors.AsType[*module.UntouchedError](err); untouched && c.Undo == nil {
 			r.undos.restoreCounters(c.Host, before)

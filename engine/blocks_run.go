@@ -195,7 +195,8 @@ func (r *run) staysForBlock(n *node, host, failedIn string) bool {
 		return false
 	}
 	o := r.records[failed.index].outcomeOf(host)
-	return o != nil && o.status != event.Unreachable
+	_, commandMayRun := r.e.lostCommands.Load(host)
+	return o != nil && o.status != event.Unreachable && !commandMayRun
 }
 
 // mustFinishBlockAfter reports whether task n is in a block that a host has to finish despite the failed task.

@@ -43,6 +43,8 @@ type Engine struct {
 	finishedHooks sync.Map // of event.Owed: the hooks that ran outside a turn, by their first task
 
 	leftRunning sync.Map // has the hosts on which a sheltered command may have gone on
+	// lostCommands has a *transport.LostError for each host on which a command of the user has lost its connection.
+	lostCommands sync.Map
 
 	termsMu sync.Mutex
 	terms   event.Terms // see earlierTerms

@@ -55,7 +55,9 @@ func (r *Remote) Run(ctx context.Context, c Command) (Output, error) {
 		Sheltered: c.Mutates,
 	}
 	if c.call != nil {
-		command.OKExit = []int{0}
+		for exit := 0; exit == 0 || !c.Check && exit < 128; exit++ { // higher ones stand for signals
+			command.OKExit = append(command.OKExit, exit)
+		}
 	}
 	for name, value := range c.Env {
 		command.Env[name] = value.Reveal()

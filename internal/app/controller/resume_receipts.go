@@ -81,7 +81,7 @@ func (s *session) awaitCommand(ctx context.Context, u event.Unfinished) (note st
 		if err == nil {
 			r, err = conn.Run(ctx, transport.Command{Script: receiptScript, Argv: []string{u.Receipt.ID}})
 		}
-		if err != nil {
+		if refused, ok := errors.AsType[*transport.UnreachableError](err); err != nil && (!ok || refused.Phase != "authenticate") {
 			return "is not responding"
 		}
 		note = r.Out()

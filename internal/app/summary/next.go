@@ -26,9 +26,9 @@ func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*re
 	return BesideRollback(s.Remedy, s.Rollback), ways
 }
 
-// Startable are the nodes whose guests the advice may offer to start. After a failed start, its cause must be fixed first.
+// Startable are the nodes whose guests the advice offers to start. If a start has failed since the upgrade, the rollback starts them.
 func (r Run) Startable(s event.Summary) nodestate.Nodes {
-	if len(r.Down.Failed()) > 0 {
+	if len(r.Down.Failed()) > 0 && r.RollbackFirst(s) {
 		return nil
 	}
 	return s.Nodes

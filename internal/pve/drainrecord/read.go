@@ -41,12 +41,12 @@ d=` + packages.ArchiveDir + `/$last
 [ ! -e "$d/back" ] || stat -c 'back %Y' "$d/back"
 [ ! -e "$d/unfinished" ] || echo 'restoring yes'
 for f in "$d"/*.deb; do [ ! -e "$f" ] || echo 'archives yes'; break; done
+echo running $(running_guests)
 [ -e ` + File + ` ] || exit 0
 [ ! -e ` + pve.HandoverNote + ` ] || echo 'manual yes'
 [ ! -e ` + pve.RestartNote + ` ] || sed 's/^/sent_/' ` + pve.RestartNote + `
 echo "boot_id $(cat /proc/sys/kernel/random/boot_id)"
-echo "now $(date +%s)"
-echo running $(running_guests)`
+echo "now $(date +%s)"`
 
 // ReadFacts reads one node in one round trip.
 func ReadFacts(ctx context.Context, node string, connect func(context.Context, string) (transport.Conn, error)) Facts {

@@ -129,10 +129,10 @@ func mark(marker, status string) string {
 }
 
 // definition gives a shared shell its functions. __pxrun ends each frame, and keeps the exit status, unless it is given one.
-// __note adds a line to the receipts. Everybody can write to their folder, so it avoids a link and another user's file.
+// __note adds a line to the receipts, and returns the status $2. Everybody can write to their folder, so it avoids a link and another user's file.
 const definition = `__pxrun(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};` +
-	`__note(){ set -- "$1" ` + transport.ReceiptFile + `;` +
-	`{ [ -e "$2" ]||(set -C;:>"$2");[ ! -L "$2" ]&&[ -O "$2" ]&&echo "$1" >>"$2";} 2>/dev/null;};`
+	`__note(){ set -- "$1" "$2" ` + transport.ReceiptFile + `;` +
+	`{ [ -e "$3" ]||(set -C;:>"$3");[ ! -L "$3" ]&&[ -O "$3" ]&&echo "$1" >>"$3";} 2>/dev/null;return "$2";};`
 
 // replacedWord is printed by a zsh that the login started in place of /bin/sh.
 const replacedWord = "pxrun-found-zsh"
@@ -184,14 +184,20 @@ func builtin(c transport.Command) []string {
 	return words
 }
 
-// endWithReceipt ends a line without starting a process.
-const endWithReceipt = ";__exit=$?;case $__exit in %s)__note %[2]s;;*)__note %[2]s:failed;;esac;__pxrun %s $__exit\n"
+// noteStart is shell text that begins a command's receipt, if it has one.
+func noteStart(c transport.Command) string {
+	if c.Receipt == "" {
+		return ""
+	}
+	return fmt.Sprintf("__note %s:%.0f:$$ 0;", quote(c.Receipt), timeoutOf(c).Seconds())
+}
+
+// noteEnd completes a receipt without starting a process, and keeps the exit status.
+const noteEnd = ";__exit=$?;case $__exit in %s)__note %[2]s $__exit;;*)__note %[2]s:failed $__exit;;esac"
 
 // appendLine appends one command as it is written to a shared shell.
 func appendLine(b []byte, c transport.Command, marker string) []byte {
-	if c.Receipt != "" {
-		b = fmt.Appendf(b, "__note %s:%.0f:$$;", quote(c.Receipt), timeoutOf(c).Seconds())
-	}
+	b = append(b, noteStart(c)...)
 	if c.EmptyIf != "" {
 		b = append(b, "{ "+c.EmptyIf+";} 2>/dev/null||"...)
 	}
@@ -206,7 +212,7 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 	}
 	if c.Receipt != "" {
 		statuses := strings.Join(lists.Map(c.OKExit, strconv.Itoa), "|")
-		return fmt.Appendf(b, endWithReceipt, cmp.Or(statuses, "none"), quote(c.Receipt), marker)
+		b = fmt.Appendf(b, noteEnd, cmp.Or(statuses, "none"), quote(c.Receipt))
 	}
 	b = append(append(b, ";__pxrun "...), marker...)
 	return append(b, '\n')
@@ -226,7 +232,8 @@ func sizeHint(commands []transport.Command) (size int) {
 
 // sessionText is one command as the argument of "sh -c" in a session of its own. With input it reads the session's.
 func sessionText(c transport.Command, marker string, input bool) string {
-	text := prologue + mark(marker, `"$$"`) + ";"
+	// A lost connection may cut the input short, so the exit status proves nothing. The receipt only shows that the command runs.
+	text := prologue + definition + noteStart(c) + mark(marker, `"$$"`) + ";"
 	if len(c.Env) > 0 {
 		text, c.Env = text+readEnvironment, nil
 	}

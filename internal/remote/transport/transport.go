@@ -60,7 +60,7 @@ type Command struct {
 	// it, and it outlives the connection. It first waits for installations that an earlier connection has left that way.
 	Sheltered bool `json:"-"`
 	// Receipt, if set, is a word under which the host notes the start and the end of the command in ReceiptFile, even after the
-	// connection is gone. A status in OKExit is a success. A command that needs a session of its own leaves no notes.
+	// connection is gone. A status in OKExit is a success. In a session of its own, only the start is noted.
 	Receipt string `json:"-"`
 	OKExit  []int  `json:"-"`
 	// Warn is told that a sheltered command waits, or is left running. May be nil.
