@@ -268,6 +268,10 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 		if runs, err := s.awaitShelter(ctx, first, check, calls[len(calls)-1], commands[i]); !runs {
 			return nil, err
 		}
+		if s.lacksRelays(commands) {
+			s.relayed = true
+			s.needsDefinition = true
+		}
 	}
 	results := make([]transport.Result, 0, len(commands))
 	for i, command := range commands {
@@ -301,7 +305,7 @@ func (s *shell) queueCalls(text *[]byte, commands []transport.Command) (calls []
 		}
 	}
 	if slices.ContainsFunc(commands, isSheltered) {
-		*text, check = s.shelterLines(*text, markers)
+		*text, check = s.shelterLines(*text, markers, s.lacksRelays(commands))
 	}
 	if s.needsDefinition {
 		*text = slices.Insert(*text, 0, []byte(definition+"\n")...)

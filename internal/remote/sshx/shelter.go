@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,9 +43,9 @@ func startRelays(lines string) string {
 // shelterLines wraps the lines of a batch that has a sheltered command. Until the link is settled, a check for package
 // managers precedes the lines in the same round trip. If that check succeeds, the shell skips the lines.
 // The caller passes the check, which may be nil, to awaitShelter.
-func (s *shell) shelterLines(lines []byte, markers []string) (text []byte, check *call) {
+func (s *shell) shelterLines(lines []byte, markers []string, startsRelays bool) (text []byte, check *call) {
 	s.sheltered = true
-	if !s.relayed {
+	if startsRelays {
 		lines = []byte(startRelays(string(lines)))
 	}
 	if s.link.settled.Load() {
@@ -70,9 +71,12 @@ func (s *shell) awaitShelter(ctx, limited context.Context, check, last *call, c 
 		}
 		s.link.settled.Store(true)
 	}
-	s.needsDefinition = !s.relayed
-	s.relayed = true
 	return true, nil
+}
+
+// lacksRelays reports whether some commands need relays that the shell does not have yet. A test starts no process and prints nothing.
+func (s *shell) lacksRelays(commands []transport.Command) bool {
+	return !s.relayed && slices.ContainsFunc(commands, func(c transport.Command) bool { return c.Sheltered && builtin(c) == nil })
 }
 
 // shelteredSession relays the command of a session of its own, and ends with the command's status.

@@ -204,6 +204,9 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 	switch words := builtin(c); {
 	case words != nil:
 		b = append(appendWords(b, words), " </dev/null"...)
+	case c.InShell:
+		b = appendWords(append(b, "{ set -- "...), c.Argv)
+		b = append(b, ";"+c.Script+"\n}</dev/null"...)
 	case len(c.Stdin) == 0:
 		b = append(appendSubshell(b, c), "</dev/null"...)
 	default:

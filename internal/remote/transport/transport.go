@@ -54,6 +54,9 @@ type Command struct {
 	// EmptyIf is an optional shell test. If it holds, the connection may report an empty success without starting a process.
 	// The test runs in a shared shell, without Argv and Env, so it must consist of "[ … ]" commands alone.
 	EmptyIf string `json:"-"`
+	// InShell lets a connection run Script in a shared shell, which saves a process. The script must not exit, and must change
+	// nothing of the shell but variables whose names begin with "__". It gets neither Stdin nor Env.
+	InShell bool `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
 	// Sheltered is for a command of the user that may install packages. While it does, neither its limit nor its context kills

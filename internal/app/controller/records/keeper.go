@@ -130,6 +130,7 @@ func (m *Mirror) update(k *keeper, size int64) *update {
 		script += settleScript
 	}
 	u.command = transport.Command{Script: "# record the run\n" + script, Argv: []string{Dir + "/" + m.cfg.Run.ID(), m.version.String(), m.encoded.text}, Mutates: true}
+	u.command.InShell = script == appendScript
 	return u
 }
 

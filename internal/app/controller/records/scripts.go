@@ -24,15 +24,15 @@ mkdir -p "$1" || exit
 find "${1%/*}" -mindepth 1 -maxdepth 1 -type d -mtime +` + keepDays + ` ! -name "${1##*/}" -exec rm -rf {} +
 `
 
-// appendScript takes the run's folder, the version and the text. It runs before every change, so it starts no program. Nor must it
-// name the shell's process id: then the text would be an argument of a new shell, limited in size and visible in ps.
-const appendScript = `cd "$1" || exit
-for f in *.log; do [ ! -e "$f" ] || [ "${f%%.*}" -le "${2%%.*}" ] || exit 73; done
-umask 077
-printf %s "$3" >>"$2.log"`
+// appendScript takes the run's folder, the version and the text. It runs before every change, so it starts no process: see
+// transport.Command.InShell. Nor must it name the shell's process id: then the text would be an argument of a new shell,
+// limited in size and visible in ps.
+const appendScript = `__later=
+for __log in "$1"/*.log; do __name=${__log##*/}; [ ! -e "$__log" ] || [ "${__name%%.*}" -le "${2%%.*}" ] || __later=1; done
+if [ -n "$__later" ]; then (exit 73); else printf %s "$3" >>"$1/$2.log"; fi`
 
 // settleScript follows the last appendScript of a run that left nothing to revert.
-const settleScript = ` && : >"$2.settled"`
+const settleScript = ` && umask 077 && : >"$1/$2.settled"`
 
 // listScript prints the time, then time, size and name of each file.
 const listScript = `# list the records of runs
