@@ -230,11 +230,12 @@ func TestACommandWithoutATerminalOutlivesItsConnection(t *testing.T) {
 	require.NoError(t, err)
 	_, err = s.StdinPipe()
 	require.NoError(t, err)
-	require.NoError(t, s.Start("echo ready; cat; sleep 0.2; touch /tmp/after"))
+	require.NoError(t, s.Start("echo ready; cat; sleep 10; touch /tmp/after"))
 	_, err = bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	require.NoError(t, client.Close())
 	require.Eventually(t, func() bool {
+		h.clock.Advance(time.Second)
 		_, err := h.m.FS.Stat("/tmp/after")
 		return err == nil
 	}, time.Minute, time.Millisecond)

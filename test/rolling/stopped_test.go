@@ -51,6 +51,15 @@ func TestScenarioTheFirstAdviceStartsAGuestThatIsDown(t *testing.T) {
 	})
 }
 
+func TestScenarioAGuestThatHasMigratedIsNotCalledDown(t *testing.T) {
+	inService(t, oneMember(), "", func(t *testing.T, v service) {
+		v.inject(lab.Fault{Kind: "apt-broken", Target: "pve1", Value: "pve-manager"})
+		failure := v.fail("apply rolling_upgrade --limit pve1,pve2,nas" + startsAtPVE1)
+		require.Equal(t, []string{"pve3"}, v.lab.Guests().Where(201))
+		require.NotContains(t, failure+v.status(), "To start")
+	})
+}
+
 func TestScenarioNoRollbackIsAdvisedForAPackageOfCeph(t *testing.T) {
 	s := oneMember()
 	s.ceph = true

@@ -72,6 +72,9 @@ if [ -e "/proc/${last##*:}/comm" ]; then echo "$last"; else notes | grep -x "$1"
 // receiptWithin is how long a resume waits for a host that it must ask about a command.
 const receiptWithin = 45 * time.Second
 
+// lastLookWithin bounds the look at a command that has passed its time limit.
+const lastLookWithin = 5 * time.Second
+
 // awaitCommand returns the output of receiptScript, once the command has ended or has reached its time limit. It returns "" if
 // the host does not respond. The plan then reports that host.
 func (s *session) awaitCommand(ctx context.Context, u event.Unfinished) (note string) {
@@ -94,8 +97,12 @@ func (s *session) awaitCommand(ctx context.Context, u event.Unfinished) (note st
 	what := fmt.Sprintf("was running a command (%s)", u.Change.Summary)
 	_ = s.awaitNode(ctx, host, receiptWithin, what, u.Since, read) // the caller checks ctx
 	if start := strings.Split(note, ":"); len(start) > 1 {
+		// An installation may exceed the limit. The connection waits for it, and the next read reports any error.
+		if conn, err := s.net.Conn(ctx, host.Name); err == nil {
+			_, _ = conn.Run(ctx, transport.Command{Argv: []string{"true"}, Sheltered: true, Warn: s.c.View.Info})
+		}
 		seconds, _ := strconv.Atoi(start[1]) // without a limit, the user is asked at once
-		limit := u.Since.Add(time.Duration(seconds) * time.Second).Sub(s.c.Now())
+		limit := max(lastLookWithin, u.Since.Add(time.Duration(seconds)*time.Second).Sub(s.c.Now()))
 		_ = s.awaitNode(ctx, host, limit, what, u.Since, func(ctx context.Context, h inventory.Host) string {
 			if read(ctx, h); strings.Contains(note, ":") {
 				return "the command is still running"

@@ -37,7 +37,7 @@ printf '%s\n' DONE:60:1 DONE FAILED:60:1 FAILED:failed KILLED:60:99999 RUNS:60:1
 		for id, want := range map[string]string{
 			"OLD": "OLD", "ROTATED": "ROTATED", "DONE": "DONE", "RUNS": "RUNS:60:1", "FAILED": "", "KILLED": "", "UNSENT": "",
 		} {
-			require.Equal(t, want, strings.TrimSpace(target.Must("pve1", "set -- "+id+"\n"+receiptScript)), id)
+			require.Equal(t, want, strings.TrimSpace(target.Must("pve1", "LOGNAME=root; set -- "+id+"\n"+receiptScript)), id)
 		}
 	})
 }
