@@ -33,6 +33,7 @@ func TestTheKeysOfRemovedOSDsAreKept(t *testing.T) {
 			require.Empty(t, tgt.Must(changes[0].Host, "ls "+exportFolder))
 		}
 		remove(cephOSD(), "ensure = \"absent\"\nids = [3]\n", "allow_key_loss = true", "osd.3")
+		tgt.Must("pve1", "sleep 50") // Ceph recovers
 		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		tgt.Must("pve1", "sleep 50")
 		remove(cephNode(), "node = \"pve3\"\nstep = \"remove\"\n", "wipe = true", "osd.4")

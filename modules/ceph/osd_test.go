@@ -59,10 +59,6 @@ func TestDisks(t *testing.T) {
 		{name: "an OSD of a cluster that is no more", args: one(sdc), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, saw: []string{"osd.7, which the cluster does not know"}},
 		{name: "an OSD of a cluster that is no more, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:7" }, plan: "WIPE ata-ACME_pve1-sdc on pve1 and create an OSD on it", risk: module.RiskDestructive},
 		{name: "pulled out", args: one(sdc), given: func(_ *site, n *fake) { delete(n.disks, "sdc") }, saw: []string{"the node has no " + sdc, "if the disk was replaced"}},
-		{name: "an OSD's disk pulled out and replaced", args: one(byIDOf("pve1", "sdb")), given: func(s *site, n *fake) {
-			s.osds[0].up, s.osds[0].device = false, "sdb=ACME_pve1-sdb"
-			n.disks["sdb"], n.serials["sdb"] = "", "NEW"
-		}, saw: []string{"osd.0 was on that disk and is down", "/dev/disk/by-id/ata-ACME_NEW (960.2 GB, ACME, serial NEW)"}},
 		{name: "an OSD on another disk than it was", args: one(byIDOf("pve1", "sdb")), given: func(s *site, _ *fake) { s.osds[0].device = "sdb=ACME_OLD" }, saw: []string{"osd.0 last ran on the disk ACME_OLD, but is now on the disk with serial number pve1-sdb"}},
 		{name: "a disk of another node, and wipe", args: one(sdc, word), given: func(_ *site, n *fake) { n.disks["sdc"] = "osd:1" }, saw: []string{"the disk contains osd.1, but osd.1 last ran on pve2 (the OSD is up)"}},
 		{name: "cut off", args: one(sdc), given: func(s *site, n *fake) {
@@ -113,6 +109,18 @@ func TestDisks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMissingDiskOfAnOSDIsAFinding(t *testing.T) {
+	s := made(t)
+	s.osds[0].up = false
+	n := s.nodes["pve1"]
+	n.disks["sdb"], n.serials["sdb"] = "", "NEW"
+	target := s.target()
+	require.Empty(t, testkit.Plan(t, cephOSD(), target, one(byIDOf("pve1", "sdb"))))
+	told := strings.Join(target.Warnings(), "\n")
+	require.Contains(t, told, "/dev/disk/by-id/ata-ACME_NEW")
+	require.Contains(t, told, "replace_osd --arg osd=0")
 }
 
 func TestDisksAreNamedTheLastingWay(t *testing.T) {

@@ -224,7 +224,7 @@ func TestGateReadsABusyNode(t *testing.T) {
 		v := gates.CephBears(t.Context(), tgt, "pve1", "pve3")
 		require.True(t, v.OK, v.Saw)
 		tgt.Fault(lab.Fault{Kind: "slow", Match: "^ceph .*mon dump", Value: "2m", Every: true})
-		require.Contains(t, gates.CephBears(t.Context(), tgt, "pve1", "pve3").Saw, "(mons): no answer within its time limit")
+		require.Contains(t, gates.CephBears(t.Context(), tgt, "pve1", "pve3").Saw, "(mons): no response within 30 s")
 	})
 }
 

@@ -171,6 +171,9 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 		return transport.Result{}, c.n.down
 	}
 	s, text := c.s, testkit.Text(cmd)
+	if title, ok := strings.CutPrefix(cmd.Script, "# ask Ceph "); ok {
+		text, _, _ = strings.Cut(title, "\n") // the program's own text names several questions
+	}
 	reply := func(out string) (transport.Result, error) { return transport.Result{Stdout: []byte(out)}, nil }
 	switch {
 	case strings.Contains(cmd.Script, "\nr conf cat /etc/pve/ceph.conf"):
@@ -192,9 +195,9 @@ func (c *fakeConn) Run(_ context.Context, cmd transport.Command) (transport.Resu
 		return reply(s.snapshot(c.n))
 	case strings.HasSuffix(text, "tell mon.pve1 config get mon_max_pg_per_osd"):
 		return reply(fmt.Sprintf("{\n    \"mon_max_pg_per_osd\": %q\n}\n", cmp.Or(s.pgLimit, "250")))
-	case strings.HasSuffix(text, "config-key dump "+removedKeys):
+	case text == `["config-key dump `+removedKeys+`"]`:
 		return reply("{}")
-	case strings.HasSuffix(text, "-s -f json"):
+	case text == `["status"]`:
 		if s.silent {
 			return transport.Result{Stderr: []byte("[errno 110] RADOS timed out\n"), Exit: 1}, nil
 		}

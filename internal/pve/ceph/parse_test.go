@@ -212,7 +212,7 @@ func TestSilence(t *testing.T) {
 		"no mons here": {"", "3", "this node has no connection to a monitor"},
 		"timed out":    {"\n#status\n[errno 110] RADOS timed out (error connecting to the cluster)\n", "1", "the monitors did not respond within 10 s"},
 		"broken":       {"\n#status\nError EINVAL: bad\n", "22", "ceph failed (exit 22): Error EINVAL: bad"},
-		"half":         {"\n#status\n" + healthy + "\n", "0", "ceph failed (exit 0)"},
+		"half":         {"\n#status\n" + healthy + "\n", "0", "invalid response from the monitors"},
 		"nonsense":     {strings.Replace(conversation(), tree, "{nodes", 1), "0", "invalid response from the monitors"},
 	} {
 		c := ceph.ParseCluster("pve1", frame.Stored(frame.Answer{Text: []byte(talk(tt.said, tt.rc))}))

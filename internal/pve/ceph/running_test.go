@@ -54,9 +54,9 @@ func TestParseKindNeedsOnlyItsOwnAnswers(t *testing.T) {
 	require.Equal(t, "squid", r.MonRelease)
 
 	_, err = ceph.ParseKind([]byte(out), "osd")
-	require.ErrorContains(t, err, `"osd" is missing`)
+	require.ErrorContains(t, err, `"osd" failed: the answer is missing`)
 	_, err = ceph.ParseKind([]byte(strings.Replace(halfUpgraded, "#dump 0", "#dump 1", 1)), "osd")
-	require.ErrorContains(t, err, "exit 1")
+	require.ErrorContains(t, err, `"dump" failed`)
 }
 
 func TestParseRunning(t *testing.T) {

@@ -202,7 +202,7 @@ func TestGatesOfCephOnALab(t *testing.T) {
 		})
 		labkit.Step(t, "Ceph hangs", func() {
 			id := fault(t, tgt, lab.Fault{Kind: "hang", Match: "^ceph .*ok-to-stop", Every: true})
-			require.Contains(t, saws(t, tgt, "pve2", o)[gates.CephStop], "no response within 15 s")
+			require.Contains(t, saws(t, tgt, "pve2", o)[gates.CephStop], "no response within 30 s")
 			require.NoError(t, tgt.Lab.ClearFault(id))
 			id = fault(t, tgt, lab.Fault{Kind: "hang", Match: "^ceph .* -s", Every: true})
 			require.Contains(t, saws(t, tgt, "pve2", o)[gates.Ceph], "Ceph is not responding (status)")
