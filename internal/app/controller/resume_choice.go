@@ -111,6 +111,10 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	if err := c.refuseBesideNewerRun(newest, runs); err != nil {
 		return "", err
 	}
+	if later := FollowedBy(store, newest.Meta); later != "" {
+		return "", Invalid("run %s is unfinished, but a resume may overwrite what the later run %s has done with other inputs.\n"+
+			"To resume it anyway: pxrun resume %[1]s%[3]s", newest.ID, later, c.Flags)
+	}
 	if len(unfinished) == 1 {
 		return newest.ID, nil
 	}
@@ -253,6 +257,16 @@ func hasSucceeded(m journal.Meta) bool { return m.Ended != nil && summary.Succee
 
 // ReplacedBy returns the ID of a later, successful run that has done the work of an unfinished run; "" if there is none.
 func ReplacedBy(store *journal.Store, run journal.Meta) string {
+	return findLaterRun(store, run, coversWork)
+}
+
+// FollowedBy is ReplacedBy for a later run with any inputs. Only the user knows whether those have selected other work, or newer
+// values that a resume would overwrite. So such an unfinished run is resumed only in a terminal, by its ID.
+func FollowedBy(store *journal.Store, run journal.Meta) string {
+	return findLaterRun(store, run, coversHosts)
+}
+
+func findLaterRun(store *journal.Store, run journal.Meta, covers func(later, old *journal.Record) bool) string {
 	ids, err := store.IDs()
 	if err != nil || hasSucceeded(run) {
 		return ""
@@ -268,7 +282,7 @@ func ReplacedBy(store *journal.Store, run journal.Meta) string {
 				return "" // a resume reports the unreadable journal
 			}
 		}
-		if later, err := store.Load(id); err == nil && coversWork(later, old) {
+		if later, err := store.Load(id); err == nil && covers(later, old) {
 			return id
 		}
 	}
@@ -332,14 +346,16 @@ func except(all, unwanted []string) []string {
 }
 
 // coversWork reports whether a later run of the same runbook did all the work of an old, unfinished run, so that the old
-// run need not be resumed. The later run must have ended after the old run's last event, and have covered its hosts.
+// run need not be resumed.
 // Other inputs may select other work, such as another service. Only in an upgrade, a node's latest one counts in any case.
 func coversWork(later, old *journal.Record) bool {
-	if later.Ended == nil || later.Ended.At.Before(old.History.Last) || !containsAll(hostsOfRun(later), hostsOfRun(old)) {
-		return false
-	}
 	sameInputs := maps.Equal(inputsOfRun(old.Meta), inputsOfRun(later.Meta)) && containsAll(old.VarFiles, later.VarFiles)
-	return sameInputs || old.Runbook == rollbacks.UpgradeRunbook
+	return coversHosts(later, old) && (sameInputs || old.Runbook == rollbacks.UpgradeRunbook)
+}
+
+// coversHosts reports whether a later run has ended after the old run's last event, and has had all of its hosts.
+func coversHosts(later, old *journal.Record) bool {
+	return later.Ended != nil && !later.Ended.At.Before(old.History.Last) && containsAll(hostsOfRun(later), hostsOfRun(old))
 }
 
 // hostsOfRun lists the hosts that a run was started for or that its tasks have read (Looked). It omits those that were

@@ -61,6 +61,11 @@ func TestOnlyTheSameWorkReplacesARun(t *testing.T) {
 			tt.change(&r)
 			later := record(r)
 			require.Equal(t, tt.replaces, ReplacedBy(store, old) == later.ID)
+			if tt.replaces || len(later.Arguments) > 0 {
+				_, err := (&Controller{}).chooseRun(t.Context(), store, "", Request{AutoApprove: true})
+				require.Error(t, err, "only its ID resumes the old run")
+				require.Equal(t, later.ID, FollowedBy(store, old))
+			}
 		})
 	}
 }

@@ -40,7 +40,7 @@ func (f *Fleet) withReplacement(run RunDetail) RunDetail {
 		return run
 	}
 	if info, err := f.store.Info(run.ID); err == nil {
-		run.ReplacedBy = controller.ReplacedBy(f.store, info.Meta)
+		run.ReplacedBy = controller.FollowedBy(f.store, info.Meta)
 		run.CanResume = run.ReplacedBy == ""
 	}
 	return run
@@ -56,7 +56,8 @@ func (f *Fleet) resumeOrder(id string) (background.Order, error) {
 		return background.Order{}, fail(ErrConflict, "run %s cannot be resumed: %s", id, run.Rollbacks.Text(id))
 	}
 	if run.ReplacedBy != "" {
-		return background.Order{}, fail(ErrConflict, "run %s cannot be resumed: the later run %s has succeeded on the same hosts", id, run.ReplacedBy)
+		return background.Order{}, fail(ErrConflict, "run %s cannot be resumed here: the later run %s has succeeded on the same hosts. "+
+			"If that run did other work, run this in a terminal: pxrun resume %[1]s", id, run.ReplacedBy)
 	}
 	s, err := f.sites.find(run.Site)
 	if err != nil || !run.CanResume {

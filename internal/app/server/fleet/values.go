@@ -208,7 +208,7 @@ type RunDetail struct {
 	SecretArguments []string `json:"secret_arguments,omitempty"`
 	// OnlyCephFailed says that the run has failed without advising a rollback, which would leave Ceph as it is.
 	OnlyCephFailed bool `json:"-"`
-	// ReplacedBy is the later run that has done the work of this unfinished run. Only Fleet.Run sets it.
+	// ReplacedBy is the later run of the same runbook that has succeeded on the hosts of this unfinished run. Only Fleet.Run sets it.
 	ReplacedBy string `json:"-"`
 	// Offset is that of its last event.
 	Offset string `json:"offset,omitempty"`
