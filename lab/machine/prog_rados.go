@@ -55,7 +55,11 @@ func askCeph(ctx context.Context, p *Proc, seconds string, arguments []string) (
 
 func (q *radosQuestion) ask(ctx context.Context, p *Proc) {
 	words := strings.Fields(strings.Replace(q.Prefix, "status", "-s", 1) + " " + q.Key)
-	child := p.child(slices.Concat([]string{"ceph", "--connect-timeout", "10"}, words, q.IDs, q.DumpContents, []string{"-f", "json"}))
+	last := q.IDs
+	if len(last) == 0 {
+		last = []string{"-f", "json"}
+	}
+	child := p.child(slices.Concat([]string{"ceph", "--connect-timeout", "10"}, words, q.DumpContents, last))
 	child.extra = nil
 	for {
 		var out, errs bytes.Buffer

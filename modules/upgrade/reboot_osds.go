@@ -41,6 +41,9 @@ func stopOSDsAndReboot(ctx context.Context, t module.Target, host string, reboot
 	if err == nil && len(ids) > 0 {
 		_, err = members.Exec(transport.Afresh(ctx), t, host, ceph.Query(ceph.AskStop("", "osd", ids...)))
 	}
+	if err != nil {
+		t.Warn(host, "the OSDs stop together with the node, because Ceph has not confirmed that they may stop first: "+err.Error())
+	}
 	if err != nil || len(ids) == 0 { // the gates have allowed the reboot, so the OSDs stop with the node
 		return reboot(nil)
 	}

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -45,6 +46,7 @@ func TestOSDsStopBeforeTheReboot(t *testing.T) {
 		labkit.Step(t, "Ceph cannot spare the OSDs", func() {
 			tgt.Must("pve1", "ceph osd pool set vm min_size 3; sleep 10")
 			require.NoError(t, rebootIf(allUp, nil))
+			require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "EBUSY")
 			tgt.Must("pve1", "ceph osd pool set vm min_size 2; sleep 10")
 		})
 		labkit.Step(t, "the node has no monitor", func() {

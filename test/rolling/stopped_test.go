@@ -74,6 +74,17 @@ func TestScenarioNoRollbackIsAdvisedForAPackageOfCeph(t *testing.T) {
 	})
 }
 
+func TestScenarioStatusSaysThatTheOSDMapIsLate(t *testing.T) {
+	s := oneMember()
+	s.ceph = true
+	inService(t, s, "", func(t *testing.T, v service) {
+		v.must("pve2", "systemctl stop ceph-osd.target; sleep 30")
+		require.NotContains(t, v.status(), "OSD map")
+		v.inject(lab.Fault{Kind: "hang", Match: "^ceph .*osd dump", Every: true})
+		require.Contains(t, v.status(), "OSD map")
+	})
+}
+
 func TestScenarioARefusedRebootFailsAtOnce(t *testing.T) {
 	s := oneMember()
 	s.ceph = true

@@ -27,7 +27,8 @@ import (
 //go:embed ask.py
 var askProgram string
 
-// Question is a command of the monitors or the manager that changes nothing. Its answer is JSON.
+// Question is a command of the monitors or the manager that changes nothing. Its answer is JSON, but a question about IDs is
+// answered by its status. It is sent without a format, because with one, "osd safe-to-destroy" also succeeds if Ceph refuses.
 type Question struct {
 	Name string `json:"name,omitempty"`
 	// Keep is a regular expression. If it is set, only its matches leave the node, one on each line.
@@ -126,7 +127,7 @@ const Program = "timeout -k 2 45 ceph --connect-timeout 10"
 
 // SilenceRemedy is the way on where no monitor answers. pxrun does not choose: monitors that are down look much like
 // monitors that are gone.
-const SilenceRemedy = "start the Ceph monitors. If Ceph is no longer used and has no OSDs or storages, " +
+const SilenceRemedy = "start the Ceph monitors, or check the load of their nodes. If Ceph is no longer used and has no OSDs or storages, " +
 	"run this on one node: mv /etc/pve/ceph.conf /root/ceph.conf.abandoned"
 
 // Elsewhere is the exit status of IfAble.

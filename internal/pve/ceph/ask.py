@@ -20,13 +20,15 @@ class Question:
         self.command = json.loads(text)
         self.name: str = self.command.pop("name", "")
         self.keep: str = self.command.pop("keep", "")
+        if "ids" not in self.command:  # Otherwise the status is the answer, and a format may hide a refusal.
+            self.command["format"] = "json"
         self.answer = (LATE, f"no response within {seconds} s")
 
     def ask(self, cluster: rados.Rados) -> None:
         prefix = self.command["prefix"]
         send = cluster.mgr_command if prefix in OF_MANAGER else cluster.mon_command
         while True:
-            status, output, reason = send(json.dumps(self.command | {"format": "json"}), b"")
+            status, output, reason = send(json.dumps(self.command), b"")
             text = output.decode(errors="replace")
             if status != 0:
                 text = "Error %s: %s" % (errno.errorcode.get(-status), " ".join(reason.split()))

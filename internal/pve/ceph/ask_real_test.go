@@ -109,7 +109,10 @@ func (c realCluster) compare(state string, questions []Question) {
 	}
 	together := ask(questions...)
 	for _, q := range questions {
-		words := strings.Fields(fmt.Sprint("timeout ", seconds, " ceph --connect-timeout 10 -f json ", q))
+		words := strings.Fields(fmt.Sprint("timeout ", seconds, " ceph --connect-timeout 10 ", q))
+		if len(q.IDs) == 0 {
+			words = append(words, "-f", "json")
+		}
 		command := c.command(c.t.Context(), words...)
 		out, _ := command.Output()
 		status := command.ProcessState.ExitCode()
@@ -162,6 +165,10 @@ until ceph osd ok-to-stop 1 && ceph osd ok-to-stop 0; do sleep 1; done`)
 		all[i].Keep = ""
 	}
 	c.compare("healthy", all)
+	for _, refused := range ofManager[1:3] {
+		err := c.command(t.Context(), "sh", "-c", Script(Seconds, refused)).Run()
+		require.EqualError(t, err, "exit status 16", "%s, although the OSDs have data", refused)
+	}
 
 	killOSD()
 	c.run(`until ceph pg dump pgs_brief | grep undersized && ! ceph pg dump pgs_brief | grep -E 'clean|peering|stale'; do sleep 1; done`)

@@ -144,6 +144,10 @@ func (c *Cluster) conversation(a frame.Answer) {
 	for _, q := range clusterQuestions {
 		if a.RC == 0 && parts[q.Name].RC != 0 {
 			a = parts[q.Name]
+			if parts["status"].RC == 0 {
+				c.Silence = fmt.Sprintf("the query %q failed: %s", q, parts.Failure(q.Name))
+				return
+			}
 		}
 	}
 	switch {

@@ -51,6 +51,12 @@ func (r *Report) ceph(n Node, all Snapshot) {
 	if osdMap == nil && c.Up < c.OSDs {
 		r.noteUnseen("", "ceph")
 	}
+	if rest["osdmap"].RC != 0 {
+		r.add(pve.Finding{
+			Severity: pve.Info, Check: "ceph", Look: "ceph osd tree down", Remedy: "check the load of the nodes, then try again",
+			Saw: "the OSD map cannot be read, so a failed disk may go unnoticed: " + rest.Failure("osdmap"),
+		})
+	}
 	found := cephComplaints(s, osdMap, monitors(n), why)
 	for _, f := range slices.Concat(found, quietLosses(s, osdMap, monitors(n), why)) {
 		told := slices.ContainsFunc(r.Findings, func(other pve.Finding) bool { return other.Fault.Name() == f.Fault.Name() })
