@@ -2,11 +2,13 @@ package access
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -28,23 +30,12 @@ func checkPassword(user string, password secret.String) error {
 // comparePassword hashes standard input with the salt of user $1. Neither hash leaves the node. Proxmox VE writes only
 // the scheme $5$.
 //
-//nolint:gosec // a script, not a password
-const comparePassword = `set -e
-cd /etc/pve/priv
-stored=
-if [ -e shadow.cfg ]; then
-	while IFS=: read -r name hash rest; do
-		if [ "$name" = "$1" ]; then stored=$hash; fi
-	done <shadow.cfg
-fi
-case $stored in '$5$'?*'$'*) ;; *) exit 0 ;; esac
-salt=${stored#???}
-given=$(openssl passwd -5 -salt "${salt%%'$'*}" -stdin)
-if [ "$given" = "$stored" ]; then echo same; fi`
+//go:embed password_compare.sh
+var comparePassword string
 
 func hasPassword(ctx context.Context, s *reconcile.Session, step reconcile.Step, _ string, value []secret.String) (bool, error) {
 	out, err := read(ctx, s, "/etc/pve/priv/shadow.cfg", transport.Command{
-		Script: comparePassword, Argv: []string{strings.TrimSuffix(step.Want.Key, "@pve")}, Stdin: []byte(value[0].Reveal() + "\n"),
+		Script: shellfile.Fill(comparePassword), Argv: []string{strings.TrimSuffix(step.Want.Key, "@pve")}, Stdin: []byte(value[0].Reveal() + "\n"),
 	})
 	return out == "same", err
 }

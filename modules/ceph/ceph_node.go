@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -123,17 +124,9 @@ func (w *world) verifyNode(node string, within time.Duration, earlier forecast.E
 }
 
 // wipeScript erases volume groups. BlueStore keeps copies of its label at 1, 10, 100 and 1000 GiB, which a new OSD would find.
-const wipeScript = `# erase the volume groups of removed OSDs
-set -e
-for vg; do
-	disks=$(vgs --noheadings -o pv_name "$vg")
-	for lv in $(lvs --noheadings -o lv_path "$vg"); do
-		for gib in 0 1 10 100 1000; do dd if=/dev/zero of="$lv" bs=1M count=1 seek=$((gib * 1024)) conv=nocreat,fsync 2>/dev/null || :; done
-	done
-	vgremove -f "$vg"
-	pvremove -y $disks
-done
-udevadm settle --timeout=30 || :`
+//
+//go:embed ceph_node_wipe.sh
+var wipeScript string
 
 // wipeOld erases what the removed OSDs have left on the new machine's disks. New OSDs get the same IDs, so all of it goes first.
 func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permitted bool) ([]module.Change, error) {
@@ -171,7 +164,7 @@ func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permi
 			}
 		}
 		t.Log(node, "erasing "+what)
-		command := transport.Command{Script: wipeScript, Argv: slices.Sorted(maps.Keys(groups)), Mutates: true}
+		command := transport.Command{Script: shellfile.Fill(wipeScript), Argv: slices.Sorted(maps.Keys(groups)), Mutates: true}
 		return work(ctx, t, node, module.Job{Name: "ceph-wipe", Timeout: osdTimeout, Command: command, ByName: true})
 	}
 	return []module.Change{c}, nil

@@ -2,10 +2,12 @@ package ceph
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -17,22 +19,19 @@ import (
 const exportFolder = "/run/pxrun-osd-keys"
 
 // exportScript writes entries of the monitors' store to files. Parameters: pairs of entry and file.
-const exportScript = `# export the keys of OSDs
-set -e
-umask 077
-mkdir -p ` + exportFolder + `
-while [ $# -gt 0 ]; do
-	` + ceph.Program + ` config-key get "$1" -o "$2" </dev/null
-	[ -s "$2" ]
-	shift 2
-done`
+//
+//go:embed osd_keys_export.sh
+var exportScript string
 
 // guardKeys lets a change that removes OSDs copy the keys of the encrypted ones first, and refuses it without the
 // permission that an argument gives. ceph osd purge deletes a key, and pveceph erases the header that the key opens.
 func (w *world) guardKeys(c module.Change, argument string, permitted bool, osds ...ceph.OSD) module.Change {
 	var lost []keycopy.Key
 	discard := []string{"rm", "-f"}
-	export := transport.Command{Script: exportScript, Mutates: true, Timeout: daemonTimeout}
+	export := transport.Command{
+		Script:  shellfile.Fill(exportScript, "folder", exportFolder, "ceph", ceph.Program),
+		Mutates: true, Timeout: daemonTimeout,
+	}
 	for _, o := range osds {
 		if !w.Encrypted(o) {
 			continue

@@ -3,12 +3,14 @@ package cluster
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"slices"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -20,14 +22,9 @@ import (
 )
 
 // absentDrives prints the drives of the guests on nodes that are not online.
-const absentDrives = `[ -e /etc/pve/corosync.conf ] || exit 0
-online=$(grep '"online": 1' /etc/pve/.members)
-for d in /etc/pve/nodes/*; do
-	name=${d##*/}
-	case $online in *'"'"$name"'"'*) continue;; esac
-	grep -asHE '^(` + diskkey.Attached + `)[0-9]*:' "$d"/qemu-server/*.conf "$d"/lxc/*.conf
-done | grep -v media=cdrom
-exit 0`
+//
+//go:embed join_absent_drives.sh
+var absentDrives string
 
 // cephDaemons lists Ceph's daemons by host. It asks Ceph only while a member is offline.
 var cephDaemons = `grep -qs mon_host /etc/pve/ceph.conf && grep -q '"online": 0' /etc/pve/.members || exit 0
@@ -45,7 +42,10 @@ var inheritanceProbe = frame.Command(90*time.Second,
 	pve.StorageFile.Read("storages"),
 	storage.KeysRead,
 	pve.CephFile.Read("ceph_conf"),
-	frame.Read{Name: "drives", Seconds: 10, Command: "sh -c " + shellescape.Quote(absentDrives), Pmxcfs: true},
+	frame.Read{
+		Name: "drives", Seconds: 10, Pmxcfs: true,
+		Command: "sh -c " + shellescape.Quote(shellfile.Fill(absentDrives, "drives", diskkey.Attached)),
+	},
 	shellRead("daemons", cephDaemons),
 	shellRead("zfs", unlessMember+"command -v zfs >/dev/null || exit 0\nzfs list -H -t filesystem -o name"),
 	shellRead("lvm", unlessMember+"vgs --noheadings -o vg_name && lvs --noheadings --separator / -o vg_name,lv_name"),

@@ -47,15 +47,9 @@ die() { echo "$*" >&2; exit 1; }
 
 // drillClaims prints the files that know the ID $1. HA would start a copy under it, permissions would open it to others, and
 // its removal would delete them.
-const drillClaims = `claims() (
-	cd /etc/pve && [ -r .vmlist ] || exit 1
-	grep -l "^\"$1\":" .vmlist
-	grep -lsE "^(vm|ct): *$1 *\$" ha/resources.cfg
-	grep -lsE "^local: *$1-" replication.cfg
-	grep -lsE "/vms/$1[:,]|^pool:.*[:,]$1[:,]" user.cfg
-	[ ! -e "firewall/$1.fw" ] || echo "firewall/$1.fw"
-)
-`
+//
+//go:embed restore_drill_claims.sh
+var drillClaims string
 
 // drillProbe prints a node's free memory, its records, and what claims an ID.
 func drillProbe(id int) transport.Command {
@@ -95,18 +89,9 @@ func parseDrillNode(node, text string) (n drillNode, err error) {
 // drillJob restores and strips the copy in one go, whatever becomes of pxrun. pvesh's exit status says nothing about its
 // task: the mark does. A failed restore of a VM leaves a stub without the mark. It is the job's own if the job's task says so,
 // since a task starts only after it has taken the ID (qemu-server 9.2.6, API2/Qemu.pm, create_vm).
-const drillJob = `read -r id storage mark <copy || exit 1
-"$@" >log 2>&1 &
-echo $! >pid
-wait
-rm -f pid
-if grep -qsxF "#$mark" "$conf"; then
-	grep -vE "$unwanted" "$conf" >"$conf.tmp.$$" && mv "$conf.tmp.$$" "$conf" || exit 1
-elif grep -q "VM $id state is NOT cleaned up" log && [ -e "$conf" ] && ! grep -qvE '^(memory: 128|lock: create|)$' "$conf"; then
-	echo "#$mark" >"$conf" || exit 1
-fi
-: >ended
-`
+//
+//go:embed restore_drill_job.sh
+var drillJob string
 
 // restoring writes the record and starts the job.
 func (c drillCopy) restoring(b drillBackup, p url.Values) transport.Command {

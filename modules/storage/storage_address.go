@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -33,22 +34,9 @@ func isServer(text string) bool {
 
 // addressScript changes the server of storage $1 from $2 to $3, under Proxmox VE's lock of storage.cfg. Setting the time
 // of a lock to 0 asks pmxcfs to release it if it has expired.
-const addressScript = `# change the address of a storage
-set -e
-file=/etc/pve/storage.cfg lock=/etc/pve/priv/lock/file-storage_cfg
-mkdir /etc/pve/priv/lock 2>/dev/null || :
-if ! mkdir "$lock"; then
-	touch -c -d @0 "$lock" 2>/dev/null || :
-	echo "got lock request timeout" >&2
-	exit 1
-fi
-trap 'rm -f "$file.tmp.$$"; rmdir "$lock"' EXIT
-awk -v head="pbs:$1" -v old="$2" -v new="$3" '
-	/^[a-z]/ { inside = (($1 $2) == head) }
-	inside && $1 == "server" && $2 == old { print "\tserver " new; next }
-	{ print }' "$file" >"$file.tmp.$$"
-mv "$file.tmp.$$" "$file"
-`
+//
+//go:embed storage_address.sh
+var addressScript string
 
 func setAddress(ctx context.Context, t module.Target, host, id, from, to string) error {
 	c := transport.Command{Script: addressScript, Argv: []string{id, from, to}, Timeout: actTimeout}

@@ -2,12 +2,14 @@ package storage
 
 import (
 	"context"
+	_ "embed"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -18,16 +20,10 @@ import (
 
 // inspectStoragePath prints a word and a path if something speaks against a storage in $1. $2 is "share" if Proxmox VE
 // mounts something there.
-var inspectStoragePath = "# inspect the path of a storage\n" + safefile.Unmounted + `if [ "$2" = share ]; then
-	! grep -qF " $1 " /proc/mounts || exit 0
-	if unmounted "${1%/*}"; then echo "bare $bare"; exit; fi
-	[ ! -d "$1" ] || find "$1/" -xdev ! -type d | sed 's/^/hides /; q'
-elif unmounted "$1"; then echo "bare $bare"
-else
-	data_sets | awk -F '\t' -v dir="$real/" '
-	$1 == "yes" && index(dir, $4 "/") == 1 && length($4) > length(at) { at = $4; late = $2 == "noauto" || $3 != "-" }
-	END { if (late) print "late " at }'
-fi`
+var inspectStoragePath = "# inspect the path of a storage\n" + safefile.Unmounted + shellfile.Fill(storagePathFile)
+
+//go:embed storage_path.sh
+var storagePathFile string
 
 // checkPath refuses a storage that would hide files, or write beneath a mount point, now or after the next boot.
 func (w *world) checkPath(

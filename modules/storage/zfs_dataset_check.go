@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"maps"
 	"path"
@@ -12,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -267,15 +269,9 @@ func (x *transition) checkParent(context.Context) error {
 }
 
 // inspectKey says what is wrong with the key file $1 of the format $2. The key stays on the node.
-const inspectKey = `# inspect a key file
-[ -e "$1" ] || { echo "does not exist"; exit; }
-[ -f "$1" ] || exit 0
-length=$(head -n 1 "$1" | tr -d '\n' | wc -c)
-case $2 in
-raw) [ "$(wc -c <"$1")" -eq 32 ] || echo "does not have 32 bytes" ;;
-hex) head -n 1 "$1" | grep -qxE '[0-9a-fA-F]{64}' || echo "does not have 64 hexadecimal digits" ;;
-*) [ "$length" -ge 8 ] && [ "$length" -le 512 ] || echo "does not have 8 to 512 characters" ;;
-esac`
+//
+//go:embed zfs_inspect_key.sh
+var inspectKey string
 
 // checkKey refuses a key file with which a data set cannot be created, or not be opened after the next boot.
 func (x *transition) checkKey(ctx context.Context) error {
@@ -295,7 +291,7 @@ func (x *transition) checkKey(ctx context.Context) error {
 	if x.now.sets.encrypted(name) && x.before.sets[name] != nil {
 		_, fault, err = dryRun(ctx, x.Session, "load-key", "-n", "-L", location, name)
 	} else {
-		fault, err = x.ask(ctx, inspectKey, file, x.fields["keyformat"])
+		fault, err = x.ask(ctx, shellfile.Fill(inspectKey), file, x.fields["keyformat"])
 	}
 	if err != nil || fault == "" {
 		return err

@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"path"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -134,15 +136,10 @@ const (
 )
 
 // inspectFolder prints the content of $1. What cannot be read counts as files.
-const inspectFolder = `# look into a directory
-if [ ! -e "$1" ] && [ ! -L "$1" ]; then
-	above=${1%/*}
-	while [ -n "$above" ] && [ ! -e "$above" ]; do above=${above%/*}; done
-	if [ -d "$above/" ] && [ -w "$above/" ]; then echo missing; else echo sealed; fi
-elif [ ! -d "$1" ]; then echo other
-elif [ -n "$({ find "$1/" -xdev ! -type d || echo unreadable; } | head -n 1)" ]; then echo files
-elif [ -n "$(ls -A "$1/")" ]; then echo folders
-else echo empty; fi`
+var inspectFolder = shellfile.Fill(inspectFolderFile)
+
+//go:embed zfs_inspect_folder.sh
+var inspectFolderFile string
 
 func (x *transition) ask(ctx context.Context, script string, args ...string) (string, error) {
 	out, err := x.Run(ctx, transport.Command{Script: script, Argv: args, Timeout: zfsReadTimeout})

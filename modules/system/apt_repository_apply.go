@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 )
@@ -19,17 +20,10 @@ import (
 var trySource string
 
 // fetchKey prints the download of $1 in base64. With a fingerprint $2 it prints only that key.
-const fetchKey = `d=$(mktemp -d) || exit
-trap 'rm -rf "$d"' EXIT
-chmod 755 "$d" && mkdir -m 700 "$d/in" "$d/gpg" || exit
-chown _apt "$d/in" 2>/dev/null # or else apt downloads as root
-/usr/lib/apt/apt-helper -qq download-file "$1" "$d/in/key" >&2 && cat "$d/in/key" >"$d/key" || exit
-if [ -n "$2" ]; then
-	gpg --homedir "$d/gpg" --batch -q --dearmor <"$d/key" >"$d/gpg/pubring.gpg"
-	gpg --homedir "$d/gpg" --batch -q --export "$2" >"$d/key"
-	[ -s "$d/key" ] || { echo "it has no key with the fingerprint $2" >&2; exit 1; }
-fi
-base64 <"$d/key"`
+var fetchKey = shellfile.Fill(fetchKeyFile)
+
+//go:embed apt_repository_key.sh
+var fetchKeyFile string
 
 func (a aptRepositoryArgs) download(ctx context.Context, t module.Target) (string, error) {
 	out, err := askApt(ctx, t, transport.Command{Script: fetchKey, Argv: []string{a.KeyURL, a.fingerprint()}})

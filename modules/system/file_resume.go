@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"path"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -23,15 +25,10 @@ const maxResumeCopy = 64 << 20
 
 // resumeCopyScript copies the file or tree $1, if it exists, into a new private directory, and prints the copy's path.
 // The copy is never read as configuration there, and replaces no earlier copy.
-var resumeCopyScript = safefile.Script("save a file before a resume overwrites it", `[ -f "$1" ] || [ -d "$1" ] || exit 0
-top=/var/backups
-[ -O /var ] || top=$HOME/.local/state
-mounted "$top/pxrun" && mkdir -p "$top" && umask 077 && mkdir -p "$top/pxrun" || exit
-folder=$(mktemp -d "$top/pxrun/resume.XXXXXXXX") || exit
-if [ -d "$1" ]; then cp -a -- "$1" "$folder/" && sync -f -- "$folder/"
-else replace "$folder/${1##*/}" <"$1"
-fi || { rm -rf -- "$folder"; exit 1; }
-settle "$top/pxrun" && printf '%s\n' "$folder/${1##*/}"`)
+var resumeCopyScript = safefile.Script("save a file before a resume overwrites it", shellfile.Fill(resumeCopyFile))
+
+//go:embed file_resume.sh
+var resumeCopyFile string
 
 // overwrittenFile is a file whose content a change replaces, edits or removes.
 type overwrittenFile struct {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"io"
 	"io/fs"
@@ -28,19 +29,13 @@ const (
 
 // markOfFile names the empty folder which says that $1 has held a secret. A later site may not know that secret any more.
 // The mark of a file in /etc/pve or on a storage is shared, as the file is. $own is the place that only this host sees.
-const markOfFile = `mark_of() {
-	if [ -O /var ]; then own=/var/lib/pxrun/secret$1; else own=$HOME/.local/state/pxrun/secret$1; fi
-	mark=$own
-	case $1 in
-	/etc/pve/*) mark=/etc/pve/priv/pxrun-secret${1#/etc/pve};;
-	/mnt/pve/*) [ ! -O /etc/pve/priv ] || mark=/etc/pve/priv/pxrun-secret/mounts${1#/mnt/pve};;
-	esac
-}
-`
+//
+//go:embed file_mark.sh
+var markOfFile string
 
 // setMark marks the real path, so that it holds under every name of the file.
 // It prints "own" if the shared place cannot be written, as without quorum.
-const setMark = "# mark a file\n" + markOfFile + `mark_of "$(readlink -f -- "$1" || printf %s "$1")"
+var setMark = "# mark a file\n" + markOfFile + `mark_of "$(readlink -f -- "$1" || printf %s "$1")"
 umask 077
 mkdir -p "$mark" || { [ "$mark" != "$own" ] && mkdir -p "$own" && echo own; }`
 
@@ -70,18 +65,10 @@ func (c content) mark(ctx context.Context, t module.Target, file string, mode fs
 
 // readOldFile prints a file's real path, then in one line its mode and those of the directories above it, or "secret",
 // and with $2 its content.
-const readOldFile = "# read a file for the diff\n" + markOfFile + `[ -f "$1" ] || exit 0
-p=$1 d=$1 LC_ALL=C
-while [ "${d#/}" != "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
-[ -z "$d" ] || p=$(readlink -f -- "$1") || exit
-text=$2 d=$p marked=
-for name in "$1" "$p" "${p%.pxrun~}"; do mark_of "$name"; if [ -e "$mark" ] || [ -e "$own" ]; then marked=1; fi; done
-set --
-while [ -n "$d" ]; do set -- "$@" "$d"; d=${d%/*}; done
-modes=$(stat -c %a "$@") || exit
-if [ -n "$marked" ]; then modes=secret; fi
-printf '%s\n' "$p" && echo $modes && if [ "$text" = yes ]; then exec cat "$p"; fi
-`
+var readOldFile = "# read a file for the diff\n" + markOfFile + readOldScriptFile
+
+//go:embed file_read_old.sh
+var readOldScriptFile string
 
 var (
 	privateToPVE = lazy.Compile(`^/etc/pve/(?:nodes/[^/]+/)?priv/`)

@@ -1,34 +1,22 @@
 package system
 
 import (
+	_ "embed"
 	"fmt"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
 // askUnit prints the properties of the unit $1. is-enabled reads the disk, while UnitFileState is as of the last reload.
 // With $2 "starters", it lists the units that start this one, and that are enabled or run without a need to be. With
 // "needs", it lists those that this one requires and that cannot be loaded.
-const askUnit = `# ask systemd about a unit
-all=$(systemctl show -p ` + unitProperties + ` "$1") || exit
-printf '%s\n' "$all"
-get() { printf '%s\n' "$all" | sed -n "s/^$1=//p"; }
-echo "OnDisk=$(systemctl is-enabled "$(get Id)" 2>/dev/null)"
-case $(get NRestarts):$(get MainPID) in [1-9]*:[1-9]*) # ps exits with 1 if the process has just ended
-	echo "Age=$(ps -o etimes= -p "$(get MainPID)" 2>/dev/null || [ $? != 1 ] || echo 0)" ;;
-esac
-[ "$2" != needs ] || for u in $(get Requires); do
-	case $(systemctl show -P LoadState -- "$u") in masked | not-found | bad-setting) echo "Lacks=$u" ;; esac
-done
-[ "$2" = starters ] || exit 0
-for u in $(get WantedBy) $(get RequiredBy) $(get BoundBy) $(get UpheldBy) $(get TriggeredBy); do
-	case $(systemctl is-enabled -- "$u" 2>/dev/null):$(systemctl is-active -- "$u") in
-	enabled:* | static:active | generated:active) echo "Starter=$u" ;;
-	esac
-done
-`
+var askUnit = shellfile.Fill(askUnitFile, "properties", unitProperties) + "\n"
+
+//go:embed service_ask.sh
+var askUnitFile string
 
 const unitProperties = "Id,LoadState,ActiveState,SubState,UnitFileState,NeedDaemonReload,FragmentPath,Type,Restart,NRestarts," +
 	"MainPID,ConditionResult,ConditionTimestampMonotonic,WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,Requires"

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -193,21 +195,18 @@ func (plan rollback) recordRestoring(t module.Target) {
 
 // startDaemonsScript starts the daemons of Proxmox VE that are enabled and down, and those of Ceph that have failed.
 // It leaves a booting node alone.
-var startDaemonsScript = `case $(systemctl is-system-running) in initializing | starting) exit 0 ;; esac
-[ "$(cut -d . -f 1 /proc/uptime)" -ge 60 ] || exit 0
-ceph=$(` + health.FailedUnitsCommand + ` | grep -oE '^ceph-(mon|mgr|mds|osd)@[^ ]+')
-for unit in ` + strings.Join(pve.Services, " ") + ` qmeventd spiceproxy pve-firewall $ceph; do
-	systemctl is-active -q "$unit" && continue
-	systemctl is-enabled -q "$unit" || continue
-	[ "$unit" != corosync ] || [ -e /etc/corosync/corosync.conf ] || continue
-	systemctl reset-failed "$unit"
-	timeout -k 5 90 systemctl start "$unit" && echo "$unit"
-done 2>/dev/null; true`
+//
+//go:embed downgrade_start_daemons.sh
+var startDaemonsScript string
 
 // startDaemons starts the daemons that are down after a rollback, because packages restart only running daemons. The
 // module node_healthy reports any daemon that stays down.
 func startDaemons(ctx context.Context, t module.Target, host string) {
-	start := transport.Command{Script: startDaemonsScript, Mutates: true, Timeout: 10 * time.Minute}
+	start := transport.Command{
+		Script: shellfile.Fill(startDaemonsScript,
+			"failed_units_command", health.FailedUnitsCommand, "services", strings.Join(pve.Services, " ")),
+		Mutates: true, Timeout: 10 * time.Minute,
+	}
 	r, _ := members.Try(ctx, t, host, start)
 	if started := strings.Fields(r.Out()); len(started) > 0 {
 		t.Warn(host, "started the daemons that were down: "+strings.Join(started, ", "))

@@ -68,18 +68,11 @@ fi`
 // hands the suspended guests back to HA, and revives all guests of the record.
 // If a guest stays down, the script fails and keeps the claim.
 // Before all this, it restores a kernel pin that the boot loader has lost.
-var revertDrainRecordScript = restoreKernelPinScript + reviveAllFunc + `others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
-if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
-	for entry in $(sed -n 's/.*"ignored":{\([^}]*\)}.*/\1/p' ` + ledgerFile + ` | tr -d '"' | tr , ' '); do
-		[ "$(ha_state "${entry%:*}")" != ignored ] || ha_manager set "${entry%:*}" --state "${entry##*:}" || exit 1
-	done
-	lost=$(revive_all "$2" '[a-z]*' <` + ledgerFile + `) || {
-		failure=$?
-		echo "$lost. Fix that and run pxrun release $2, or name the guest in may_stop of the runbook release_nodes" >&2
-		exit "$failure"
-	}
-fi
-` + unclaimLedgerScript
+var revertDrainRecordScript = restoreKernelPinScript + reviveAllFunc +
+	shellfile.Fill(revertDrainRecordFile, "claims", claimFiles, "ledger", ledgerFile) + "\n" + unclaimLedgerScript
+
+//go:embed drain_revert_record.sh
+var revertDrainRecordFile string
 
 // StartUndos returns an undo for each guest that went down with the node and is still stopped there, except for HA
 // guests, which the HA manager starts. Undos run from last to first, so the list is in reverse start order.

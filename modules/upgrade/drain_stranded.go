@@ -3,6 +3,7 @@ package upgrade
 import (
 	_ "embed"
 
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -43,16 +44,10 @@ var remoteNodeFuncs string
 
 // keepMaintenanceScript fails if the end of the maintenance of $node would migrate running HA guests to an older major version.
 // The HA manager ignores versions. The script passes if one of those guests has failed, because that guest needs its node.
-const keepMaintenanceScript = `
-moved=$(read_file /etc/pve/ha/manager_status | tr -d ' \n' | grep "\"$node\":{\"maintenance\":1}" |
-	tr '}' '\n' | grep "\"maintenance_node\":\"$node\"" | grep -v '"state":"stopped"')
-case $moved in *'"failed_nodes"'* | *'"error"'* | *'"fence"'* | *'"recovery"'*) moved= ;; esac
-for other in $(echo "$moved" | sed 's/.*"node":"\([^"]*\).*/\1/' | sort -u); do
-	older_major "$node" "$other" "$was_older" || continue
-	echo "` + keptInMaintenance + `" >&2
-	exit 1
-done
-`
+var keepMaintenanceScript = "\n" + shellfile.Fill(keepMaintenanceFile, "message", keptInMaintenance) + "\n"
+
+//go:embed drain_keep_maintenance.sh
+var keepMaintenanceFile string
 
 const keptInMaintenance = "$node stays in maintenance mode, because its HA guests would migrate from $other to an older major version, " +
 	"which can stop them. Finish the upgrade with pxrun resume, or shut those guests down before you disable maintenance mode"

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,22 +43,15 @@ const haStateScript = frame.ReadFile + `ha_state() {
 
 // haManagerScript defines ha_manager, which repeats ha-manager while the HA configuration is locked. Each attempt waits 10 s, and the lock of
 // a killed process expires after 120 s (pve-cluster 9, Cluster.pm, cfs_lock; memdb.c, CFS_LOCK_TIMEOUT).
-const haManagerScript = `ha_manager() {
-	tries=0
-	until said=$(ha-manager "$@" 2>&1); do
-		tries=$((tries + 1))
-		case $said in *"got lock request timeout"*) [ "$tries" -ge 14 ] || continue;; esac
-		printf '%s\n' "$said" >&2
-		return 1
-	done
-}
-`
+//
+//go:embed drain_ha_manager.sh
+var haManagerScript string
 
 // haManagerLimit bounds one call of ha_manager.
 const haManagerLimit = 4 * time.Minute
 
 // restoreHAScript sets a resource ($1) back to a state ($2), unless it was changed or removed in the meantime.
-const restoreHAScript = quorateScript + haStateScript + haManagerScript + `now=$(ha_state "$1") || exit 1
+var restoreHAScript = quorateScript + haStateScript + haManagerScript + `now=$(ha_state "$1") || exit 1
 [ "$now" = ignored ] || exit 0
 ha_manager set "$1" --state "$2"`
 

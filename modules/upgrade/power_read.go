@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -159,16 +161,11 @@ type powerNode struct {
 }
 
 // powerNodeScript prints one fact on each line, then the line "record", and then the shutdown record.
-const powerNodeScript = guest.RunningFunc + `echo "boot $(cat /proc/sys/kernel/random/boot_id)"
-running_guests || exit 1
-for d in /var/lib/ceph/mon/*; do [ ! -d "$d" ] || echo monitor; done
-[ ! -L /etc/ceph/ceph.conf ] || echo ceph
-[ ! -d ` + power.ScheduleDir + ` ] || echo ordered
-[ ! -e ` + power.PoweringOffFile + ` ] || echo going
-systemctl is-system-running
-systemctl is-active pve-ha-lrm pve-ha-crm
-echo record
-[ ! -e ` + power.File + ` ] || cat ` + power.File
+var powerNodeScript = guest.RunningFunc + shellfile.Fill(powerNodeFile,
+	"schedule", power.ScheduleDir, "powering_off", power.PoweringOffFile, "record", power.File)
+
+//go:embed power_node.sh
+var powerNodeFile string
 
 func readPowerNode(ctx context.Context, t module.Target, node string) (powerNode, error) {
 	var n powerNode

@@ -1,6 +1,7 @@
 package boot
 
 import (
+	_ "embed"
 	"maps"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -15,15 +17,10 @@ import (
 
 // dkmsScript also names the modules that are loaded, and those that DKMS does not build for a new kernel by itself.
 // The flag O tells a loaded module from the kernel's own of that name.
-const dkmsScript = `command -v dkms >/dev/null || exit 0
-dkms status || exit
-loaded=$(awk '$NF ~ /^\(.*O/ { gsub(/_/, "[-_]", $1); print $1 }' /proc/modules 2>/dev/null)
-for d in /var/lib/dkms/*; do
-	conf=$(grep -hsv '^ *#' "$d"/*/source/dkms.conf "/etc/dkms/${d##*/}.conf")
-	[ -n "$conf" ] || continue
-	printf '%s\n' "$conf" | grep -qE 'AUTOINSTALL=.?[yY$]' || echo "manual ${d##*/}"
-	if [ -n "$loaded" ] && printf '%s\n' "${d##*/}" "$conf" | grep -qwE "$loaded"; then echo "loaded ${d##*/}"; fi
-done`
+var dkmsScript = shellfile.Fill(dkmsFile)
+
+//go:embed dkms.sh
+var dkmsFile string
 
 // driver is a DKMS module.
 type driver struct {

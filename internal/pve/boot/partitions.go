@@ -1,6 +1,7 @@
 package boot
 
 import (
+	_ "embed"
 	"slices"
 	"strings"
 
@@ -8,17 +9,9 @@ import (
 )
 
 // partitionsScript finds boot partitions that no longer exist. It mounts nothing, since status runs it too.
-const partitionsScript = `uuids=/etc/kernel/proxmox-boot-uuids
-listed=; [ ! -e $uuids ] || listed=$(cat $uuids 2>/dev/null)
-for u in $listed; do
-	if [ -e "/dev/disk/by-uuid/$u" ]; then echo "esp-present $u"; else echo "esp-missing $u"; fi
-done
-if [ -z "$listed" ]; then
-	read -r cmdline </proc/cmdline
-	if [ -e $uuids ] || [ "${cmdline#*initrd=?EFI?proxmox?}" != "$cmdline" ]; then mountpoint -q /boot/efi || echo esp-unlisted; fi
-	if [ -d /sys/firmware/efi ]; then echo esp-from-fstab; fi
-fi
-`
+//
+//go:embed partitions.sh
+var partitionsScript string
 
 // provePartitions finds a node that has no boot partition left.
 func (s State) provePartitions() (f findings) {

@@ -2,6 +2,7 @@ package ceph
 
 import (
 	"cmp"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
@@ -18,19 +20,10 @@ import (
 // OSDStatesRead prints the folder and the OSDState of each OSD of a node. The folder is empty until ceph-volume has found the
 // disk, for which it tries up to 150 seconds after the boot.
 var OSDStatesRead = frame.Read{Name: "h_osds", Seconds: 10, EmptyIf: "[ ! -e /var/lib/ceph ]", Command: "sh -c " + shellescape.Quote(
-	`read -r up rest </proc/uptime
-for d in /var/lib/ceph/osd/ceph-*; do [ ! -d "$d" ] || set -- "$@" "ceph-osd@${d##*ceph-}"; done
-[ $# = 0 ] || for unit; do
-	d=/var/lib/ceph/osd/ceph-${unit#*@}
-	read -r state
-	if [ "$state" = inactive ] && [ ! -e "$d/block" ]; then
-		state=missing
-		[ "${up%.*}" -gt 180 ] || state=activating
-	fi
-	echo "${d##*/} $state"
-done <<EOF
-$(systemctl is-active "$@")
-EOF`)}
+	shellfile.Fill(osdStatesFile))}
+
+//go:embed osd_states.sh
+var osdStatesFile string
 
 // OSDState is what an OSD's node says of it: the state of its unit, or "missing" if the node does not find its disk. "" is unknown.
 type OSDState string

@@ -3,12 +3,14 @@ package drainrecord
 import (
 	"bytes"
 	"context"
+	_ "embed"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -30,23 +32,11 @@ var (
 )
 
 // stateScript prints lines "KEY VALUE".
-const stateScript = `stat -c 'dpkg %Y' /var/lib/dpkg/status
-last=0
-for f in ` + packages.ArchiveDir + `/[0-9]*/begun; do
-	n=${f%/begun}
-	if [ -e "$f" ] && [ "${n##*/}" -gt "$last" ]; then last=${n##*/}; fi
-done
-d=` + packages.ArchiveDir + `/$last
-[ ! -e "$d/begun" ] || while read -r line || [ -n "$line" ]; do printf 'begun %s\n' "$line"; done <"$d/begun"
-[ ! -e "$d/back" ] || stat -c 'back %Y' "$d/back"
-[ ! -e "$d/unfinished" ] || echo 'restoring yes'
-for f in "$d"/*.deb; do [ ! -e "$f" ] || echo 'archives yes'; break; done
-echo running $(running_guests)
-[ -e ` + File + ` ] || exit 0
-[ ! -e ` + pve.HandoverNote + ` ] || echo 'manual yes'
-[ ! -e ` + pve.RestartNote + ` ] || sed 's/^/sent_/' ` + pve.RestartNote + `
-echo "boot_id $(cat /proc/sys/kernel/random/boot_id)"
-echo "now $(date +%s)"`
+var stateScript = shellfile.Fill(stateFile,
+	"archive", packages.ArchiveDir, "record", File, "handover", pve.HandoverNote, "restart", pve.RestartNote)
+
+//go:embed state.sh
+var stateFile string
 
 // ReadFacts reads one node in one round trip.
 func ReadFacts(ctx context.Context, node string, connect func(context.Context, string) (transport.Conn, error)) Facts {

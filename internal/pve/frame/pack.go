@@ -1,11 +1,14 @@
 package frame
 
 import (
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // A worker that stops early reports the number of its next read as its exit status.
@@ -21,55 +24,21 @@ const (
 //
 // The script ends with the status of a read or worker that was killed. The connection then discards its shell, so that
 // a surviving process cannot print into a later answer.
-const packedHead = `N=; read -r N 2>/dev/null </proc/sys/kernel/random/uuid
-[ -n "$N" ] || N=$(date +%s%N)
-LC_ALL=C LAUNCH=; export LC_ALL
-c() {
-	printf '@@%s %s\n' "$N" "$1"; shift
-	timeout -s KILL "$@" 2>&1 </dev/null; e=$?
-	printf '\n@@%s rc %s\n' "$N" $e
-	[ $e != 137 ] || exit $e
-}
-w() {
-	t=$1 s=$2 e=150; shift 2
-	while [ $e -ge 150 ] && [ $e -lt 250 ]; do
-		$LAUNCH timeout -s KILL "$t" sh -c "$s" sh "$N" "$t" $e "$@" </dev/null; e=$?
-	done
-	[ $e = 250 ] || exit $e
-}
-{
+var packedHead = packedHeadFile + `{
 printf '@@%s begin\n' "$N"
 `
+
+//go:embed packed_head.sh
+var packedHeadFile string
 
 // workerHead starts a shell that makes many reads under one time limit. R NUMBER NAME TRIES COMMAND… makes one of them.
 // A worker that has used a tenth of its time leaves the next read to a new worker, so that slow reads do not add up.
 // A missing program is left to timeout, whose message callers know.
-const workerHead = `N=$1 LIMIT=$2 FIRST=$3 FOLDER=$PWD LATE= SEEN=; shift 3
-` + repeatable + listPresent + `R() {
-	[ "$1" -ge "$FIRST" ] || return
-	read -r UP _ </proc/uptime || exit 1
-	[ "$UP" = "$SEEN" ] || yield_if_late "$1"
-	READ=$2 TRIES=$3; shift 3
-	printf '@@%s %s\n' "$N" "$READ"
-	if "$@" 2>&1; then printf '\n@@%s rc 0\n' "$N"; else end_failed_read $? "$@"; fi
-}
-yield_if_late() {
-	SEEN=$UP UP=$((${UP%.*} * 100 + 1${UP#*.}))
-	[ $UP -le ${LATE:=$((UP + LIMIT * 10))} ] || exit $1
-}
-end_failed_read() {
-	RC=$1; shift
-	while :; do
-		case $RC in
-		127) case $1 in inline | sh | timeout) break ;; esac; set -- timeout --foreground $LIMIT "$@" ;;
-		*) [ $TRIES -gt 1 ] && repeatable $RC "$@" || break; TRIES=$((TRIES - 1)) ;;
-		esac
-		printf '\n@@%s rc ` + repeated + `\n@@%s %s\n' "$N" "$N" "$READ"
-		"$@" 2>&1; RC=$?
-	done
-	printf '\n@@%s rc %s\n' "$N" $RC
-}
-`
+var workerHead = `N=$1 LIMIT=$2 FIRST=$3 FOLDER=$PWD LATE= SEEN=; shift 3
+` + repeatable + listPresent + shellfile.Fill(workerFile, "repeated", repeated) + "\n"
+
+//go:embed worker.sh
+var workerFile string
 
 // pack returns a script with the same answers, in which reads with the same time limit share a worker.
 func (l listing) pack() string {

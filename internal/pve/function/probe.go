@@ -2,6 +2,7 @@ package function
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"slices"
 	"strconv"
@@ -13,33 +14,18 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc"
+
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // awaitDaemonsScript waits until the workers from before a reload have stopped accepting requests, and until pvestatd
 // has reported since its last start or reload. A daemon ends its old workers five seconds after it has loaded the new
 // code (libpve-common-perl 9, Daemon.pm). The script prints the node's name and the time of pvestatd's start or reload.
-const awaitDaemonsScript = `read_change_time() {
-	at=$(TZ=UTC systemctl show -p StateChangeTimestamp --value "$1")
-	at=$(date -d "$at" +%s 2>/dev/null) || at=0
-}
-recent() {
-	age=$(($(date +%s) - at))
-	[ "$age" -ge 0 ] && [ "$age" -lt 15 ]
-}
-reported() {
-	awk -F: -v row="^pve2*-node[^/]*/$node:" -v at="$at" '$0 ~ row && $4 + 0 >= at + 0 { n++ } END { exit !n }' /etc/pve/.rrd 2>/dev/null
-}
-for daemon in pveproxy pvedaemon; do
-	read_change_time "$daemon"
-	while recent && pgrep -O $((age + 2)) -fx "$daemon worker" >/dev/null; do sleep 1; done
-done
-read -r node </proc/sys/kernel/hostname
-node=${node%%.*}
-read_change_time pvestatd
-while recent && ! reported; do sleep 1; done
-echo "$node $at"`
+//
+//go:embed await_daemons.sh
+var awaitDaemonsScript string
 
-var awaitDaemons = frame.Read{Name: "f_daemons", Seconds: 30, Command: "sh -c " + shellescape.Quote(awaitDaemonsScript)}
+var awaitDaemons = frame.Read{Name: "f_daemons", Seconds: 30, Command: "sh -c " + shellescape.Quote(shellfile.Fill(awaitDaemonsScript))}
 
 // IsTool reports whether a function is a command-line tool. Unlike a daemon, a tool runs new code as soon as that code
 // is installed.

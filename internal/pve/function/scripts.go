@@ -1,12 +1,15 @@
 package function
 
 import (
+	_ "embed"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/tdewolff/parse/v2"
 	"github.com/tdewolff/parse/v2/js"
+
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // alteredMarker precedes the path and the text of each altered script.
@@ -14,18 +17,10 @@ const alteredMarker = "\n//pxrun-altered "
 
 // alteredScripts prints the scripts of the web interface that differ from their packages. Many sites patch them with
 // an apt hook, and the patch may not fit the next version. The function Web reports a missing file.
-const alteredScripts = `info=/var/lib/dpkg/info
-packaged=$(grep -hsE '/(proxmoxlib|pvemanagerlib|ext-all)[.]js$' \
-	$info/proxmox-widget-toolkit.md5sums $info/pve-manager.md5sums $info/libjs-extjs.md5sums)
-set -- $(md5sum /usr/share/javascript/proxmox-widget-toolkit/proxmoxlib.js /usr/share/pve-manager/js/pvemanagerlib.js \
-	/usr/share/javascript/extjs/ext-all.js 2>/dev/null)
-while [ $# -ge 2 ]; do
-	case $packaged in
-	*"$1 "*) ;;
-	*) printf '%s%s\n' '` + alteredMarker + `' "$2"; cat "$2" ;;
-	esac
-	shift 2
-done`
+var alteredScripts = shellfile.Fill(alteredScriptsFile, "marker", alteredMarker)
+
+//go:embed altered_scripts.sh
+var alteredScriptsFile string
 
 // checkSyntax judges the output of alteredScripts.
 func checkSyntax(output string) Result {

@@ -1,6 +1,7 @@
 package guestpolicy
 
 import (
+	_ "embed"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -8,21 +9,17 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // readScript prints the record in one line, and then what identifies the guests whose IDs are its arguments.
-const readScript = guest.PolicyOwnersScript + `
-echo
-for id in "$@"; do
-	grep -qF "\"$id\":" /etc/pve/.vmlist
-	[ $? != 1 ] || echo "absent $id"
-	head -v -n 100000 /etc/pve/nodes/*/qemu-server/"$id".conf /etc/pve/nodes/*/lxc/"$id".conf 2>/dev/null
-done | grep -aE '^(absent |==> |[[]|(name|hostname|smbios1|net[0-9]+):)'
-grep -q '"quorate": 0' /etc/pve/.members
-[ $? = 1 ]`
+var readScript = guest.PolicyOwnersScript + "\n" + shellfile.Fill(readFile)
+
+//go:embed read.sh
+var readFile string
 
 // Command reads the state of some guest IDs. It fails on a node without quorum.
 func Command(ids []int) transport.Command {

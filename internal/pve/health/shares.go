@@ -1,6 +1,7 @@
 package health
 
 import (
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/shares"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -23,17 +25,11 @@ var ifSharesScript = shares.IsShare + `while read -r source at kind rest; do
 	if is_share "$kind"; then exec sh -c ` + shellescape.Quote(sharesScript) + `; fi
 done </proc/mounts`
 
-var sharesScript = shares.IsShare + `while read -r source at kind rest; do
-	is_share "$kind" || continue
-	case $at in *040*) at=$(printf '%s\n' "$at" | sed 's/\\040/ /g');; esac
-	printf 'asked %s\n' "$at"
-	(
-		timeout -s KILL ` + strconv.Itoa(storage.HangSeconds) + ` sh -c ` + shellescape.Quote(alone) + ` sh \
-			stat -f -c %T -- "$at" >/dev/null </dev/null
-		printf '%s %s\n' "$?" "$at"
-	) &
-done </proc/mounts
-wait`
+var sharesScript = shares.IsShare + shellfile.Fill(sharesFile,
+	"seconds", strconv.Itoa(storage.HangSeconds), "alone", shellescape.Quote(alone))
+
+//go:embed shares.sh
+var sharesFile string
 
 func init() {
 	registerLocal(localCheck{name: CheckShares, read: sharesRead, judge: Local.shares, look: "cat /proc/mounts"})

@@ -1,26 +1,23 @@
 package health
 
 import (
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Without the kernel's module there is no pool. A storage that needs one is reported as inactive.
-var zfsRead = script("h_zfs", `command -v zpool >/dev/null || exit 0
-set -- zpool status -p
-out=$({ `+alone+`; } 2>&1)
-rc=$?
-case $out in "no pools available"|*"ZFS modules"*|"/dev/zfs and"*) exit 0;; esac
-printf '%s\n' "$out"
-[ $rc = 0 ] || exit $rc
-echo "`+listMark+`"
-zpool list -Hpo name,capacity`)
+var zfsRead = script("h_zfs", shellfile.Fill(zfsFile, "alone", alone, "list_mark", listMark))
+
+//go:embed zfs.sh
+var zfsFile string
 
 const (
 	listMark   = "#list"

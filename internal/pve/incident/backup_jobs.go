@@ -2,29 +2,24 @@ package incident
 
 import (
 	"cmp"
+	_ "embed"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // backupJobsScript prints the default storage, and some lines from the logs of the backup tasks since a time. The
 // logs can be long, so it reads only the last ten, and all from the first failure on.
 func backupJobsScript(from int64) string {
-	return `grep -aqsF :vzdump: /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active || exit 0
-grep -s '^storage:' /etc/vzdump.conf
-` + tasksScript(from) + ` | grep -aF :vzdump: | awk '
-	{ split($1, upid, ":"); file[NR] = substr(upid[5], 8) "/" $1 }
-	!failed && NF > 2 && $NF != "OK" && $0 !~ / WARNINGS/ { failed = NR }
-	END { for (i = 1; i <= NR; i++) if (i > NR - 10 || (failed && i >= failed)) print file[i] }' | sort -u |
-	while read -r file; do
-		echo "task $file"
-		grep -as -e '^INFO: starting new backup job' -e '^INFO: Finished Backup of VM' -e '^ERROR: Backup of VM' "$file"
-	done
-exit 0`
+	return shellfile.Fill(backupJobsFile, "tasks", tasksScript(from))
 }
+
+//go:embed backup_jobs.sh
+var backupJobsFile string
 
 var (
 	defaultStorage = lazy.Compile(`(?m)^storage:\s*(\S+)`)

@@ -2,6 +2,7 @@ package incident
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -88,17 +90,12 @@ func lookWith(ctx context.Context, hosts []string, connect health.Connector, w p
 
 // pingAgents asks all agents at once. qm would start Perl for each; socat comes with qemu-server. QEMU drops the
 // answer to a client that has closed its side, and readbytes ends the wait with the answer.
-const pingAgents = `for s in /run/qemu-server/[1-9]*.qga; do
-	[ -e "$s" ] || continue
-	id=${s##*/}
-	echo '{"execute":"guest-ping"}' |
-		timeout 3 socat -t 1 - "UNIX-CONNECT:$s,shut-none,readbytes=14" 2>/dev/null |
-		grep -aq -e return -e error && echo "vm${id%.qga}" &
-done
-wait`
+//
+//go:embed ping_agents.sh
+var pingAgents string
 
 // agentsScript starts the shell that the jobs of pingAgents need only if a VM has an agent.
-var agentsScript = `for s in /run/qemu-server/[1-9]*.qga; do [ ! -e "$s" ] || exec sh -c ` + shellescape.Quote(pingAgents) + `; done`
+var agentsScript = `for s in /run/qemu-server/[1-9]*.qga; do [ ! -e "$s" ] || exec sh -c ` + shellescape.Quote(shellfile.Fill(pingAgents)) + `; done`
 
 // reads are those of one node. With oldFaults they include the history from which Mark.Faults is made.
 func reads(since NodeBaseline, oldFaults bool) []frame.Read {

@@ -1,6 +1,7 @@
 package major
 
 import (
+	_ "embed"
 	"net/url"
 	"path"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -24,14 +26,10 @@ var BackupProbe = transport.Command{Script: "find " + BackupDir + "/2*/config.db
 
 // Backup saves the node's configuration to a new directory, which gets its name once it is complete. tar exits 1 if a file changes
 // meanwhile, as status files do. A plain copy of config.db would miss its write-ahead log.
-var Backup = transport.Command{Mutates: true, Timeout: 10 * time.Minute, Script: "# save the configuration\n" + backupHead + `[ -e /etc/pve/.version ] || { echo '/etc/pve is not mounted' >&2; exit 1; }
-rm -rf partial; mkdir partial
-tar -czf partial/etc.tar.gz --one-file-system -C /etc . || [ $? = 1 ]
-tar -czf partial/pve.tar.gz -C /etc/pve . || [ $? = 1 ]
-sqlite3 /var/lib/pve-cluster/config.db '.timeout 20000' '.backup partial/config.db'
-sync partial/* partial
-mv partial "$(date -u +%Y%m%dT%H%M%SZ)"
-sync .`}
+var Backup = transport.Command{Mutates: true, Timeout: 10 * time.Minute, Script: "# save the configuration\n" + backupHead + shellfile.Fill(backupScriptFile)}
+
+//go:embed backup.sh
+var backupScriptFile string
 
 // RevertPath is the script that reverts the repair of a finding.
 func RevertPath(name string) string { return BackupDir + "/revert/" + url.PathEscape(name) + ".sh" }

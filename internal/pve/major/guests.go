@@ -1,6 +1,7 @@
 package major
 
 import (
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -23,17 +25,11 @@ const (
 
 // initScript prints the ID of each running container, and the version of systemd if that is its init. It looks at the process from
 // outside, and runs nothing of the guest's. A systemd without the shared library is older than 231.
-const initScript = `for f in /etc/pve/lxc/*.conf; do
-	[ -e "$f" ] || continue
-	id=${f##*/}; id=${id%.conf}
-	pid=$(lxc-info -n "$id" -p -H 2>/dev/null) && [ -n "$pid" ] && exe=$(readlink "/proc/$pid/exe") || continue
-	case $exe in
-	*/systemd|*"/systemd (deleted)") v=$(sed -n '/libsystemd-shared-[0-9]/{s/.*libsystemd-shared-\([0-9]*\).*/\1/p;q;}' "/proc/$pid/maps" 2>/dev/null) && echo "$id ${v:-0}";;
-	*) echo "$id other";;
-	esac
-done; true`
+//
+//go:embed container_init.sh
+var initScript string
 
-var initsRead = scriptRead("inits", 120, only8+initScript)
+var initsRead = scriptRead("inits", 120, only8+shellfile.Fill(initScript))
 
 var guestReads = surveyReads{
 	initsRead,

@@ -2,10 +2,12 @@ package packages
 
 import (
 	"context"
+	_ "embed"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -16,17 +18,11 @@ const FreshLists = time.Hour
 // first. After a failure the lists count as old, so that the run tries again and does not report a node as up to date.
 var refreshCommand = transport.Command{
 	Argv: []string{strconv.Itoa(int(FreshLists.Seconds()))}, Mutates: true, Timeout: 3 * time.Minute,
-	Script: `# refresh the package lists
-age=$(` + listAge + `)
-[ "$age" -le "$1" ] || exit 0
-fetched=$(stat -c %Y ` + listsDir + `)
-if LC_ALL=C timeout -s KILL 120 apt-get -q -o APT::Update::Error-Mode=any update >/dev/null; then
-	exec touch -c ` + listsDir + `
-fi
-touch -c -d "@$((fetched - $1 - 1))" ` + listsDir + `
-exit 1
-`,
+	Script: shellfile.Fill(refreshFile, "list_age", listAge, "lists_dir", listsDir) + "\n",
 }
+
+//go:embed refresh.sh
+var refreshFile string
 
 // Refresher refreshes the package lists of each host once, before a plan first reads them.
 type Refresher struct {

@@ -5,6 +5,7 @@ package rejections
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -80,23 +82,9 @@ func (n *Node) write(ctx context.Context, read, path, text string) error {
 
 // pinScript makes $1 the pin, or none. The note is written first and marked as done last, so that the next look sees
 // a cut. unpin also takes a pin for one boot away, so $5 is set again.
-const pinScript = `# set or end the lasting kernel pin
-set -e
-pin=$1 kernels=$2 before=$3 stays=$4 once=$5 f=` + packages.LastingPinFile + `
-note() { printf 'kernels %s\nbefore %s\n%s\n' "$1" "$before" "$2" >"$f.new"; sync "$f.new"; mv "$f.new" "$f"; }
-mkdir -p "${f%/*}"
-note "$kernels" begun
-sync "${f%/*}"
-if [ -n "$pin" ]; then proxmox-boot-tool kernel pin "$pin"; else proxmox-boot-tool kernel unpin; fi
-if [ -n "$once" ]; then
-	proxmox-boot-tool kernel pin "$once" --next-boot
-elif [ -s /etc/kernel/next-boot-pin ]; then
-	proxmox-boot-tool kernel unpin --next-boot
-fi
-proxmox-boot-tool refresh
-[ "$(head -n 1 /etc/kernel/proxmox-boot-pin 2>/dev/null)" = "$pin" ]
-sync -f /etc/kernel /boot
-if [ "$stays" = true ]; then note "$pin" done; else rm -f "$f"; fi`
+//
+//go:embed pin.sh
+var pinScript string
 
 // Pin gives the node the kernel pin of a wanted state.
 func (n *Node) Pin(ctx context.Context, want packages.Boot) error {
@@ -106,7 +94,7 @@ func (n *Node) Pin(ctx context.Context, want packages.Boot) error {
 	ours := lists.AppendNew(slices.Clone(want.Stay.Kernels), n.Boot.Stay.Kernels...)
 	before := cmp.Or(want.Stay.Before, n.Boot.Stay.Before)
 	err := n.do(ctx, "change the kernel pin", transport.Command{
-		Script: pinScript, Timeout: 5 * time.Minute,
+		Script: shellfile.Fill(pinScript, "pin_file", packages.LastingPinFile), Timeout: 5 * time.Minute,
 		Argv: []string{want.Pin, strings.Join(ours, " "), before, fmt.Sprint(want.HasLastingPin()), want.OneShotPin},
 	})
 	if err != nil {

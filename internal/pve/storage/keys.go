@@ -2,27 +2,23 @@ package storage
 
 import (
 	"crypto/sha256"
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 // keysScript prints the KeyDigest and the path of each key file of a storage. The keys stay on the node.
-const keysScript = `for f in /etc/pve/priv/storage/*.enc /etc/pve/priv/ceph/*.keyring /etc/pve/priv/ceph/*.secret; do
-	[ -s "$f" ] || continue
-	key=$(tr -d ' \t\r\\' <"$f") || exit 2
-	case $f in
-	*.enc) key=${key#*'"data":'}; key=${key#*'"'}; key=${key%%'"'*} ;;
-	*.keyring) key=$(printf '%s\n' "$key" | grep -E '^(\[|key=)') ;;
-	esac
-	echo "$(printf %s "$key" | sha256sum) $f"
-done`
+//
+//go:embed keys.sh
+var keysScript string
 
 // KeysRead lists the keys of storages for ParseKeys.
-var KeysRead = frame.Read{Name: "keys", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(keysScript)}
+var KeysRead = frame.Read{Name: "keys", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(shellfile.Fill(keysScript))}
 
 // ParseKeys returns the digest of each key, by its file.
 func ParseKeys(text []byte) map[string]string {

@@ -1,8 +1,11 @@
 package storage
 
 import (
+	_ "embed"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // ListReplicas is the command that lists a node's snapshots for ReplicasScript.
@@ -10,15 +13,11 @@ const ListReplicas = "zfs list -H -t snapshot -o name"
 
 // ReplicasScript returns a script that prints what ParseReplicas reads. list is shell text that runs ListReplicas.
 func ReplicasScript(list string) string {
-	return `date '+%s %z'
-readlink /etc/localtime || echo
-cat /proc/uptime
-tr -d '\n' 2>/dev/null <` + ReplicationState + `
-echo
-all=$(` + list + `) || exit
-printf '%s\n' "$all" | grep -F @__replicate_
-exit 0`
+	return shellfile.Fill(replicasFile, "state", ReplicationState, "list", list)
 }
+
+//go:embed replicas.sh
+var replicasFile string
 
 // Replicas is what one node knows of replication. The zero value stands for a node that was not read.
 type Replicas struct {

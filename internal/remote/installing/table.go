@@ -3,11 +3,14 @@
 package installing
 
 import (
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // RelayName is the last argument of the processes that pass on the output of a sheltered command.
@@ -16,17 +19,11 @@ const RelayName = "pxrun-relay"
 // Script prints what Parse reads: nothing, unless a package manager or ssh runs. It reads the arguments of few processes,
 // since that blocks on one that hangs in the kernel.
 func Script() string {
-	return `# look for package installations
-cd /proc 2>/dev/null || exit 0
-found=$(grep -lE '^(ssh|` + strings.Join(managers, "|") + `)$' [0-9]*/comm 2>/dev/null)
-[ -n "$found" ] || exit 0
-cat [0-9]*/stat 2>/dev/null | cut -c 1-120
-for file in $found $(grep -l '^sh$' [0-9]*/comm 2>/dev/null); do
-	printf 'args %s ' "${file%/*}"
-	tr '\000\n' '  ' <"${file%/*}/cmdline"
-	echo
-done 2>/dev/null`
+	return shellfile.Fill(tableFile, "managers", strings.Join(managers, "|"))
 }
+
+//go:embed table.sh
+var tableFile string
 
 // AnyCandidate is a shell command that fails if Script would print nothing.
 func AnyCandidate() string {

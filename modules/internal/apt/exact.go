@@ -3,6 +3,7 @@ package apt
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"path"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -289,19 +291,19 @@ func (k Downloader) listMissing(
 
 // keepArchives links the archives into the stock. Those of a repository in a local folder are not in the cache.
 func keepArchives(digest string, installs []packages.Change) transport.Command {
-	c := transport.Command{Argv: []string{digest}, Mutates: true, Timeout: 10 * time.Minute, Script: `# keep the archives of the run
-set -e
-digest=$1; shift
-for f in "$@"; do
-	from=` + archivesDir + `/$f to=` + packages.StockDir + `/archives/$f
-	if [ -f "$from" ] && [ ! -f "$to" ]; then ln "$from" "$to" 2>/dev/null || cp "$from" "$to"; fi
-done
-echo "$digest" >` + packages.StockFile + "\n"}
+	c := transport.Command{
+		Argv: []string{digest}, Mutates: true, Timeout: 10 * time.Minute,
+		Script: shellfile.Fill(keepArchivesFile,
+			"archives_dir", archivesDir, "stock_dir", packages.StockDir, "stock_file", packages.StockFile) + "\n",
+	}
 	for _, p := range installs {
 		c.Argv = append(c.Argv, p.File())
 	}
 	return c
 }
+
+//go:embed keep_archives.sh
+var keepArchivesFile string
 
 func (k Downloader) refuse(t module.Target, host string, s packages.State, all []packages.Deviation) error {
 	var saw, names []string

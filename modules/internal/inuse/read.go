@@ -126,7 +126,7 @@ func mayHang(kind string) bool {
 
 // linksScript prints the location and the text of each link on the way to some paths. It takes the mount points of
 // shares, the folder in question, and the paths. It enters only the shares on the way to that folder.
-const linksScript = "# read links\n" + shares.Walk + `show() { printf '%s\n' "$1" "$2"; }
+var linksScript = "# read links\n" + shares.Walk + `show() { printf '%s\n' "$1" "$2"; }
 stops=$1
 while walk "$2" :; do enter; done
 shift 2

@@ -5,6 +5,7 @@ package keycopy
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"strings"
 	"time"
@@ -78,19 +79,9 @@ func Guard(c *module.Change, folder string, keys ...Key) {
 
 // copyScript copies the file $1 to the folder $2. The name starts with a digest of the content, so a copy never
 // overwrites another key. mkdir has no -p, because /etc/pve may be unmounted.
-const copyScript = `# copy a key
-set -e
-umask 077
-[ -d "$2" ] || mkdir "$2" || [ -d "$2" ]
-[ -f "$1" ] || exit 0
-part=$2/part.$(uname -n).$$
-cat "$1" >"$part"
-sum=$(sha256sum <"$part")
-copy=$2/$(echo "$sum" | cut -c 1-16)-${1##*/}
-mv -f "$part" "$copy"
-case $2 in /etc/pve/*) ;; *) sync "$copy" "$2" ;; esac
-echo "$copy"
-`
+//
+//go:embed copy.sh
+var copyScript string
 
 // Copy copies the key, if its file exists, and reports where the copy is. The key does not leave the host.
 func (k Key) Copy(ctx context.Context, t module.Target, host, folder string) error {

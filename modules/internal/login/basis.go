@@ -4,6 +4,7 @@ package login
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"path"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/guarded"
@@ -22,26 +24,17 @@ import (
 const readLimit = 20 * time.Second
 
 // basisScript is sent with every task on a file, so it starts few programs. The connection sets the two variables.
-const basisScript = `# find the files that a login rests on
-user=${PXRUN_LOGIN#* } home=/root
-echo "login $PXRUN_LOGIN"
-echo "answered $PXRUN_ANSWERED"
-set -- /etc/ssh /etc/ssh/* /etc/ssh/sshd_config.d/* /etc/network/interfaces /root /root/.ssh /root/.ssh/* /root/.bashrc
-if [ "${user:-root}" != root ] && entry=$(getent passwd "$user"); then
-	home=${entry%:*} && home=${home##*:}
-	printf 'passwd %s\n' "$entry"
-	set -- "$@" "${home%/*}" "$home" "$home/.ssh" "$home"/.ssh/* "$home/.bashrc"
-fi
-for f; do if [ -L "$f" ]; then printf 'link %s\nto ' "$f"; readlink -m -- "$f"; fi; done
-if [ -e ` + guarded.OpenLink + ` ]; then echo trial; fi
-LC_ALL=C grep -ahiE -e '^[[:space:]]*(Include|Host[KC]|Authorized|TrustedUser|RevokedKeys|ForceCommand)' \
-	-e '^[^#]*pam_.*[[:space:]=]/' -e '^([^#]*[[:space:]])?(\.|source)[[:space:]]' ` + sshd.Main + ` ` + sshd.Main + `.d/* \
-	/etc/pam.d/sshd /etc/pam.d/sudo /etc/pam.d/common-* "$home/.bashrc" 2>/dev/null
-exit 0
-`
+//
+//go:embed basis.sh
+var basisScript string
 
 // Probe is the read that New makes.
-func Probe() transport.Command { return transport.Command{Script: basisScript, Timeout: readLimit} }
+func Probe() transport.Command {
+	return transport.Command{
+		Script:  shellfile.Fill(basisScript, "open_link", guarded.OpenLink, "sshd_config", sshd.Main) + "\n",
+		Timeout: readLimit,
+	}
+}
 
 // role is what a file does for a login.
 type role int

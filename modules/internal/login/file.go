@@ -2,6 +2,7 @@ package login
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"path"
@@ -11,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/shares"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -107,20 +109,12 @@ func pathWay(path string) wayBack {
 elif [ -e "$p" ] || [ -L "$p" ]; then cp -a "$p" saved/file; fi
 for f in saved/*; do if [ -f "$f" ] && [ ! -L "$f" ]; then sync "$f"; fi; done
 sync saved`,
-		undo: p + `tmp=${p%/*}/.pxrun-trial
-case $p in /etc/pve/*) until mountpoint -q /etc/pve && touch "$tmp" && rm "$tmp"; do sleep 2; done;; esac
-if [ -e saved/directory ]; then
-	read -r mode owner <saved/directory
-	mkdir -p "$p"
-	case $p in /etc/pve/*) ;; *) chown "$owner" "$p"; chmod "00$mode" "$p";; esac
-elif [ -e saved/file ] || [ -L saved/file ]; then
-	case $p in /etc/pve/*) cat saved/file >"$tmp";; *) cp -aT saved/file "$tmp"; [ -L "$tmp" ] || sync "$tmp";; esac
-	mv -fT "$tmp" "$p"
-elif [ -d "$p" ] && [ ! -L "$p" ]; then rmdir "$p"
-else rm -f "$p"; fi
-[ ! -d "${p%/*}/" ] || sync "${p%/*}/"`,
+		undo: p + shellfile.Fill(fileUndoFile),
 	}
 }
+
+//go:embed file_undo.sh
+var fileUndoFile string
 
 // withSSHD adds to a way back that sshd reads its files again, if pxrun can make it do so. how says that for the plan.
 func (f *facts) withSSHD(way wayBack, r role) (_ wayBack, how string) {

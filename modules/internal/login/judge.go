@@ -3,6 +3,7 @@ package login
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -81,15 +82,9 @@ func override(logins []string) permit.Permission { return permit.List("allow_los
 
 // askScript has sshd check the configuration in the file $1, which may be standard input, and print its settings for each of the
 // connections that follow.
-const askScript = `# ask sshd about its configuration
-PATH=$PATH:/usr/sbin
-command -v sshd >/dev/null || exit 0
-file=$1 text=$(cat)
-shift
-if ! said=$(printf '%s\n' "$text" | sshd -t -f "$file" 2>&1); then printf 'rejected %s\n' "$said"; exit 0; fi
-for connection; do echo "@ $connection"; printf '%s\n' "$text" | sshd -T -f "$file" -C "$connection" 2>/dev/null; done
-exit 0
-`
+//
+//go:embed ask_sshd.sh
+var askScript string
 
 // ask returns sshd's settings for each login once edits are made, or else why sshd rejects its configuration. Without an sshd
 // that answers it returns neither.

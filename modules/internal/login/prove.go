@@ -2,6 +2,7 @@ package login
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -111,23 +112,9 @@ func (g *Guard) advise(err error, way wayBack) error {
 
 // amongScript logs in to other nodes and from each back to this one, the node $1, as Proxmox VE does. Its input has a line
 // "NAME ADDRESS" for each, and the further arguments are this node's addresses. sshd drops more than ten logins at once.
-const amongScript = `# log in between the nodes
-login() {
-	printf 'ssh -n -o BatchMode=yes -o ConnectTimeout=5 -o HostKeyAlias=%s ' "$1"
-	known=/etc/pve/nodes/$1/ssh_known_hosts
-	[ ! -f "$known" ] || printf '%s ' -o "UserKnownHostsFile=$known" -o GlobalKnownHostsFile=none
-	printf 'root@%s' "$2"
-}
-node=$1 n=0
-shift
-while read -r name address; do
-	there="echo works from $node to $name"
-	for own; do there="$there; $(login "$node" "$own") echo works from $name to $own"; done
-	timeout 20 $(login "$name" "$address") "$there" 2>&1 &
-	[ $((n += 1)) -lt 6 ] || { wait; n=0; }
-done
-wait
-`
+//
+//go:embed among_nodes.sh
+var amongScript string
 
 // amongNodes returns the logins between the host and the other nodes that work, and what ssh has said of the others.
 func (g *Guard) amongNodes(ctx context.Context, conn transport.Conn, f *facts) (work []string, said string, err error) {
