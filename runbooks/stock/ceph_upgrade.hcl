@@ -3,6 +3,41 @@
 runbook "ceph_upgrade" {
   description = "Upgrade Ceph by one release: install it, then restart its daemons in order"
 
+  task "ceph_upgrade_packages" "packages" {
+    to             = arg.to
+    ceph_accept    = arg.ceph_accept
+    healthy_within = arg.healthy_within
+
+    allow_removals     = arg.allow_removals
+    allow_repositories = arg.allow_repositories
+
+    allow_other_versions = arg.allow_other_versions
+    accept_incidents     = arg.accept_incidents
+  }
+
+  task "ceph_upgrade_daemons" "daemons" {
+    to             = arg.to
+    ceph_accept    = arg.ceph_accept
+    healthy_within = arg.healthy_within
+    start_within   = arg.start_within
+    soak           = arg.soak
+
+    accept_incidents = arg.accept_incidents
+  }
+
+  task "ceph_upgrade_finish" "finish" {
+    to             = arg.to
+    ceph_accept    = arg.ceph_accept
+    healthy_within = arg.healthy_within
+
+    accept_incidents = arg.accept_incidents
+  }
+
+  task "ceph_keys" "keys" {
+    rotate = arg.rotate_ceph_keys
+  }
+
+  # Arguments.
   argument "to" {
     type        = string
     description = "The next Ceph release; update pxrun if it is not listed"
@@ -55,38 +90,4 @@ runbook "ceph_upgrade" {
     description = "Rotate the keys of Ceph's daemons at the end, if Ceph reports them as insecure"
   }
   arguments "rolling_upgrade" "accept_incidents" {}
-
-  task "ceph_upgrade_packages" "packages" {
-    to             = arg.to
-    ceph_accept    = arg.ceph_accept
-    healthy_within = arg.healthy_within
-
-    allow_removals     = arg.allow_removals
-    allow_repositories = arg.allow_repositories
-
-    allow_other_versions = arg.allow_other_versions
-    accept_incidents     = arg.accept_incidents
-  }
-
-  task "ceph_upgrade_daemons" "daemons" {
-    to             = arg.to
-    ceph_accept    = arg.ceph_accept
-    healthy_within = arg.healthy_within
-    start_within   = arg.start_within
-    soak           = arg.soak
-
-    accept_incidents = arg.accept_incidents
-  }
-
-  task "ceph_upgrade_finish" "finish" {
-    to             = arg.to
-    ceph_accept    = arg.ceph_accept
-    healthy_within = arg.healthy_within
-
-    accept_incidents = arg.accept_incidents
-  }
-
-  task "ceph_keys" "keys" {
-    rotate = arg.rotate_ceph_keys
-  }
 }

@@ -3,6 +3,19 @@
 runbook "cluster_start" {
   description = "Wake the nodes after cluster_stop, wait for quorum and Ceph, and start the guests"
 
+  task "power_on" "nodes" {
+    within = arg.nodes_within
+    dead   = arg.dead
+  }
+
+  task "power_restore" "guests" {
+    dead         = arg.dead
+    skip         = arg.skip
+    ceph_within  = arg.ceph_within
+    start_within = arg.start_within
+  }
+
+  # Arguments.
   argument "dead" {
     type        = list(string)
     default     = []
@@ -31,17 +44,5 @@ runbook "cluster_start" {
     default     = "5m"
     description = "Time limit for starting each group of guests with the same startup order"
     group       = "Time limits"
-  }
-
-  task "power_on" "nodes" {
-    within = arg.nodes_within
-    dead   = arg.dead
-  }
-
-  task "power_restore" "guests" {
-    dead         = arg.dead
-    skip         = arg.skip
-    ceph_within  = arg.ceph_within
-    start_within = arg.start_within
   }
 }

@@ -3,6 +3,16 @@
 runbook "cluster_stop" {
   description = "Record the running guests, shut down all guests in order and power off all nodes"
 
+  task "power_off" "cluster" {
+    deadline        = arg.deadline
+    last            = arg.last
+    autostart       = arg.autostart
+    shutdown_within = arg.shutdown_within
+    force           = arg.force
+    ignore          = arg.ignore
+  }
+
+  # Arguments.
   argument "deadline" {
     type        = string
     default     = "0s"
@@ -33,14 +43,5 @@ runbook "cluster_stop" {
     default     = []
     description = "Checks to treat as warnings: nodes, quorum, guests, cannot_start, ceph; the value gates skips the site's gate blocks"
     choices     = ["nodes", "quorum", "guests", "cannot_start", "ceph", "gates"]
-  }
-
-  task "power_off" "cluster" {
-    deadline        = arg.deadline
-    last            = arg.last
-    autostart       = arg.autostart
-    shutdown_within = arg.shutdown_within
-    force           = arg.force
-    ignore          = arg.ignore
   }
 }

@@ -4,33 +4,6 @@
 runbook "maintenance" {
   description = "Drain a node, wait while a person works on it, verify it and return it to service"
 
-  argument "node" {
-    type        = string
-    description = "The node to work on"
-    choices     = cluster.nodes
-  }
-  argument "notify_after" {
-    type        = string
-    default     = "4h"
-    description = "Interval between reminders while the node is out of service; 0s disables them"
-    group       = "Time limits"
-  }
-
-  # Which guests may stop, and how.
-  arguments "rolling_upgrade" "@drain -bring_home" {}
-  argument "bring_home" {
-    type        = string
-    default     = "moved"
-    description = "Which guests migrate back to the node: never, moved or balanced"
-    choices     = ["never", "moved", "balanced"]
-  }
-
-  # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
-
-  # Time limits. The manual work has no time limit.
-  arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
-
   task "preflight" "cluster" {
     for            = "running"
     ignore         = arg.ignore_preflight
@@ -65,4 +38,34 @@ runbook "maintenance" {
   }
 
   task_of "rolling_upgrade" "guests_running" {}
+
+  # Arguments.
+  # @NAME selects the arguments that have this mark in rolling_upgrade.hcl, where the marks are explained.
+
+  argument "node" {
+    type        = string
+    description = "The node to work on"
+    choices     = cluster.nodes
+  }
+  argument "notify_after" {
+    type        = string
+    default     = "4h"
+    description = "Interval between reminders while the node is out of service; 0s disables them"
+    group       = "Time limits"
+  }
+
+  # Which guests may stop, and how.
+  arguments "rolling_upgrade" "@drain -bring_home" {}
+  argument "bring_home" {
+    type        = string
+    default     = "moved"
+    description = "Which guests migrate back to the node: never, moved or balanced"
+    choices     = ["never", "moved", "balanced"]
+  }
+
+  # Overrides, by exact name.
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
+
+  # Time limits. The manual work has no time limit.
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
 }

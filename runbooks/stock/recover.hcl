@@ -4,6 +4,94 @@
 runbook "recover" {
   description = "Apply the site, restore lost guests, and start them in their startup order"
 
+  task "recovery" "backups" {
+    step             = "check"
+    from             = arg.from
+    restore_before   = arg.before
+    newest           = arg.newest
+    backups          = arg.backups
+    forget           = arg.forget
+    guests           = arg.guests
+    guest_tags       = arg.tags
+    pools            = arg.pools
+    except           = arg.except
+    gates            = arg.gates
+    unasked_clusters = arg.unasked_clusters
+    old_nodes        = arg.old_nodes
+    reused_addresses = arg.reused_addresses
+  }
+
+  task "recovery" "terms" {
+    step             = "terms"
+    from             = arg.from
+    restore_before   = arg.before
+    newest           = arg.newest
+    backups          = arg.backups
+    forget           = arg.forget
+    guests           = arg.guests
+    guest_tags       = arg.tags
+    pools            = arg.pools
+    except           = arg.except
+    storages         = arg.storages
+    bridges          = arg.bridges
+    start            = arg.start
+    stay_stopped     = arg.stay_stopped
+    old_nodes        = arg.old_nodes
+    reused_addresses = arg.reused_addresses
+  }
+
+  task "apply_runbook" "site" {
+    name = arg.runbook
+    part = "frame"
+  }
+
+  task "recovery" "restore" {
+    step             = "restore"
+    from             = arg.from
+    restore_before   = arg.before
+    newest           = arg.newest
+    backups          = arg.backups
+    forget           = arg.forget
+    guests           = arg.guests
+    guest_tags       = arg.tags
+    pools            = arg.pools
+    except           = arg.except
+    storages         = arg.storages
+    bridges          = arg.bridges
+    per_node         = arg.per_node
+    per_storage      = arg.per_storage
+    overcommit       = arg.overcommit
+    start            = arg.start
+    stay_stopped     = arg.stay_stopped
+    old_nodes        = arg.old_nodes
+    old_is_off       = arg.old_is_off
+    unasked_clusters = arg.unasked_clusters
+    reused_addresses = arg.reused_addresses
+  }
+
+  task "apply_runbook" "settings" {
+    name = arg.runbook
+    part = "guests"
+  }
+
+  task "recovery" "start" {
+    step             = "start"
+    restore_before   = arg.before
+    backups          = arg.backups
+    start            = arg.start
+    stay_stopped     = arg.stay_stopped
+    gates            = arg.gates
+    unasked_clusters = arg.unasked_clusters
+    reused_addresses = arg.reused_addresses
+    on_failure       = "keep_going"
+  }
+
+  task "apply_runbook" "rest" {
+    name = arg.runbook
+    part = "rest"
+  }
+
+  # Arguments.
   argument "runbook" {
     type        = string
     default     = "site"
@@ -133,92 +221,5 @@ runbook "recover" {
     default     = false
     description = "Restore although the full size of the disks does not fit, as on a thin storage"
     group       = "Overrides"
-  }
-
-  task "recovery" "backups" {
-    step             = "check"
-    from             = arg.from
-    restore_before   = arg.before
-    newest           = arg.newest
-    backups          = arg.backups
-    forget           = arg.forget
-    guests           = arg.guests
-    guest_tags       = arg.tags
-    pools            = arg.pools
-    except           = arg.except
-    gates            = arg.gates
-    unasked_clusters = arg.unasked_clusters
-    old_nodes        = arg.old_nodes
-    reused_addresses = arg.reused_addresses
-  }
-
-  task "recovery" "terms" {
-    step             = "terms"
-    from             = arg.from
-    restore_before   = arg.before
-    newest           = arg.newest
-    backups          = arg.backups
-    forget           = arg.forget
-    guests           = arg.guests
-    guest_tags       = arg.tags
-    pools            = arg.pools
-    except           = arg.except
-    storages         = arg.storages
-    bridges          = arg.bridges
-    start            = arg.start
-    stay_stopped     = arg.stay_stopped
-    old_nodes        = arg.old_nodes
-    reused_addresses = arg.reused_addresses
-  }
-
-  task "apply_runbook" "site" {
-    name = arg.runbook
-    part = "frame"
-  }
-
-  task "recovery" "restore" {
-    step             = "restore"
-    from             = arg.from
-    restore_before   = arg.before
-    newest           = arg.newest
-    backups          = arg.backups
-    forget           = arg.forget
-    guests           = arg.guests
-    guest_tags       = arg.tags
-    pools            = arg.pools
-    except           = arg.except
-    storages         = arg.storages
-    bridges          = arg.bridges
-    per_node         = arg.per_node
-    per_storage      = arg.per_storage
-    overcommit       = arg.overcommit
-    start            = arg.start
-    stay_stopped     = arg.stay_stopped
-    old_nodes        = arg.old_nodes
-    old_is_off       = arg.old_is_off
-    unasked_clusters = arg.unasked_clusters
-    reused_addresses = arg.reused_addresses
-  }
-
-  task "apply_runbook" "settings" {
-    name = arg.runbook
-    part = "guests"
-  }
-
-  task "recovery" "start" {
-    step             = "start"
-    restore_before   = arg.before
-    backups          = arg.backups
-    start            = arg.start
-    stay_stopped     = arg.stay_stopped
-    gates            = arg.gates
-    unasked_clusters = arg.unasked_clusters
-    reused_addresses = arg.reused_addresses
-    on_failure       = "keep_going"
-  }
-
-  task "apply_runbook" "rest" {
-    name = arg.runbook
-    part = "rest"
   }
 }

@@ -3,8 +3,6 @@
 runbook "recover_complete" {
   description = "Confirm that a recovery is complete, and resume backups, pruning and replication"
 
-  arguments "recover" "runbook" {}
-
   task "recovery" "complete" {
     step = "complete"
   }
@@ -13,4 +11,7 @@ runbook "recover_complete" {
     name       = arg.runbook
     on_failure = "keep_going" # create the backup jobs even if another task fails
   }
+
+  # Arguments.
+  arguments "recover" "runbook" {}
 }

@@ -3,14 +3,6 @@
 runbook "recover_drill" {
   description = "Restore guests as isolated copies, and report the backups' age and the time taken"
 
-  arguments "recover" "from newest guests tags pools except" {}
-
-  argument "storage" {
-    type        = string
-    default     = ""
-    description = "The storage for the copies; by default each guest's own storage, or else the first storage with enough free space"
-  }
-
   task "recovery" "chosen" {
     step       = "choose"
     from       = arg.from
@@ -36,5 +28,14 @@ runbook "recover_drill" {
     ])
     lost_seconds = { for id, c in try(task.copy.items, {}) : id => c.age_seconds }
     took_seconds = { for id, c in try(task.copy.items, {}) : id => c.restore_seconds + c.start_seconds + c.check_seconds }
+  }
+
+  # Arguments.
+  arguments "recover" "from newest guests tags pools except" {}
+
+  argument "storage" {
+    type        = string
+    default     = ""
+    description = "The storage for the copies; by default each guest's own storage, or else the first storage with enough free space"
   }
 }

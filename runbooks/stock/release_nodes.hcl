@@ -3,20 +3,6 @@
 runbook "release_nodes" {
   description = "Return drained nodes to service: end maintenance and noout, bring guests back"
 
-  argument "ignore_checks" {
-    type        = list(string)
-    default     = []
-    description = "Node health checks to ignore (see the module node_healthy)"
-    group       = "Old overrides"
-  }
-  argument "allow_failed" {
-    type        = list(string)
-    default     = []
-    description = "Failed systemd units to ignore; * is a wildcard"
-    group       = "Old overrides"
-  }
-  arguments "rolling_upgrade" "may_stop" {}
-
   rolling "nodes" {
     over = cluster.nodes
 
@@ -30,4 +16,19 @@ runbook "release_nodes" {
       may_stop = arg.may_stop
     }
   }
+
+  # Arguments.
+  argument "ignore_checks" {
+    type        = list(string)
+    default     = []
+    description = "Node health checks to ignore (see the module node_healthy)"
+    group       = "Old overrides"
+  }
+  argument "allow_failed" {
+    type        = list(string)
+    default     = []
+    description = "Failed systemd units to ignore; * is a wildcard"
+    group       = "Old overrides"
+  }
+  arguments "rolling_upgrade" "may_stop" {}
 }

@@ -4,80 +4,6 @@
 runbook "replace_node" {
   description = "Remove a working or dead node, wait for its reinstallation, and set it up again"
 
-  argument "node" {
-    type        = string
-    description = "The node whose machine is replaced"
-    choices     = cluster.nodes
-  }
-  argument "runbook" {
-    type        = string
-    default     = "site"
-    description = "The site's runbook that sets the node up and joins it"
-  }
-  argument "policy" {
-    type        = string
-    default     = "block"
-    description = "Policy for guests with local disks on a working node: migrate_with_disks or block"
-    choices     = ["migrate_with_disks", "block"]
-  }
-  argument "containers" {
-    type        = string
-    default     = "block"
-    description = "Policy for running containers: restart_container or block"
-    choices     = ["restart_container", "block"]
-  }
-  argument "abandon" {
-    type        = list(number)
-    default     = []
-    description = "IDs of stopped or dead guests whose local disks are abandoned; their configs are kept"
-  }
-  argument "fingerprint" {
-    type        = string
-    default     = ""
-    description = "The fingerprint of the new machine's host key, from its console; if not set, pxrun asks for confirmation"
-  }
-  argument "wipe_osds" {
-    type        = bool
-    default     = false
-    description = "Erase the disks of the node's removed OSDs without asking; required for encrypted OSDs"
-  }
-
-  # Overrides, by exact name.
-  argument "again" {
-    type        = string
-    default     = ""
-    description = "To replace a node again: the host key fingerprint of the machine from the earlier replacement"
-    group       = "Overrides"
-  }
-  argument "reused_addresses" {
-    type        = list(string)
-    default     = []
-    description = "Addresses of a dead node that another machine now uses"
-    group       = "Overrides"
-  }
-  argument "allow_older" {
-    type        = list(string)
-    default     = []
-    description = "Packages (or the value kernel) that may be older on the new machine than on the other nodes"
-    group       = "Overrides"
-  }
-  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
-
-  # Time limits.
-  argument "install_within" {
-    type        = string
-    default     = "0s"
-    description = "How long to wait for the reinstalled machine; 0s means no limit"
-    group       = "Time limits"
-  }
-  argument "ceph_within" {
-    type        = string
-    default     = "24h"
-    description = "Time limit for Ceph to move the data off the node, and later back to it"
-    group       = "Time limits"
-  }
-  arguments "rolling_upgrade" "drain_within move_within unlocked_within" {}
-
   task "replacement" "state" {
     step             = "check"
     node             = arg.node
@@ -182,4 +108,79 @@ runbook "replace_node" {
     step = "finish"
     node = arg.node
   }
+
+  # Arguments.
+  argument "node" {
+    type        = string
+    description = "The node whose machine is replaced"
+    choices     = cluster.nodes
+  }
+  argument "runbook" {
+    type        = string
+    default     = "site"
+    description = "The site's runbook that sets the node up and joins it"
+  }
+  argument "policy" {
+    type        = string
+    default     = "block"
+    description = "Policy for guests with local disks on a working node: migrate_with_disks or block"
+    choices     = ["migrate_with_disks", "block"]
+  }
+  argument "containers" {
+    type        = string
+    default     = "block"
+    description = "Policy for running containers: restart_container or block"
+    choices     = ["restart_container", "block"]
+  }
+  argument "abandon" {
+    type        = list(number)
+    default     = []
+    description = "IDs of stopped or dead guests whose local disks are abandoned; their configs are kept"
+  }
+  argument "fingerprint" {
+    type        = string
+    default     = ""
+    description = "The fingerprint of the new machine's host key, from its console; if not set, pxrun asks for confirmation"
+  }
+  argument "wipe_osds" {
+    type        = bool
+    default     = false
+    description = "Erase the disks of the node's removed OSDs without asking; required for encrypted OSDs"
+  }
+
+  # Overrides, by exact name.
+  argument "again" {
+    type        = string
+    default     = ""
+    description = "To replace a node again: the host key fingerprint of the machine from the earlier replacement"
+    group       = "Overrides"
+  }
+  argument "reused_addresses" {
+    type        = list(string)
+    default     = []
+    description = "Addresses of a dead node that another machine now uses"
+    group       = "Overrides"
+  }
+  argument "allow_older" {
+    type        = list(string)
+    default     = []
+    description = "Packages (or the value kernel) that may be older on the new machine than on the other nodes"
+    group       = "Overrides"
+  }
+  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
+
+  # Time limits.
+  argument "install_within" {
+    type        = string
+    default     = "0s"
+    description = "How long to wait for the reinstalled machine; 0s means no limit"
+    group       = "Time limits"
+  }
+  argument "ceph_within" {
+    type        = string
+    default     = "24h"
+    description = "Time limit for Ceph to move the data off the node, and later back to it"
+    group       = "Time limits"
+  }
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within" {}
 }

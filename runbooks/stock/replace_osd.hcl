@@ -4,6 +4,18 @@
 runbook "replace_osd" {
   description = "Exchange the disk of a dead or failing OSD, and wait until Ceph is clean"
 
+  task "ceph_osd" "disk" {
+    ensure        = "replaced"
+    ids           = [arg.osd]
+    device        = arg.device
+    wipe          = arg.wipe
+    disk_timeout  = arg.disk_within
+    drain_timeout = arg.ceph_within
+
+    allow_key_loss = true # a copy of the key is kept
+  }
+
+  # Arguments.
   argument "osd" {
     type        = number
     description = "The ID of the OSD whose disk is replaced"
@@ -26,15 +38,4 @@ runbook "replace_osd" {
     group       = "Time limits"
   }
   arguments "replace_node" "ceph_within" {}
-
-  task "ceph_osd" "disk" {
-    ensure        = "replaced"
-    ids           = [arg.osd]
-    device        = arg.device
-    wipe          = arg.wipe
-    disk_timeout  = arg.disk_within
-    drain_timeout = arg.ceph_within
-
-    allow_key_loss = true # a copy of the key is kept
-  }
 }

@@ -4,14 +4,6 @@
 runbook "retire_node" {
   description = "Remove a working or dead node for good, with its Ceph daemons and its place in HA"
 
-  argument "node" {
-    type        = string
-    description = "The node to remove"
-    choices     = cluster.nodes
-  }
-  arguments "replace_node" "policy containers abandon fingerprint reused_addresses ceph_within" {}
-  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore drain_within move_within unlocked_within" {}
-
   task "replacement" "state" {
     step             = "check"
     permanent        = true
@@ -65,4 +57,13 @@ runbook "retire_node" {
     fingerprint      = arg.fingerprint
     reused_addresses = arg.reused_addresses
   }
+
+  # Arguments.
+  argument "node" {
+    type        = string
+    description = "The node to remove"
+    choices     = cluster.nodes
+  }
+  arguments "replace_node" "policy containers abandon fingerprint reused_addresses ceph_within" {}
+  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore drain_within move_within unlocked_within" {}
 }

@@ -3,45 +3,6 @@
 runbook "rollback" {
   description = "Roll back the last upgrade node by node: drain, downgrade, reboot, verify, return to service"
 
-  # What to roll back.
-  argument "run" {
-    type        = string
-    default     = ""
-    description = "The upgrade run to roll back, together with all later upgrades; by default the last upgrade"
-  }
-  argument "kernel_only" {
-    type        = bool
-    default     = false
-    description = "Roll back only the kernel"
-  }
-  argument "packages" {
-    type        = list(string)
-    default     = []
-    description = "Roll back only these packages, and any packages that must be downgraded with them"
-  }
-  argument "allow_unread_pools" {
-    type        = bool
-    default     = false
-    description = "Roll back ZFS or the kernel although the features of the ZFS pools cannot be read"
-    group       = "Overrides"
-  }
-  arguments "rolling_upgrade" "drain reboot" {}
-
-  # Which guests may stop, and how.
-  arguments "rolling_upgrade" "@drain" {}
-
-  # Order and pace.
-  arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
-  arguments "rolling_upgrade" "pause pause_timeout window stop_after" {}
-  arguments "rolling_reboot" "on_node_failure" {}
-
-  # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
-  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
-
-  # Time limits for each phase of a node.
-  arguments "rolling_upgrade" "drain_within move_within unlocked_within upgrade_within return_within healthy_within stalled_within release_within" {}
-
   task "preflight" "cluster" {
     for            = "running"
     ignore         = arg.ignore_preflight
@@ -109,4 +70,46 @@ runbook "rollback" {
   task "old_code" "old_code" {}
 
   task_of "rolling_upgrade" "health" {}
+
+  # Arguments.
+  # @NAME selects the arguments that have this mark in rolling_upgrade.hcl, where the marks are explained.
+
+  # What to roll back.
+  argument "run" {
+    type        = string
+    default     = ""
+    description = "The upgrade run to roll back, together with all later upgrades; by default the last upgrade"
+  }
+  argument "kernel_only" {
+    type        = bool
+    default     = false
+    description = "Roll back only the kernel"
+  }
+  argument "packages" {
+    type        = list(string)
+    default     = []
+    description = "Roll back only these packages, and any packages that must be downgraded with them"
+  }
+  argument "allow_unread_pools" {
+    type        = bool
+    default     = false
+    description = "Roll back ZFS or the kernel although the features of the ZFS pools cannot be read"
+    group       = "Overrides"
+  }
+  arguments "rolling_upgrade" "drain reboot" {}
+
+  # Which guests may stop, and how.
+  arguments "rolling_upgrade" "@drain" {}
+
+  # Order and pace.
+  arguments "rolling_upgrade" "max_unavailable max_unavailable_per max_failed canary canary_nodes allow_own soak" {}
+  arguments "rolling_upgrade" "pause pause_timeout window stop_after" {}
+  arguments "rolling_reboot" "on_node_failure" {}
+
+  # Overrides, by exact name.
+  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
+  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
+
+  # Time limits for each phase of a node.
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within upgrade_within return_within healthy_within stalled_within release_within" {}
 }

@@ -3,6 +3,18 @@
 runbook "rolling_reboot" {
   description = "Reboot the nodes that need it, one at a time: drain, reboot, verify, return to service"
 
+  task "preflight" "cluster" {
+    for            = "running"
+    ignore         = arg.ignore_preflight
+    backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
+  }
+
+  steps_without "rolling_upgrade" "preflight packages_download upgrade_check upgrade ceph_restart" {}
+
+  # Arguments.
+  # @NAME selects the arguments that have this mark in rolling_upgrade.hcl, where the marks are explained.
+
   argument "reboot" {
     type        = string
     default     = "auto"
@@ -31,13 +43,4 @@ runbook "rolling_reboot" {
 
   # Time limits for each phase of a node.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}
-
-  task "preflight" "cluster" {
-    for            = "running"
-    ignore         = arg.ignore_preflight
-    backups_within = arg.backups_within
-    max_nodes      = arg.max_nodes
-  }
-
-  steps_without "rolling_upgrade" "preflight packages_download upgrade_check upgrade ceph_restart" {}
 }

@@ -3,25 +3,6 @@
 runbook "rolling_restart" {
   description = "Restart outdated Ceph daemons and services, and migrate VMs whose process is outdated"
 
-  argument "only" {
-    type        = string
-    default     = "all"
-    description = "What to restart: all, ceph, services or vms"
-    choices     = ["all", "ceph", "services", "vms"]
-  }
-
-  # Which VMs may stop, and how.
-  arguments "rolling_upgrade" "@drain -containers" {}
-
-  # Order and pace.
-  arguments "rolling_upgrade" "canary_nodes soak pause pause_timeout" {}
-
-  # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore may_stop accept_incidents" {}
-
-  # Time limits.
-  arguments "rolling_upgrade" "drain_within move_within unlocked_within healthy_within release_within" {}
-
   task "ceph_restart" "ceph" {
     when             = contains(["all", "ceph"], arg.only)
     libraries        = true
@@ -64,4 +45,26 @@ runbook "rolling_restart" {
   task_of "rolling_upgrade" "guests_running" {}
 
   task "old_code" "old_code" {}
+
+  # Arguments.
+  # @NAME selects the arguments that have this mark in rolling_upgrade.hcl, where the marks are explained.
+
+  argument "only" {
+    type        = string
+    default     = "all"
+    description = "What to restart: all, ceph, services or vms"
+    choices     = ["all", "ceph", "services", "vms"]
+  }
+
+  # Which VMs may stop, and how.
+  arguments "rolling_upgrade" "@drain -containers" {}
+
+  # Order and pace.
+  arguments "rolling_upgrade" "canary_nodes soak pause pause_timeout" {}
+
+  # Overrides, by exact name.
+  arguments "rolling_upgrade" "ceph_accept tolerate ignore may_stop accept_incidents" {}
+
+  # Time limits.
+  arguments "rolling_upgrade" "drain_within move_within unlocked_within healthy_within release_within" {}
 }

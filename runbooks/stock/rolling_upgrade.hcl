@@ -4,6 +4,171 @@
 runbook "rolling_upgrade" {
   description = "Upgrade a cluster one node at a time: drain, upgrade, reboot, verify, return to service"
 
+  task "preflight" "cluster" {
+    for            = "running"
+    ignore         = arg.ignore_preflight
+    backups_within = arg.backups_within
+    max_nodes      = arg.max_nodes
+
+    remove_old_kernels = arg.remove_old_kernels
+  }
+
+  task "packages_download" "fetch" {
+    allow_repositories = arg.allow_repositories
+    min_free_root      = arg.min_free_root
+    hold               = arg.hold
+
+    allow_other_versions = arg.allow_other_versions
+    allow_rejected       = arg.allow_rejected
+    remove_old_kernels   = arg.remove_old_kernels
+  }
+
+  task "upgrade_check" "versions" {
+    hold               = arg.hold
+    allow_removals     = arg.allow_removals
+    allow_repositories = arg.allow_repositories
+    allow_different    = arg.allow_different
+    min_free_root      = arg.min_free_root
+    min_free_boot      = arg.min_free_boot
+    remove_old_kernels = arg.remove_old_kernels
+  }
+
+  rolling "nodes" {
+    over            = cluster.nodes
+    max_unavailable = arg.max_unavailable
+    canary          = arg.canary
+    max_failed      = arg.max_failed
+    soak            = arg.soak
+
+    max_unavailable_per = arg.max_unavailable_per
+
+    pause           = arg.pause
+    pause_timeout   = arg.pause_timeout
+    window          = arg.window
+    stop_after      = arg.stop_after
+    on_node_failure = arg.on_node_failure
+
+    task "drain" "evacuate" {
+      mode              = arg.drain
+      ignore_options    = arg.ignore_options
+      allow_quorum_loss = arg.allow_quorum_loss
+      accept_incidents  = arg.accept_incidents
+      defer_stops       = true
+
+      policy      = arg.policy
+      containers  = arg.containers
+      tagged      = arg.tagged
+      guests      = try({ for id in arg.guests : regex("^(?:vm|ct):([0-9]+)$", id)[0] => "leave" }, arg.guests)
+      bring_home  = arg.bring_home
+      reserve     = arg.reserve
+      overcommit  = arg.overcommit
+      parallel    = arg.parallel
+      canary      = arg.canary_nodes
+      allow_own   = arg.allow_own
+      timeout     = arg.drain_within
+      ceph_accept = arg.ceph_accept
+      tolerate    = arg.tolerate
+      ignore      = arg.ignore
+
+      on_stall     = arg.on_stall
+      move_timeout = arg.move_within
+      lock_timeout = arg.unlocked_within
+    }
+
+    task "upgrade" "packages" {
+      timeout  = arg.upgrade_within
+      hold     = arg.hold
+      tolerate = arg.tolerate
+      ignore   = [for gate in arg.ignore : gate if gate == "others"]
+
+      allow_removals     = arg.allow_removals
+      allow_repositories = arg.allow_repositories
+      min_free_root      = arg.min_free_root
+      min_free_boot      = arg.min_free_boot
+
+      allow_other_versions = arg.allow_other_versions
+      allow_rejected       = arg.allow_rejected
+      remove_old_kernels   = arg.remove_old_kernels
+
+      # The package lists were fetched before the first node.
+      max_age = "168h"
+    }
+
+    task "reboot" "restart" {
+      mode            = arg.reboot
+      only_planned    = arg.drain == "auto"
+      fallback_kernel = arg.fallback_kernel
+      return_within   = arg.return_within
+      ceph_accept     = arg.ceph_accept
+      tolerate        = arg.tolerate
+      ignore          = arg.ignore
+      decided         = arg.decided
+    }
+
+    task "node_healthy" "verify" {
+      ceph_within  = arg.healthy_within
+      ceph_stalled = arg.stalled_within
+      ignore       = arg.ignore_checks
+      allow_failed = arg.allow_failed
+      tolerate     = arg.tolerate
+
+      allow_inactive_storages = contains(arg.ignore_preflight, "storages")
+    }
+
+    task "release" "back" {
+      timeout  = arg.release_within
+      may_stop = arg.may_stop
+
+      # HA guests get the same time for their return as all others.
+      move_timeout = arg.move_within
+      settle       = arg.release_within
+    }
+  }
+
+  task "ceph_restart" "ceph" {
+    when             = arg.restart_ceph
+    optional         = true
+    soak             = arg.soak
+    ceph_accept      = concat(arg.ceph_accept, contains(arg.ignore, "ceph_flags") ? ["OSDMAP_FLAGS", "OSD_FLAGS"] : [])
+    healthy_within   = arg.healthy_within
+    tolerate         = arg.tolerate
+    accept_incidents = arg.accept_incidents
+  }
+
+  task "guests_running" "guests" {
+    may_stop = arg.may_stop
+  }
+
+  task "upgrade_check" "installed" {
+    final              = true
+    hold               = arg.hold
+    allow_removals     = arg.allow_removals
+    allow_repositories = arg.allow_repositories
+    allow_different    = arg.allow_different
+    min_free_root      = arg.min_free_root
+    min_free_boot      = arg.min_free_boot
+    remove_old_kernels = arg.remove_old_kernels
+  }
+
+  task "old_code" "old_code" {}
+
+  task "health" "after" {
+    within   = "5m"
+    ignore   = arg.ignore_findings
+    tolerate = arg.tolerate
+
+    ask_before = true
+  }
+
+  # Arguments.
+  # @NAME after an argument's brace is a mark, which traits.go reads. Printed runbooks omit the marks and these lines.
+  # @drain         the other runbooks that drain a node declare the argument too
+  # @inherited     those runbooks take its value from the upgrade's defaults and schedules
+  # @advised       the rollback command that pxrun suggests repeats the argument
+  # @upgrade_only  an automatic rollback does not get the argument
+  # @remedy        a command that pxrun suggests may set the argument
+  # @policy        such a command sets it only to a guest policy, such as shutdown
+
   argument "drain" { # @advised
     type        = string
     default     = "always"
@@ -355,161 +520,5 @@ runbook "rolling_upgrade" {
     default     = "3h"
     description = "Time limit for returning a node to service"
     group       = "Time limits"
-  }
-
-  task "preflight" "cluster" {
-    for            = "running"
-    ignore         = arg.ignore_preflight
-    backups_within = arg.backups_within
-    max_nodes      = arg.max_nodes
-
-    remove_old_kernels = arg.remove_old_kernels
-  }
-
-  task "packages_download" "fetch" {
-    allow_repositories = arg.allow_repositories
-    min_free_root      = arg.min_free_root
-    hold               = arg.hold
-
-    allow_other_versions = arg.allow_other_versions
-    allow_rejected       = arg.allow_rejected
-    remove_old_kernels   = arg.remove_old_kernels
-  }
-
-  task "upgrade_check" "versions" {
-    hold               = arg.hold
-    allow_removals     = arg.allow_removals
-    allow_repositories = arg.allow_repositories
-    allow_different    = arg.allow_different
-    min_free_root      = arg.min_free_root
-    min_free_boot      = arg.min_free_boot
-    remove_old_kernels = arg.remove_old_kernels
-  }
-
-  rolling "nodes" {
-    over            = cluster.nodes
-    max_unavailable = arg.max_unavailable
-    canary          = arg.canary
-    max_failed      = arg.max_failed
-    soak            = arg.soak
-
-    max_unavailable_per = arg.max_unavailable_per
-
-    pause           = arg.pause
-    pause_timeout   = arg.pause_timeout
-    window          = arg.window
-    stop_after      = arg.stop_after
-    on_node_failure = arg.on_node_failure
-
-    task "drain" "evacuate" {
-      mode              = arg.drain
-      ignore_options    = arg.ignore_options
-      allow_quorum_loss = arg.allow_quorum_loss
-      accept_incidents  = arg.accept_incidents
-      defer_stops       = true
-
-      policy      = arg.policy
-      containers  = arg.containers
-      tagged      = arg.tagged
-      guests      = try({ for id in arg.guests : regex("^(?:vm|ct):([0-9]+)$", id)[0] => "leave" }, arg.guests)
-      bring_home  = arg.bring_home
-      reserve     = arg.reserve
-      overcommit  = arg.overcommit
-      parallel    = arg.parallel
-      canary      = arg.canary_nodes
-      allow_own   = arg.allow_own
-      timeout     = arg.drain_within
-      ceph_accept = arg.ceph_accept
-      tolerate    = arg.tolerate
-      ignore      = arg.ignore
-
-      on_stall     = arg.on_stall
-      move_timeout = arg.move_within
-      lock_timeout = arg.unlocked_within
-    }
-
-    task "upgrade" "packages" {
-      timeout  = arg.upgrade_within
-      hold     = arg.hold
-      tolerate = arg.tolerate
-      ignore   = [for gate in arg.ignore : gate if gate == "others"]
-
-      allow_removals     = arg.allow_removals
-      allow_repositories = arg.allow_repositories
-      min_free_root      = arg.min_free_root
-      min_free_boot      = arg.min_free_boot
-
-      allow_other_versions = arg.allow_other_versions
-      allow_rejected       = arg.allow_rejected
-      remove_old_kernels   = arg.remove_old_kernels
-
-      # The package lists were fetched before the first node.
-      max_age = "168h"
-    }
-
-    task "reboot" "restart" {
-      mode            = arg.reboot
-      only_planned    = arg.drain == "auto"
-      fallback_kernel = arg.fallback_kernel
-      return_within   = arg.return_within
-      ceph_accept     = arg.ceph_accept
-      tolerate        = arg.tolerate
-      ignore          = arg.ignore
-      decided         = arg.decided
-    }
-
-    task "node_healthy" "verify" {
-      ceph_within  = arg.healthy_within
-      ceph_stalled = arg.stalled_within
-      ignore       = arg.ignore_checks
-      allow_failed = arg.allow_failed
-      tolerate     = arg.tolerate
-
-      allow_inactive_storages = contains(arg.ignore_preflight, "storages")
-    }
-
-    task "release" "back" {
-      timeout  = arg.release_within
-      may_stop = arg.may_stop
-
-      # HA guests get the same time for their return as all others.
-      move_timeout = arg.move_within
-      settle       = arg.release_within
-    }
-  }
-
-  task "ceph_restart" "ceph" {
-    when             = arg.restart_ceph
-    optional         = true
-    soak             = arg.soak
-    ceph_accept      = concat(arg.ceph_accept, contains(arg.ignore, "ceph_flags") ? ["OSDMAP_FLAGS", "OSD_FLAGS"] : [])
-    healthy_within   = arg.healthy_within
-    tolerate         = arg.tolerate
-    accept_incidents = arg.accept_incidents
-  }
-
-  task "guests_running" "guests" {
-    may_stop = arg.may_stop
-  }
-
-  task "upgrade_check" "installed" {
-    final              = true
-    hold               = arg.hold
-    allow_removals     = arg.allow_removals
-    allow_repositories = arg.allow_repositories
-    allow_different    = arg.allow_different
-    min_free_root      = arg.min_free_root
-    min_free_boot      = arg.min_free_boot
-    remove_old_kernels = arg.remove_old_kernels
-  }
-
-  task "old_code" "old_code" {}
-
-  task "health" "after" {
-    within   = "5m"
-    ignore   = arg.ignore_findings
-    tolerate = arg.tolerate
-
-    ask_before = true
   }
 }

@@ -46,7 +46,8 @@ func expandArguments(text []byte) []byte {
 
 var stepsMacro = lazy.Compile(`(?m)^  steps_without "(\w+)" "([\w ]+)" \{\}\n`)
 
-// expandStepsWithout expands the macro `steps_without`. The steps reach from a runbook's first task to its closing brace.
+// expandStepsWithout expands the macro `steps_without`. The steps reach from a runbook's first task to the comment
+// that begins its arguments.
 func expandStepsWithout(text []byte) []byte {
 	return stepsMacro.ReplaceAllFunc(text, func(macro []byte) []byte {
 		match := stepsMacro.FindStringSubmatch(string(macro))
@@ -56,7 +57,7 @@ func expandStepsWithout(text []byte) []byte {
 		if err != nil || firstTask < 0 {
 			return macro
 		}
-		steps := bytes.TrimSuffix(origin[firstTask+1:], []byte("}\n"))
+		steps, _, _ := bytes.Cut(origin[firstTask+1:], []byte("\n  # Arguments.\n"))
 		return removeTasksOf(modules, steps)
 	})
 }

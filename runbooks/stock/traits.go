@@ -29,8 +29,8 @@ func (t Trait) Includes(argument string) bool {
 }
 
 var (
-	// traitComment is removed from a runbook before users see it.
-	traitComment = lazy.Compile(` # @.*`)
+	// traitComment, after an argument or on a line of its own, is removed from a runbook before users see it.
+	traitComment = lazy.Compile(`(?m)^  # @.*\n| # @.*`)
 	// declaration matches `argument "hold" { # @remedy`, and `type = list` if that is the next line.
 	declaration = lazy.Compile(`  argument "(\w+)" \{(?: # (@.*))?\n(?: +type += (list))?`)
 )
