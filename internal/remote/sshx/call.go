@@ -58,6 +58,7 @@ func (s *sinks) result(exit int) transport.Result {
 
 // call is one frame of a session: what both streams bring up to its marker.
 type call struct {
+	streams []transport.Stream // those on which it has a marker
 	cut     [2]cutter
 	sinks   sinks
 	status  [2]int
@@ -69,7 +70,11 @@ type call struct {
 func newCall(marker string, command transport.Command) *call {
 	cut := newCutter(marker)
 	c := &call{cut: [2]cutter{cut, cut}, sinks: newSinks(command), done: make(chan struct{})}
-	c.open.Store(2)
+	c.streams = []transport.Stream{transport.Stderr}
+	if !printsOnlyErrors(command) {
+		c.streams = append(c.streams, transport.Stdout)
+	}
+	c.open.Store(int32(len(c.streams))) //nolint:gosec // one or two
 	return c
 }
 
@@ -96,7 +101,7 @@ func (c *call) feed(stream transport.Stream, p []byte) (rest []byte, ended bool,
 func (c *call) finished() bool { return c.open.Load() == 0 }
 
 // result may be called when the call is done.
-func (c *call) result() transport.Result { return c.sinks.result(c.status[transport.Stdout]) }
+func (c *call) result() transport.Result { return c.sinks.result(c.status[transport.Stderr]) }
 
 // said gives the last lines of what was printed. It may be called when nothing feeds the call any more.
 func (c *call) said() string {

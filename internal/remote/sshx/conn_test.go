@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/stretchr/testify/require"
 )
@@ -84,6 +85,22 @@ func TestScriptCannotHarmTheSharedShell(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, home+"\n\n0022\n", string(r.Stdout))
 	require.EqualValues(t, 1, s.sessions.Load(), "all ran in one session")
+}
+
+func TestCommandsInTheShellKeepTheirStatusAndErrors(t *testing.T) {
+	c := connect(t, newServer(t).serve())
+	results, err := c.Batch(t.Context(), []transport.Command{
+		{Argv: []string{"test", "1", "-eq", "x"}},
+		{Script: `echo "$1" >&2; (exit 73)`, Argv: []string{"it's"}, InShell: true},
+		{Script: `echo "out$*"`},
+		{Argv: []string{"false"}},
+	})
+	require.NoError(t, err)
+	require.Equal(t, []int{2, 73, 0, 1}, lists.Map(results, func(r transport.Result) int { return r.Exit }))
+	require.Equal(t, []string{"", "", "out", ""}, lists.Map(results, transport.Result.Out))
+	require.NotEmpty(t, results[0].Stderr)
+	require.Equal(t, "it's\n", string(results[1].Stderr))
+	require.Empty(t, results[2].Stderr)
 }
 
 func TestOutputThatLooksLikeAFrameIsOutput(t *testing.T) {

@@ -206,8 +206,8 @@ func (s *shell) fail(err error) {
 func (s *shell) push(c *call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range s.queue {
-		s.queue[i] = append(s.queue[i], c)
+	for _, stream := range c.streams {
+		s.queue[stream] = append(s.queue[stream], c)
 	}
 }
 
@@ -297,15 +297,17 @@ func (s *shell) run(ctx, first context.Context, commands []transport.Command) ([
 func (s *shell) queueCalls(text *[]byte, commands []transport.Command) (calls []*call, check *call) {
 	markers := make([]string, len(commands))
 	firstRead := firstTrailingRead(commands)
+	var frameEnds strings.Builder
 	for i, c := range commands {
 		markers[i] = newMarker()
+		frameEnds.WriteString(frameEnd(c, markers[i]))
 		*text = appendLine(*text, c, markers[i])
 		if i >= firstRead {
 			*text = appendExitIfKilled(*text)
 		}
 	}
 	if slices.ContainsFunc(commands, isSheltered) {
-		*text, check = s.shelterLines(*text, markers, s.lacksRelays(commands))
+		*text, check = s.shelterLines(*text, frameEnds.String(), s.lacksRelays(commands))
 	}
 	if s.needsDefinition {
 		*text = slices.Insert(*text, 0, []byte(definition+"\n")...)

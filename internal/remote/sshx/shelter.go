@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
@@ -42,8 +41,8 @@ func startRelays(lines string) string {
 
 // shelterLines wraps the lines of a batch that has a sheltered command. Until the link is settled, a check for package
 // managers precedes the lines in the same round trip. If that check succeeds, the shell skips the lines.
-// The caller passes the check, which may be nil, to awaitShelter.
-func (s *shell) shelterLines(lines []byte, markers []string, startsRelays bool) (text []byte, check *call) {
+// It then only runs frameEnds. The caller passes the check, which may be nil, to awaitShelter.
+func (s *shell) shelterLines(lines []byte, frameEnds string, startsRelays bool) (text []byte, check *call) {
 	s.sheltered = true
 	if startsRelays {
 		lines = []byte(startRelays(string(lines)))
@@ -54,8 +53,8 @@ func (s *shell) shelterLines(lines []byte, markers []string, startsRelays bool) 
 	checked := newMarker()
 	check = newCall(checked, transport.Command{})
 	s.push(check)
-	return fmt.Appendf(nil, "if %s;then __pxrun %[2]s;__pxrun %[3]s;else __pxrun %[2]s;%[4]sfi\n",
-		installing.AnyCandidate(), checked, strings.Join(markers, ";__pxrun "), lines), check
+	return fmt.Appendf(nil, "if %s;then __pxrun %[2]s%[3]s;else __pxrun %[2]s;%[4]sfi\n",
+		installing.AnyCandidate(), checked, frameEnds, lines), check
 }
 
 // awaitShelter reports whether the shell runs the lines of shelterLines. last is the call of their last command.

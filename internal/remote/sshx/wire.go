@@ -129,8 +129,10 @@ func mark(marker, status string) string {
 }
 
 // definition gives a shared shell its functions. __pxrun ends each frame, and keeps the exit status, unless it is given one.
-// __note adds a line to the receipts, and returns the status $2. Everybody can write to their folder, so it avoids a link and another user's file.
-const definition = `__pxrun(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};` +
+// __errors does so only on the error stream. __note adds a line to the receipts, and returns the status $2.
+// Everybody can write to their folder, so it avoids a link and another user's file.
+const definition = `__pxrun(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2";__errors "$@";};` +
+	`__errors(){ set -- "$1" "${2-$?}";printf '\001%s %s\n' "$1" "$2" >&2;return "$2";};` +
 	`__note(){ set -- "$1" "$2" ` + transport.ReceiptFile + `;` +
 	`{ [ -e "$3" ]||(set -C;:>"$3");[ ! -L "$3" ]&&[ -O "$3" ]&&echo "$1" >>"$3";} 2>/dev/null;return "$2";};`
 
@@ -184,6 +186,17 @@ func builtin(c transport.Command) []string {
 	return words
 }
 
+// printsOnlyErrors reports whether a command needs no frame on standard output. Each frame's end costs the host a packet.
+func printsOnlyErrors(c transport.Command) bool { return c.InShell || builtin(c) != nil }
+
+// frameEnd is the shell text that ends the frame of a command.
+func frameEnd(c transport.Command, marker string) string {
+	if printsOnlyErrors(c) {
+		return ";__errors " + marker
+	}
+	return ";__pxrun " + marker
+}
+
 // noteStart is shell text that begins a command's receipt, if it has one.
 func noteStart(c transport.Command) string {
 	if c.Receipt == "" {
@@ -217,8 +230,7 @@ func appendLine(b []byte, c transport.Command, marker string) []byte {
 		statuses := strings.Join(lists.Map(c.OKExit, strconv.Itoa), "|")
 		b = fmt.Appendf(b, noteEnd, cmp.Or(statuses, "none"), quote(c.Receipt))
 	}
-	b = append(append(b, ";__pxrun "...), marker...)
-	return append(b, '\n')
+	return append(b, frameEnd(c, marker)+"\n"...)
 }
 
 // sizeHint estimates the size of the commands' lines, so that a large argument is copied only once.

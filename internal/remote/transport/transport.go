@@ -55,7 +55,7 @@ type Command struct {
 	// The test runs in a shared shell, without Argv and Env, so it must consist of "[ … ]" commands alone.
 	EmptyIf string `json:"-"`
 	// InShell lets a connection run Script in a shared shell, which saves a process. The script must not exit, and must change
-	// nothing of the shell but variables whose names begin with "__". It gets neither Stdin nor Env.
+	// nothing of the shell but variables whose names begin with "__". It gets neither Stdin nor Env, and prints only errors.
 	InShell bool `json:"-"`
 	// Own asks for a session of its own: for commands that must be killed alone or that print without end.
 	Own bool
