@@ -27,9 +27,6 @@ import (
 // The block's rollback steps are a second run, which shares the upgrade's engine, journal and lease. Nobody is asked for
 // approval, because the upgrade's plan has announced the rollback. The user gets only the upgrade's summary, with the outcome
 // added. Modules learn that they are part of a rollback through rollbacks.Informed.
-//
-// The failed upgrade will never run the undos of its hooks. The rollback runs these orphaned undos once the host is back in
-// service. No task shows them, so the plan announces them in notes.
 
 // rollback holds a run's state for an automatic rollback. Both the upgrade's run and the second run have one.
 type rollback struct {
@@ -358,46 +355,6 @@ func (e *Engine) rollbackFlags() (flags string, arguments []string) {
 		}
 	}
 	return flags, nil
-}
-
-// orphanedUndos selects, from all pending undos, those that a rolling block must run after it has rolled back the host.
-func (e *Engine) orphanedUndos(b *book, block *Rolling, host string, all []pendingUndo) []pendingUndo {
-	if !b.rollsBack(block) {
-		return nil
-	}
-	return lists.Filter(all, func(p pendingUndo) bool {
-		return b.isFromTaskOfOtherRunbook(p, host) && e.isFailedUpgradeOf(b, p.Run, host, all)
-	})
-}
-
-// isFromTaskOfOtherRunbook reports whether a task that b lacks has registered the undo for the host, in a hook or script.
-func (b *book) isFromTaskOfOtherRunbook(p pendingUndo, host string) bool {
-	origin := p.Undo.Origin
-	if origin == nil { // One of pxrun's own modules has registered the undo.
-		return false
-	}
-	belongsToTask := origin.Task != originOfRunbookScript
-	return origin.Host == host && belongsToTask && b.taskOfUndo(p.Pending) == nil
-}
-
-// isFailedUpgradeOf reports whether runID is the upgrade that b rolls back on the host. An automatic rollback shares the ID of
-// its upgrade. Any other upgrade is recognized by having left the host drained.
-func (e *Engine) isFailedUpgradeOf(b *book, runID, host string, all []pendingUndo) bool {
-	if isAutomatic := b.isRollback(); isAutomatic && runID == e.cfg.RunID {
-		return true
-	}
-	return slices.ContainsFunc(all, func(p pendingUndo) bool {
-		drainedHost, _, _ := strings.Cut(p.ID, "/") // The IDs of a drain's undos begin with the host.
-		return p.Run == runID && drainedHost == host
-	})
-}
-
-func (u *undos) runOrphanedUndos(ctx context.Context, orphans []pendingUndo) {
-	for _, p := range slices.Backward(orphans) {
-		if u.mayRevert() {
-			u.runUndo(ctx, p)
-		}
-	}
 }
 
 // rollbackNote is shown in the plan of a rolling block that rolls back failed hosts automatically.
