@@ -85,6 +85,10 @@ func (s *Site) term(term string) ([]string, error) {
 	if term == "all" || term == "*" {
 		return s.hostNames(), nil
 	}
+	// As a wildcard, Ansible's range pve[1:3] would match pve1 and pve3, but not pve2.
+	if _, class, _ := strings.Cut(term, "["); strings.Contains(class, ":") {
+		return nil, fmt.Errorf("invalid pattern %q: write a range of single digits as [1-3], or list the hosts", term)
+	}
 	if strings.ContainsAny(term, "*?[") {
 		return s.glob(term)
 	}

@@ -59,6 +59,7 @@ func TestSelectRefusesWhatStandsForNobody(t *testing.T) {
 		"host:web":   `there is no host "web". Available: pve1, w1, pve2, w2, pve10, arbiter.`,
 		"x*":         `no host matches "x*"`,
 		"pve[":       `invalid pattern "pve[": missing ] after [`,
+		"!pve[1:3]":  `invalid pattern "pve[1:3]"`,
 		"pve1,!pve1": `the pattern "pve1,!pve1" excludes all hosts`,
 		"lab,!pve9":  `there is no host, group or cluster "pve9". Did you mean "pve1"?`,
 		"none":       `the pattern "none" excludes all hosts`,
