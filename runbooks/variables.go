@@ -255,7 +255,8 @@ func (v *Variable) parseText(text, from, filename string) (cty.Value, diag.List)
 		return cty.StringVal(text), nil
 	}
 	if v.typ.IsPrimitiveType() {
-		return cty.StringVal(strings.TrimSpace(text)), nil // "8" and "true" convert
+		text = strings.TrimPrefix(strings.TrimSpace(text), v.Name+".") // osd=osd.3, as Ceph names an OSD
+		return cty.StringVal(text), nil                                // "8" and "true" convert
 	}
 	wrong := func(why string) diag.List {
 		return diag.Error("Invalid value for "+v.word(), fmt.Sprintf("The value of %s %q from %s is not a valid HCL expression (type %s): %s", v.word(), v.Name, from, v.Type, why), diag.Range{})

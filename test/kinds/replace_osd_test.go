@@ -107,7 +107,7 @@ func TestScenarioANewDiskIsNeverGuessedOrOverwritten(t *testing.T) {
 
 		// A working OSD hands its copies to a disk beside it.
 		id := h.osdOn(h.disks["pve1"][0])
-		require.Contains(t, h.apply(engine.ExitRefused, "replace_osd", "osd="+id), "--arg device="+diskFolder+"ata-SPARE_ONE")
+		require.Contains(t, h.apply(engine.ExitRefused, "replace_osd", "osd=osd."+id), "--arg device="+diskFolder+"ata-SPARE_ONE")
 		h.shellOn("pve1", "qm create 100 --scsi0 "+diskFolder+"ata-SPARE_ONE")
 		h.apply(engine.ExitRefused, "replace_osd", "osd="+id, "device="+diskFolder+"ata-SPARE_ONE")
 		out := h.apply(0, "replace_osd", "osd="+id)
