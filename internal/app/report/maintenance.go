@@ -148,7 +148,8 @@ func lowerBound(t health.Tally) string {
 
 func updateTotals(t health.Totals) string {
 	text := lowerBound(t.Updates)
-	if t.Updates.N > 0 {
+	// Only Debian marks its security fixes, so "none" would be wrong while a kernel of Proxmox VE waits.
+	if t.Updates.N > 0 && t.Security != (health.Tally{}) {
 		text += " (security: " + lowerBound(t.Security) + ")"
 	}
 	switch hours := int(t.ListsAge.Hours()); {

@@ -24,6 +24,15 @@ func TestUnknownUpkeepIsNotShownAsNone(t *testing.T) {
 	require.NotRegexp(t, "pve2|backup_guests|recovery_", out.String())
 }
 
+func TestUpdatesWithoutDebianFixesAreNotCalledHarmless(t *testing.T) {
+	updates := &health.Updates{Packages: []string{"proxmox-kernel-7.0"}, Security: []string{}}
+	u := &health.Maintenance{Nodes: []health.NodeMaintenance{{Node: "pve1", Updates: updates}}}
+	c := report.Cluster{Report: health.Report{Report: pve.Report{Cluster: "lab", Formed: true}, Maintenance: u}}
+	line := report.Look{}.ClusterLine(c, 0)
+	require.Contains(t, line, "updates: 1")
+	require.NotContains(t, line, "security")
+}
+
 func TestStatusSaysWhatARecoveryWouldLose(t *testing.T) {
 	u := &health.Maintenance{Backups: health.Backups{Current: 3}, Recovery: health.Recovery{
 		Recoverable: 1, Unrecoverable: []string{"211"}, Unknown: []string{"212"}, Encrypted: true,
