@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,5 +32,12 @@ runbook "own" {
 		w.must("pve1", "rm /usr/local/bin/apt-get; touch /var/lib/apt/lists")
 		ann.expect(done, "apply", "own", "-i", site, "--auto-approve")
 		require.Equal(t, "9.2.50", w.version("pve1", "pve-manager"))
+
+		// An update of pve-manager changes the time of the folder, but no source.
+		for path, warns := range map[string]bool{"/etc/apt/sources.list.d": false, "/etc/apt/sources.list.d/*": true} {
+			w.must("pve1", "touch -d @1 /etc/apt/sources.list.d/*; touch -d '1 hour' "+path)
+			_, out = ann.run("status", "-i", site, "--no-readiness", "--json")
+			require.Equal(t, warns, strings.Contains(out, "sources have changed"), out)
+		}
 	})
 }

@@ -103,9 +103,13 @@ const (
 	SummaryFile = LogDir + "/upgrade.json"
 )
 
-// listAge prints how many seconds ago the lists were fetched; lists from before the last change of the sources count from 1970.
-const listAge = `l=0; [ ! -e ` + listsDir + ` ] || l=; ` +
-	`for c in $(stat -c %Y ` + listsDir + ` /etc/apt/sources.list /etc/apt/sources.list.d /etc/apt/sources.list.d/* 2>/dev/null); do ` +
+// listAge is listAgeByFiles that also notices a removed source, by the time of the folder. Each update of pve-manager
+// changes that time too, so listAge is only for callers that can refresh the lists.
+const listAge = `folder=/etc/apt/sources.list.d; ` + listAgeByFiles
+
+// listAgeByFiles prints how many seconds ago the lists were fetched; lists from before the last change of a source count from 1970.
+const listAgeByFiles = `l=0; [ ! -e ` + listsDir + ` ] || l=; ` +
+	`for c in $(stat -c %Y ` + listsDir + ` /etc/apt/sources.list $folder /etc/apt/sources.list.d/* 2>/dev/null); do ` +
 	`[ "$c" -le "${l:=$c}" ] || l=0; done; echo $(($(date +%s) - ${l:-0}))`
 
 // busyCommand lists the host's own package managers. A process of a container has a second ID in NSpid.

@@ -34,7 +34,7 @@ type Lists struct {
 
 // upgradableScript prints the age of the lists, the fingerprint, the lists, and then apt's answer unless the fingerprint is $1.
 // NoLocking keeps an upgrade from taking this apt for one that installs.
-const upgradableScript = listAge + `
+const upgradableScript = `folder=; ` + listAgeByFiles + `
 f=$(stat -L -c "%n %s %y" /var/lib/dpkg/status ` + listsDir + `/* /etc/apt/sources.list /etc/apt/preferences /etc/apt/apt.conf /etc/apt/*.d/* 2>&1 | sha256sum)
 f=${f%% *}; echo "$f"
 echo ` + listsDir + `/*_Packages*
