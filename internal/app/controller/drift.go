@@ -168,7 +168,7 @@ func (s *session) compareRunbooks(ctx context.Context, toPlan []string, report *
 
 // planToCompare plans one runbook on an engine of its own, whose events are neither shown nor recorded.
 func (s *session) planToCompare(ctx context.Context, book *engine.Runbook) (*engine.Plan, error) {
-	s.book = book
+	s.setRunbook(book)
 	bus := event.NewBus(event.BusConfig{Now: s.c.Now, Redact: s.c.Secrets.Redact})
 	s.startEngine(engine.Config{Command: "plan", Compare: true, Dial: s.net.Dial}, bus, s.signals)
 	plan, err := s.plan(ctx)

@@ -96,13 +96,18 @@ type session struct {
 func (s *session) connect(ctx context.Context) (err error) {
 	s.req.Scripted = s.script != nil && s.script.Code != nil
 	s.net, err = s.c.Connect(ctx, s.doc, s.req, s.warn)
-	// The network of a lab substitutes its own copy of the runbook.
+	s.setRunbook(s.book)
+	return err
+}
+
+// setRunbook chooses the runbook of a connected session. The network of a lab substitutes its own copy.
+func (s *session) setRunbook(book *engine.Runbook) {
+	s.book = book
 	if net, ok := s.net.(interface {
 		Follow(*engine.Runbook) *engine.Runbook
-	}); ok && s.book != nil {
-		s.book = net.Follow(s.book)
+	}); ok && book != nil {
+		s.book = net.Follow(book)
 	}
-	return err
 }
 
 // startPlanEngine makes an engine that changes and records nothing.
