@@ -1,18 +1,21 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -128,8 +131,8 @@ func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step rec
 	if err := refuseExpired(s, step); err != nil {
 		return err
 	}
-	// A later task may grant a new token its roles, so only one that was there before the run is judged.
-	if step.Action == "" && step.Have["privsep"] == "1" && !module.Performing(s.Target) {
+	isSeparated := cmp.Or(step.Want.Values["privsep"], step.Have["privsep"]) != "0"
+	if isSeparated && !module.Performing(s.Target) {
 		if err := warnOfNoRights(ctx, s, a.ID); err != nil {
 			return err
 		}
@@ -138,7 +141,14 @@ func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step rec
 	return s.Needs(ctx, users, user)
 }
 
+// warnOfNoRights is silent if the token has an ACL entry, or any task of the runbook grants it one.
 func warnOfNoRights(ctx context.Context, s *reconcile.Session, id string) error {
+	for _, grant := range depends.Declared[*aclArgs](s.Target) {
+		mayName := slices.Contains(grant.Tokens, id) || slices.Contains(grant.Tokens, "") // "" is an output that is not known yet
+		if mayName && grant.Ensure != "absent" {
+			return nil
+		}
+	}
 	st, err := foresee(ctx, s, acls)
 	if err != nil || len(st.grantsOfToken(id)) > 0 {
 		return err

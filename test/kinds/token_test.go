@@ -63,6 +63,34 @@ func TestATokensSecretReachesOnlyItsFileAndLaterTasks(t *testing.T) {
 	})
 }
 
+func TestATokenWithoutRightsWarnsUnlessItsRunbookGrantsThem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		warns := func(tasks string, command ...string) bool {
+			s.declare(tasks)
+			out := s.expect(0, append(command, "site", "-i", s.dir)...)
+			return strings.Contains(strings.Join(strings.Fields(out), " "), "no ACL entry")
+		}
+		const token = `
+task "api_token" "ci" {
+  id = "root@pam!ci"
+}`
+		const grant = `
+task "acl" "audit" {
+  path   = "/vms"
+  roles  = ["PVEAuditor"]
+  tokens = [task.ci.id]
+}`
+		require.False(t, warns(strings.Replace(token, "id =", "privilege_separation = false\nid =", 1), "plan"))
+		require.False(t, warns(token+grant, "plan"))
+		require.True(t, warns(token, "apply", "--auto-approve"))
+		require.False(t, warns(token+grant, "apply", "--auto-approve"))
+		require.False(t, warns(token, "plan"))
+	})
+}
+
 func TestATokensFileInSavedPlansAndDrift(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
