@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -211,6 +212,9 @@ func (t *target) Record(host string, r module.Record) {
 		}
 		t.e.reportStart(t.n.task.Path, host, report)
 		return
+	}
+	if text, ok := r.(remedy.Closing); ok {
+		r = event.Warning{Text: string(text), Closing: true}
 	}
 	t.e.failedStarts.forgetIfOutageEnded(r)
 	r = t.n.withRunbookArgument(r)

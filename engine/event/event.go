@@ -195,6 +195,8 @@ type (
 		Text string `json:"text"`
 		// Finding says that it is also in the list of findings, while it holds.
 		Finding bool `json:"finding,omitempty"`
+		// Closing says that it names work for the user after the run. A terminal shows it below the summary.
+		Closing bool `json:"closing,omitempty"`
 	}
 	// UndoRegistered is a temporary change about to be made, with the way back.
 	UndoRegistered struct {

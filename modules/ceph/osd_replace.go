@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -354,7 +355,7 @@ func (x *exchange) finish(ctx context.Context, t module.Target) error {
 	if unclean != "" {
 		t.Warn("", "the new OSD is filled, but Ceph lacks further OSDs to become clean (check: pxrun status): "+unclean)
 	}
-	t.Warn("", x.siteEdit(t))
+	t.Record("", remedy.Closing(x.siteEdit(t)))
 	x.record.FinishedBy = t.Run()
 	return x.writeRecord(ctx, t)
 }

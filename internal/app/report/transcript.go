@@ -51,7 +51,7 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		if e.Step != "" && t.warnedBy[e.Host+b.Text] != e.Step { // another task has said the same
 			return nil
 		}
-		if t.endsWith(e) {
+		if b.Closing && t.isScreen() && t.Level == Normal {
 			t.closing = append(t.closing, t.remark(e, caution, b.Text)...)
 		} else if !b.Finding || t.Level == Quiet { // the plan and the summary have the list
 			return t.remark(e, caution, b.Text)
@@ -106,11 +106,6 @@ func (t transcript) lines(e event.Event, s *stepState) []string {
 		}
 	}
 	return nil
-}
-
-// endsWith reports whether a warning belongs below the summary. The last step of replace_osd says how to edit the site.
-func (t transcript) endsWith(warning event.Event) bool {
-	return warning.Step == "replace_osd/disk" && warning.Host == "" && t.acted && t.isScreen() && t.Level == Normal
 }
 
 func (t transcript) noted(e event.Event, b event.Note, s *stepState) []string {
