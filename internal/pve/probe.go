@@ -32,7 +32,7 @@ read -r machine 2>/dev/null </etc/machine-id
 uid=0; [ -O /proc ] || uid=$(id -u)
 printf "%s\n" "uid $uid" "hostname $1" "kernel $2" "arch $3" "time $(date +%s.%N)" "boot_id $boot" "machine_id $machine"
 printf "%s\n" "uname $*"
-if [ -e ` + RestartNote + ` ]; then while read -r line; do printf "sent_%s\n" "$line"; done <` + RestartNote + `; fi
+if [ -e ` + RestartNote + ` ]; then sed "s/^/sent_/" ` + RestartNote + `; fi
 if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi`
 
 // localLinkScript prints the target and the mode of pmxcfs's link to the node's folder. stat puts the target in quotes.

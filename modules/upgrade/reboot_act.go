@@ -163,7 +163,7 @@ const askTimeout = 20 * time.Second
 var startProbe = transport.Command{
 	Script: `read -r id </proc/sys/kernel/random/boot_id && echo "$id"; date +%s.%N
 [ ! -e ` + refusalFile + ` ] || cat ` + refusalFile + ` >&2
-while read -r key at; do [ "$key" != at ] || echo "$at"; done <` + sentFile,
+sed -n 's/^at //p' ` + sentFile,
 	Timeout: askTimeout,
 }
 

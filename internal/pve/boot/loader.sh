@@ -18,13 +18,10 @@ exit 0
 fi
 sha256sum /boot/efi/EFI/*/*[xXaA]64.[eE][fF][iI] /boot/grub/*/core.efi /boot/grub/*/modinfo.sh /usr/lib/grub/*/modinfo.sh /usr/lib/grub/*/grubx64.efi.signed /usr/lib/grub/*/grubaa64.efi.signed 2>/dev/null | sed 's/^/sum /'
 if mountpoint -q /boot/efi; then echo mounted; fi
-[ ! -f /etc/fstab ] || while read -r device at _ || [ -n "$at" ]; do
-	case "$device $at" in [!#]*" /boot/efi") echo fstab ;; esac
-done </etc/fstab
+awk '$1 !~ /^#/ && $2 == "/boot/efi" { print "fstab" }' /etc/fstab 2>/dev/null
 o=$(debconf-show grub-efi-amd64 grub-efi-arm64 grub-pc 2>/dev/null)
 case $o in *"force_efi_extra_removable: true"*) echo removable;; esac
-[ "$o" = "${o#*install_devices:}" ] || for d in $(sed -n 's/,/ /g; s|.*grub-pc/install_devices:||p' <<EOF
-$o
-EOF
-); do if [ -e "$d" ]; then echo "disk $d"; else echo "lost $d"; fi; done
+for d in $(echo "$o" | sed -n 's/,/ /g; s|.*grub-pc/install_devices:||p'); do
+	if [ -e "$d" ]; then echo "disk $d"; else echo "lost $d"; fi
+done
 if [ -f /boot/grub/grub.cfg ]; then awk '$1 == "linux" || $1 == "initrd" { for (i = 2; i <= NF; i++) { f = $i; sub(/.*\//, "", f); if (f ~ /^(vmlinuz|initrd)/) print "menu", f } }' /boot/grub/grub.cfg; fi

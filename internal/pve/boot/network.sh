@@ -10,22 +10,16 @@ feed() {
 $fed
 EOF
 }
-print_conf() { while IFS= read -r line; do printf 'conf %s\n' "$line"; done; }
-feed "$files" print_conf
+feed "$files" sed 's/^/conf /'
 # ifquery -c does not miss an address whose stanza is gone, so those by which the node is known are looked for in $1.
 loses() {
-	addresses=$(ip -o addr show)
-	while read -r _ _ _ a flags; do
+	ip -o addr show | while read -r _ _ _ a flags; do
 		case $flags in *dynamic*) continue ;; *"scope global"*) a=${a%/*} ;; *) continue ;; esac
-		# The usual spelling needs no process.
-		case $1 in *" $a/"*) continue ;; esac
 		feed "$1" grep -qwiF "$a" && continue
 		if grep -qswF "$a" /etc/hosts /etc/corosync/corosync.conf && ! grep -qswF "$a" /etc/frr/frr.conf /etc/keepalived/keepalived.conf; then
 			echo "loses $a"
 		fi
-	done <<EOF
-$addresses
-EOF
+	done
 }
 # foreign INTERFACE ADDRESS succeeds for a running address that ifupdown2 did not set, as from SLAAC, keepalived or a hook.
 # An address that was only removed from the files is still in ifupdown2's saved state.

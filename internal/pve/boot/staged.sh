@@ -13,11 +13,8 @@ if [ -f $i.new ] && ! cmp -s $i $i.new; then echo pending; fi
 if edited @interfaceFiles@; then echo "edited network"; fi
 if edited /var/lib/dpkg/info/grub-*.list; then echo "edited grub"; fi
 if [ -e /lib/systemd/system/pve-sdn-commit.service ]; then echo commits; fi
-read -r name </proc/sys/kernel/hostname
-echo "hostname $name"
-[ ! -f /etc/hostname ] || while read -r name _ || [ -n "$name" ]; do
-	case $name in '' | '#'*) ;; *) printf 'nextname %s\n' "$name" && break ;; esac
-done </etc/hostname
+echo "hostname $(hostname)"
+awk 'NF && $1 !~ /^#/ { print "nextname", $1; exit }' /etc/hostname 2>/dev/null
 case $(systemctl is-enabled ssh.service 2>/dev/null) in disabled|masked)
 	if systemctl is-active -q ssh.service && ! systemctl is-enabled -q ssh.socket 2>/dev/null; then echo nossh; fi;;
 esac
@@ -32,7 +29,7 @@ while read -r device at kind options _ || [ -n "$device" ]; do
 		[ "$at" = /boot/efi ] || continue
 		fact=absent-optional;;
 	esac
-	case $device in *'"'*) device=$(printf %s "$device" | tr -d '"') ;; esac
+	device=$(printf %s "$device" | tr -d '"')
 	case $device in
 	UUID=*) p=/dev/disk/by-uuid/${device#*=};;
 	LABEL=*|PARTUUID=*|PARTLABEL=*) p=;;

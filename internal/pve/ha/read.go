@@ -18,28 +18,14 @@ const (
 	probeTimeout = 40 * time.Second
 )
 
-// lrmScript prints the status of each node's agent below the name of the node's folder. One grep reads all files. If
-// that fails, as when pmxcfs is replacing a file, each file is read on its own.
-const lrmScript = frame.Present + `set --
-for d in /etc/pve/nodes/*/; do if present "${d}lrm_status"; then set -- "$@" "${d}lrm_status"; fi; done
-lines=$(grep -aHs "" /dev/null "$@") || lines=
-case $lines in
-/etc/pve/nodes/*)
-	while IFS= read -r line; do
-		[ "${line%%lrm_status:*}" = "$folder" ] || { folder=${line%%lrm_status:*}; echo "#$folder"; }
-		printf "%s\n" "${line#*lrm_status:}"
-	done <<EOF
-$lines
-EOF
-	;;
-*)
-	for f in "$@"; do
-		echo "#${f%lrm_status}"
-		for try in 1 2 3; do cat "$f" 2>/dev/null && break; reappears "$f" || break; done
-		echo
-	done
-	;;
-esac`
+// lrmScript prints the status of each node's agent below the name of the node's folder. It reads a file again while pmxcfs replaces it.
+const lrmScript = frame.Present + `for d in /etc/pve/nodes/*/; do
+	f=${d}lrm_status
+	present "$f" || continue
+	echo "#$d"
+	for try in 1 2 3; do cat "$f" 2>/dev/null && break; reappears "$f" || break; done
+	echo
+done`
 
 const lrmCommand = `sh -c '` + lrmScript + `'`
 

@@ -18,12 +18,7 @@ import (
 
 // sharesRead asks all mounted shares at once, and mounts nothing. It prints "asked PATH" and later "STATUS PATH" for
 // each, and stat's errors. Its own limit lies far behind that for a share.
-var sharesRead = frame.Read{Name: "h_shares", Seconds: 20, Command: "sh -c " + shellescape.Quote(ifSharesScript)}
-
-// ifSharesScript starts the shell that the jobs of sharesScript need only if a share is mounted.
-var ifSharesScript = shares.IsShare + `while read -r source at kind rest; do
-	if is_share "$kind"; then exec sh -c ` + shellescape.Quote(sharesScript) + `; fi
-done </proc/mounts`
+var sharesRead = frame.Read{Name: "h_shares", Seconds: 20, Command: "sh -c " + shellescape.Quote(sharesScript)}
 
 var sharesScript = shares.IsShare + shellfile.Fill(sharesFile,
 	"seconds", strconv.Itoa(storage.HangSeconds), "alone", shellescape.Quote(alone))

@@ -31,9 +31,7 @@ const vfio = "vfio-pci"
 const devicesScript = `cd /sys/block || exit 0
 grep -sH . sd*/device/wwid sd*/device/serial nvme*/device/serial dm-*/dm/name sd*/dev sd*/removable ../class/nvme/*/serial
 readlink s[dr]* /sys/bus/pci/drivers/vfio-pci/*:*
-while read -r mount; do
-	case $mount in /dev/sd*|/dev/mmcblk*) printf '%s\n' "$mount";; esac
-done </proc/mounts
+grep -E '^/dev/(sd|mmcblk)' /proc/mounts
 exit 0`
 
 var (

@@ -140,7 +140,7 @@ func (r Reading) Precedes(since Baseline, i Incident) bool {
 
 const waysBackScript = `for dir in ` + packages.ArchiveDir + `/*; do
 	set -- "$dir"/*.deb
-	if [ -e "$1" ] && [ ! -e "$dir/back" ]; then while read -r at _; do echo "$at"; done <"$dir/begun"; fi
+	if [ -e "$1" ] && [ ! -e "$dir/back" ]; then cut -d " " -f 1 "$dir/begun"; fi
 done 2>/dev/null; true`
 
 // canGoBack reports whether the node has kept old versions for what it has installed since a time.

@@ -35,13 +35,7 @@ if [ -n "$connection" ]; then
 	near access - "${connection%% *}"
 	router access - "${connection%% *}"
 fi
-# A here-document feeds a loop without the process that a pipeline needs.
-addresses=$(ip -o addr)
-while read -r _ _ _ address _; do
-	[ -z "$address" ] || printf '%s\n' "own - ${address%/*}"
-done <<EOF
-$addresses
-EOF
+ip -o addr | awk '$4 { sub("/.*", "", $4); print "own -", $4 }'
 servers="$(ip -4 route show default)
 $(ip -6 route show default)
 $(grep -hsE '^[[:space:]]*(nameserver|host:|server|portal|monhost|rbd:|cephfs:)[[:space:]]|^[^# ][^ ]* /[^ ]* (nfs4?|cifs|smb3|fuse.sshfs) ' \

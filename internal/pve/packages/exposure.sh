@@ -16,8 +16,5 @@ set -- /var/lib/dpkg/info/*lib*.list
 		for (i = split(users[$0], names, " "); i > 0; i--) if (!seen[names[i] FILENAME]++) print names[i], FILENAME
 	}' $processes "$@" 2>/dev/null
 if present /etc/pve/local/host.fw && grep -qiE '^ *nftables: *1' /etc/pve/local/host.fw; then echo nftables; fi
-# present waits for a file that pmxcfs is replacing.
-present /etc/pve/ha/resources.cfg
-sections=$(grep -ahosE '^(rbd|vm|ct):' /etc/pve/ha/resources.cfg /etc/pve/storage.cfg)
-case $sections in *rbd:*) echo rbd ;; esac
-case $sections in vm:* | ct:*) ;; *) [ ! -e /etc/pve/local ] || echo no-ha ;; esac
+if grep -qs '^rbd:' /etc/pve/storage.cfg; then echo rbd; fi
+present /etc/pve/ha/resources.cfg && grep -qsE '^(vm|ct):' /etc/pve/ha/resources.cfg || [ ! -e /etc/pve/local ] || echo no-ha

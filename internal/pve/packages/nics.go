@@ -9,9 +9,7 @@ import (
 // nicsRead shows the network cards, what names are pinned to cards, and what the configuration of the network says.
 const nicsRead = `sh -c 'for d in /sys/class/net/*; do if [ -e "$d/device" ]; then echo "card ${d##*/}"; fi; done
 sed -n "s/^ *Name *= */name /p" /etc/systemd/network/*.link /usr/local/lib/systemd/network/*.link 2>/dev/null
-for f in /etc/network/interfaces /etc/network/interfaces.d/*; do
-	[ ! -f "$f" ] || while read -r line || [ -n "$line" ]; do printf "conf %s\n" "$line"; done <"$f"
-done; true'`
+grep -ahs "" /etc/network/interfaces /etc/network/interfaces.d/* | sed "s/^/conf /"'`
 
 // nicsOf are the cards that the configuration of the network names and whose names nothing pins: a new kernel may find them elsewhere,
 // and name them otherwise. Names that the kernel gives by their order (eth0) are meant too.

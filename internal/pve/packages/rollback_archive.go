@@ -22,7 +22,7 @@ type RollbackArchive struct {
 var wayBackRead = frame.Read{Name: "wayback", Seconds: 10, Command: `sh -c 'cd ` + ArchiveDir + ` || exit
 space=$(df -PB1 .) && printf "df %s\n" "${space#*Mounted on?}"
 stat -c "size %s" ./*/*.deb 2>/dev/null
-[ ! -r current ] || while read -r line; do printf "current %s\n" "$line"; done <current; true'`}
+[ ! -r current ] || sed "s/^/current /" current; true'`}
 
 func parseWayBack(text string) (w RollbackArchive) {
 	for line := range strings.Lines(text) {

@@ -9,8 +9,7 @@ import (
 
 // SyncingCommand prints the state of a node's replication jobs, and the status of each process in it that exists.
 const SyncingCommand = `sh -c 'f=` + ReplicationState + `; [ -e "$f" ] || exit 0
-state=; while IFS= read -r line || [ -n "$line" ]; do state=$state$line; done <"$f"; printf "%s\n" "$state"
-case $state in *pid*) ;; *) exit 0 ;; esac
+tr -d "\n" <"$f"; echo
 for p in $(grep -oE "\"pid\" *: *\"?[0-9]+" "$f" | grep -oE "[0-9]+$"); do
 	read -r stat <"/proc/$p/stat" && echo "$p ${stat##*) }"
 done 2>/dev/null; exit 0'`
