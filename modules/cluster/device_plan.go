@@ -31,7 +31,7 @@ type deviceView struct {
 	renew   bool            // it is configured as wanted, and only a new setup restores its vote
 
 	warnings []string
-	refusals module.Refusals
+	refuser
 }
 
 // deviceStep is one step of a plan about a QDevice.
@@ -54,10 +54,6 @@ const (
 	stepDaemonReset    stepKind = "qdevice-daemon-reset"
 	stepProve          stepKind = "qdevice-votes"
 )
-
-func (v *deviceView) refuse(host, gate, saw, want, look, fix string) *module.Listed {
-	return v.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
-}
 
 // oddNodes refuses a QDevice for an odd number of nodes. There is no way around it: Proxmox VE would choose the algorithm
 // lms, with which the cluster bears less than without a device (reference §4.1).

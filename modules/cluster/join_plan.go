@@ -26,7 +26,7 @@ type joining struct {
 	returning []string
 	lostKeys  map[string][]keycopy.Key // by joining node
 	warnings  []string
-	refusals  module.Refusals
+	refuser
 }
 
 // joinRun is what a join needs while it acts.
@@ -55,8 +55,11 @@ func (j *joining) unreachable() error {
 	return errors.Join(errs...)
 }
 
-func (j *joining) refuse(host, gate, saw, want, look, fix string) *module.Listed {
-	return j.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
+// refuser collects the refusals of a plan.
+type refuser struct{ refusals module.Refusals }
+
+func (r *refuser) refuse(host, gate, saw, want, look, fix string) *module.Listed {
+	return r.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
 func (j *joining) warn(format string, args ...any) {
