@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"os/exec"
 	"strings"
 
+	"github.com/pxrun/pxrun/cli/internal/output"
 	"github.com/pxrun/pxrun/docs"
 	"github.com/pxrun/pxrun/internal/app/manual"
 	"github.com/pxrun/pxrun/internal/app/report"
@@ -18,15 +22,16 @@ func newDocsCommand(a *app) *cobra.Command {
 		Use: "docs [PAGE | WORDS]", Short: "Print a page of the manual, or search it",
 		Long: long(`Prints a page of the built-in manual, or its index. PAGE is a path that a message or a page names; its folders and
 ".md" are optional. WORDS list the sections that match, the best first. Write a flag without its dashes.
+In a terminal, a long page opens in $PAGER (default: less).
 
-  pxrun docs docs/guides/ssh.md | less
+  pxrun docs docs/guides/ssh.md
   pxrun docs replace disk`, exitOK),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              func(_ *cobra.Command, args []string) error { return showDocs(a, strings.Join(args, " ")) },
 	}
 }
 
-func showDocs(a *app, query string) (err error) {
+func showDocs(a *app, query string) error {
 	pages := manual.Load(docs.Pages)
 	page, found := pages.Find(query)
 	switch {
@@ -37,16 +42,29 @@ func showDocs(a *app, query string) (err error) {
 	case a.global.json:
 		return writeSections(a, page)
 	case a.OutTerminal:
-		_, err = fmt.Fprint(a.Out, a.look().Reflow(page.Plain()))
-	default:
-		_, err = fmt.Fprint(a.Out, page.Text)
+		return showInTerminal(a, a.look().Reflow(page.Plain()))
 	}
+	_, err := fmt.Fprint(a.Out, page.Text)
+	return err
+}
+
+// showInTerminal prints the text itself if the text fits the screen, or if the pager fails.
+func showInTerminal(a *app, text string) error {
+	if height := a.height(); height > 0 && strings.Count(text, "\n") >= height {
+		// Ctrl-C is a key of the pager, and a killed pager would leave the terminal in raw mode.
+		pager := exec.CommandContext(context.Background(), "sh", "-c", cmp.Or(a.Env("PAGER"), "less"))
+		pager.Stdin, pager.Stdout, pager.Stderr, pager.Env = strings.NewReader(text), output.Bare(a.Out), output.Bare(a.Err), a.Environ
+		if pager.Run() == nil {
+			return nil
+		}
+	}
+	_, err := fmt.Fprint(a.Out, text)
 	return err
 }
 
 func listHeadings(a *app, query string, found []*manual.Section) error {
 	if len(found) == 0 {
-		return invalid("nothing in the manual matches %q.\nTry fewer words. For the index, run: pxrun docs", query)
+		return invalid("nothing in the manual matches %q.\nTry other words. For the index, run: pxrun docs", query)
 	}
 	if a.global.json {
 		return writeSections(a, found...)

@@ -54,9 +54,5 @@ func (a *app) draw(picture string) error {
 		_, err := fmt.Fprintln(a.Out, picture)
 		return err
 	}
-	height := 0
-	if a.Height != nil {
-		height = a.Height()
-	}
-	return output.Redraw(a.Out, picture, height)
+	return output.Redraw(a.Out, picture, a.height())
 }

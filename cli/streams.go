@@ -79,17 +79,11 @@ func SystemStreams(registries ...module.Registry) Streams {
 		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr,
 		InTerminal: term.IsTerminal(int(os.Stdin.Fd())), OutTerminal: term.IsTerminal(int(os.Stdout.Fd())), ErrTerminal: term.IsTerminal(int(os.Stderr.Fd())),
 		Width: func() int {
-			width, _, err := term.GetSize(int(os.Stdout.Fd()))
-			if err != nil {
-				return 0
-			}
+			width, _, _ := term.GetSize(int(os.Stdout.Fd())) // 0 after an error
 			return width
 		},
 		Height: func() int {
-			_, height, err := term.GetSize(int(os.Stdout.Fd()))
-			if err != nil {
-				return 0
-			}
+			_, height, _ := term.GetSize(int(os.Stdout.Fd())) // 0 after an error
 			return height
 		},
 		Environ: environ, Home: homeOf(environ), Root: "/", Now: time.Now,
@@ -115,6 +109,14 @@ func (s Streams) Env(name string) string {
 		}
 	}
 	return ""
+}
+
+// height is the number of lines of the terminal, or 0 if that is not known.
+func (s Streams) height() int {
+	if s.Height == nil {
+		return 0
+	}
+	return s.Height()
 }
 
 // utf8 reports whether the locale says that more than ASCII can be shown.

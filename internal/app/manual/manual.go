@@ -4,10 +4,10 @@ package manual
 import (
 	"cmp"
 	"io/fs"
+	"math"
 	"path"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -16,22 +16,28 @@ import (
 // pageOrder decides between pages of the same name, and between equal matches: an admin's jobs come first.
 var pageOrder = []string{"guides/recipes.md", "README.md", "guides/*.md", "reference/*.md", "*.*", "reference/modules/*.md", "*/*.md"}
 
-// fillers are the words of a question that say nothing about its subject.
-var fillers = strings.Fields("a an the my i how do does can to in on of for is what why when if from with one up")
+// fillers are the words of a question that say nothing about its subject. The stem of "has" would be "HA".
+var fillers = strings.Fields("a an the my i how do does can to in on of for is what why when if from with one up has")
 
-// synonyms lead from the stems of an admin's words to those of the manual.
-var synonyms = map[string]string{
-	"driv": "disk", "host": "nod", "exclud": "skip", "decommission": "remov", "pin": "hold", "mail": "email", "updat": "upgrad",
-}
+const (
+	// headingWeight is what a word counts in a heading or a file name. In the text it counts 1.
+	headingWeight = 4
+	// saturation is the count at which a word gets half of its highest score.
+	saturation = 4
+)
 
 var (
-	heading     = lazy.Compile(`^(#+) (.+)`)
-	notInAnchor = lazy.Compile(`[^\pL\pN_ -]`)
-	aroundName  = lazy.Compile(`^(.*docs/|[./]+)|\.md|[.,;:/)]+$`)
-	background  = lazy.Compile(`adr/|internals/|/architecture|README|updating|performance`)
-	link        = lazy.Compile(`\[([^\[\]]+)\]\(([\w./-]*)(#[\w-]+)?\)`)
-	markup      = lazy.Compile(`<!--.*-->\n?|<a id="[^"]*"></a>|\|-[-|]+`)
-	tableRow    = lazy.Compile(`(?m)^\| .*\|$`)
+	heading       = lazy.Compile(`^(#+) (.+)`)
+	notInAnchor   = lazy.Compile(`[^\pL\pN_ -]`)
+	aroundName    = lazy.Compile(`^(.*docs/|[./]+)|\.md|[.,;:/)]+$`)
+	forDevelopers = lazy.Compile(`adr/|internals/|/architecture`)
+	howTo         = lazy.Compile(`guides/|modules/|tutorial`)
+	ending        = lazy.Compile(`^(..+?)e?(ally)?(ion)?(ed)?(ing)?s?$`)
+	wordPattern   = lazy.Compile(`[\pL\pN]+`)
+	link          = lazy.Compile(`\[([^\[\]]+)\]\(([\w./-]*)(#[\w-]+)?\)`)
+	html          = lazy.Compile(`(<!--.*-->|<a id="[^"]*"></a>)\n?`)
+	tableRule     = lazy.Compile(`\|-[-|]+`)
+	tableRow      = lazy.Compile(`(?m)^\| .*\|$`)
 )
 
 // Section is a heading with all text below it. The section without an anchor is the whole page.
@@ -48,7 +54,7 @@ type Section struct {
 // Manual is the sections of all pages.
 type Manual []*Section
 
-// Load splits the embedded pages, which cannot fail to be read.
+// Load splits the embedded pages, which cannot fail to be read. It drops their comments and anchors, which only a browser hides.
 func Load(files fs.FS) (all Manual) {
 	var names []string
 	for _, pattern := range pageOrder {
@@ -57,7 +63,7 @@ func Load(files fs.FS) (all Manual) {
 	}
 	for _, name := range names {
 		text, _ := fs.ReadFile(files, name)
-		all = append(all, split("docs/"+name, string(text))...)
+		all = append(all, split("docs/"+name, html.ReplaceAllString(string(text), ""))...)
 	}
 	return all
 }
@@ -101,11 +107,14 @@ func (s *Section) Name() string { return shortName(s.Page) + s.Anchor }
 
 // Find returns the page or section with that path. Leading folders and ".md" are optional, and a folder means its index.
 // If no heading has the anchor, Find returns the whole page.
+// A plain word such as "ha" is an admin's question, so it does not name a page for developers.
 func (m Manual) Find(name string) (*Section, bool) {
 	wanted := "/" + shortName(name)
+	isPath := strings.ContainsAny(name, "./#")
 	section, found := lists.Find(m, func(s *Section) bool {
 		own := "/" + s.Name()
-		return strings.HasSuffix(own, wanted) || strings.HasSuffix(own, path.Join(wanted, "README"))
+		isNamed := strings.HasSuffix(own, wanted) && (isPath || !forDevelopers.MatchString(s.Page))
+		return isNamed || strings.HasSuffix(own, path.Join(wanted, "README"))
 	})
 	if page, _, hasAnchor := strings.Cut(name, "#"); hasAnchor && !found {
 		return m.Find(page)
@@ -113,43 +122,59 @@ func (m Manual) Find(name string) (*Section, bool) {
 	return section, found
 }
 
-// Search returns the sections that have most words of the query, the best first. A word in the heading counts twice.
+// Search returns the sections that have any word of the query, the best first.
+// As in BM25, a rare word weighs more, and each repetition of a word adds less.
 func (m Manual) Search(query string) []*Section {
-	wanted := stems(query)
-	missing := func(text string) int { return len(lists.Without(wanted, stems(text)...)) }
-	found := lists.Filter(m, func(s *Section) bool { return s.Heading != "" && 2*missing(s.Page+s.lead) < len(wanted) })
-	distance := map[*Section]int{}
-	for _, s := range found {
-		distance[s] = missing(s.Page+s.lead) + missing(s.Heading+" "+cmp.Or(s.Anchor, s.Page))
-		if background.MatchString(s.Page) {
-			distance[s] += len(wanted) + 1
+	occurrences := map[string][]*Section{}
+	for _, s := range m {
+		for _, word := range stems(strings.Repeat(s.Heading+" "+path.Base(s.Page)+" ", headingWeight) + s.lead) {
+			occurrences[word] = append(occurrences[word], s)
 		}
 	}
-	slices.SortStableFunc(found, func(a, b *Section) int { return distance[a] - distance[b] })
+	scores := map[*Section]float64{}
+	for _, word := range stems(query) {
+		counts := map[*Section]float64{}
+		for _, s := range occurrences[word] {
+			counts[s]++
+		}
+		rarity := math.Log1p(float64(len(m)) / float64(len(counts)))
+		for s, count := range counts {
+			scores[s] += s.weight() * rarity * count / (count + saturation)
+		}
+	}
+	found := lists.Filter(m, func(s *Section) bool { return s.Heading != "" && scores[s] > 0 })
+	slices.SortStableFunc(found, func(a, b *Section) int { return cmp.Compare(scores[b], scores[a]) })
 	return found
 }
 
+// weight prefers the pages that show how to do a job, and puts the pages for developers last.
+func (s *Section) weight() float64 {
+	switch {
+	case forDevelopers.MatchString(s.Page):
+		return 0.001
+	case howTo.MatchString(s.Page):
+		return 1.15
+	}
+	return 1
+}
+
 func stems(text string) []string {
-	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.In(r, unicode.Letter, unicode.Digit) })
+	words := wordPattern.FindAllString(strings.ToLower(text), -1)
 	return lists.Map(lists.Without(words, fillers...), stem)
 }
 
 // stem lets "skipping nodes" match "Skip a node".
 func stem(word string) string {
-	for _, ending := range []string{"s", "ing", "ed", "e"} {
-		if rest := strings.TrimSuffix(word, ending); len(rest) > 1 {
-			word = rest
-		}
-	}
+	word = ending.ReplaceAllString(word, "$1")
 	if last := len(word) - 1; last > 2 && word[last] == word[last-1] {
 		word = word[:last]
 	}
-	return cmp.Or(synonyms[word], word)
+	return word
 }
 
 // Plain is the text for a terminal: each link names its target as Find takes it, and tables are lists, which can be wrapped.
 func (s *Section) Plain() string {
-	text := tableRow.ReplaceAllStringFunc(markup.ReplaceAllString(s.Text, ""), func(row string) string {
+	text := tableRow.ReplaceAllStringFunc(tableRule.ReplaceAllString(s.Text, ""), func(row string) string {
 		return "- " + strings.ReplaceAll(strings.Trim(row, "| "), " | ", "\n    - ")
 	})
 	return link.ReplaceAllStringFunc(text, func(written string) string {

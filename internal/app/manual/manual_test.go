@@ -2,6 +2,7 @@ package manual_test
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -15,7 +16,7 @@ import (
 
 const (
 	faults    = "## Inject `--fault`s\n```sh\n# a comment\n```\n### Kinds\nA disk can stop.\n"
-	reference = "<!-- Generated -->\n# Lab rules\nSee [the guide](../guides/lab.md#stop-a-disk) and [kinds](#kinds).\n" + faults + "## Limits\nNone.\n"
+	reference = "# Lab rules\nSee [the guide](../guides/lab.md#stop-a-disk) and [kinds](#kinds).\n" + faults + "## Limits\nNone.\n"
 )
 
 func small() manual.Manual {
@@ -23,7 +24,8 @@ func small() manual.Manual {
 		"README.md":           {Data: []byte("# Index\nDisks stop.\n")},
 		"guides/lab.md":       {Data: []byte("# The lab\n## Stop a disk\nText.\n")},
 		"reference/README.md": {Data: []byte("# Reference\n")},
-		"reference/lab.md":    {Data: []byte(reference)},
+		"reference/lab.md":    {Data: []byte("<!-- Generated -->\n<a id=\"top\"></a>\n" + reference)},
+		"internals/ha.md":     {Data: []byte("# Stop disks\nStop a disk, or stop all disks.\n")},
 	})
 }
 
@@ -36,6 +38,8 @@ func TestAPageIsFoundByEachFormOfItsPath(t *testing.T) {
 		"lab":                              "guides/lab",
 		"docs/reference/lab.md).":          "reference/lab",
 		"../reference/lab.md#kinds":        "reference/lab#kinds",
+		"internals/ha":                     "internals/ha",
+		"ha.md":                            "internals/ha",
 		"reference/lab#gone":               "reference/lab",
 		"/usr/share/doc/pxrun/docs/lab.md": "guides/lab",
 	} {
@@ -43,7 +47,7 @@ func TestAPageIsFoundByEachFormOfItsPath(t *testing.T) {
 		require.True(t, found, typed)
 		assert.Equal(t, want, section.Name(), typed)
 	}
-	for _, typed := range []string{"ab", "docs/guides/gone.md", "stop disk", "gone#kinds"} {
+	for _, typed := range []string{"ab", "ha", "docs/guides/gone.md", "stop disk", "gone#kinds"} {
 		_, found := m.Find(typed)
 		assert.False(t, found, typed)
 	}
@@ -63,11 +67,60 @@ func TestATerminalGetsATableAsAList(t *testing.T) {
 	assert.Equal(t, "- flag\n    - use\n\n- -v\n    - more\nls | wc\n", section.Plain())
 }
 
+// ranked searches a manual that has the given pages.
+func ranked(query string, pages map[string]string) []string {
+	files := fstest.MapFS{}
+	for name, text := range pages {
+		files[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	return lists.Map(manual.Load(files).Search(query), (*manual.Section).Name)
+}
+
 func TestHeadingsMatchBeforeText(t *testing.T) {
-	found := lists.Map(small().Search("Stopping the disks?"), (*manual.Section).Name)
-	assert.Equal(t, []string{"guides/lab#stop-a-disk", "reference/lab", "reference/lab#kinds", "README"}, found)
-	assert.Empty(t, small().Search("stop tape"))
-	assert.Empty(t, small().Search("how?"))
+	pages := map[string]string{"guides/b.md": "# B\nDisks stop.\n", "guides/c.md": "# Stop a disk\n"}
+	assert.Equal(t, []string{"guides/c", "guides/b"}, ranked("Stopping the disks?", pages))
+}
+
+func TestARareWordWeighsMoreAndNoWordIsRequired(t *testing.T) {
+	pages := map[string]string{"guides/b.md": "# B\nnode\n", "guides/c.md": "# C\nnode\n", "guides/d.md": "# D\ntape\n"}
+	assert.Equal(t, []string{"guides/d", "guides/b", "guides/c"}, ranked("node tape xyzzy plugh", pages))
+	assert.Empty(t, ranked("xyzzy", pages))
+}
+
+func TestTwoWordsWeighMoreThanOneWordTwice(t *testing.T) {
+	pages := map[string]string{"guides/b.md": "# B\nnode node\n", "guides/c.md": "# C\ntape tape\n", "guides/d.md": "# D\nnode tape\n"}
+	assert.Equal(t, "guides/d", ranked("node tape", pages)[0])
+}
+
+func TestGuidesComeFirstAndPagesForDevelopersLast(t *testing.T) {
+	pages := map[string]string{
+		"adr/tape.md":            "# Tape\n",
+		"reference/b.md":         "# B\ntape\n",
+		"reference/modules/c.md": "# C\ntape\n",
+		"guides/d.md":            "# D\ntape\n",
+	}
+	assert.Equal(t, []string{"guides/d", "reference/modules/c", "reference/b", "adr/tape"}, ranked("tape", pages))
+}
+
+func TestFormsOfAWordMatchButFillersDoNot(t *testing.T) {
+	pages := map[string]string{"guides/b.md": "# B\nHow it has migrated automatically.\n"}
+	assert.NotEmpty(t, ranked("migrations", pages))
+	assert.NotEmpty(t, ranked("automatic", pages))
+	assert.Empty(t, ranked("how?", pages))
+	assert.Empty(t, ranked("HA", pages))
+}
+
+func TestNoPageShowsHTML(t *testing.T) {
+	tag := regexp.MustCompile(`<!--|</\w+>|<(a|br|hr|img)\b`)
+	for _, section := range manual.Load(docs.Pages) {
+		assert.Empty(t, tag.FindString(section.Text), section.Name())
+	}
+}
+
+func TestPlaceholdersAreNotHTML(t *testing.T) {
+	const text = "# Hosts\nWrite `results[<host>]` or <address>.\n"
+	page, _ := manual.Load(fstest.MapFS{"hosts.md": {Data: []byte(text)}}).Find("hosts")
+	assert.Equal(t, text, page.Plain())
 }
 
 func TestEveryPathThatAReleasePrintsHasItsPage(t *testing.T) {
@@ -81,19 +134,17 @@ func TestEveryPathThatAReleasePrintsHasItsPage(t *testing.T) {
 	}
 }
 
-func TestAnAdminsWordsFindTheRecipeFirst(t *testing.T) {
+func TestScenarioAnAdminsWordsFindThePageAmongTheFirstThree(t *testing.T) {
 	m := manual.Load(docs.Pages)
-	for query, anchor := range map[string]string{
-		"replace disk":              "#replace-a-disk",
-		"skip node":                 "#skip-a-node",
-		"replace a failed drive":    "#replace-a-disk",
-		"exclude host from upgrade": "#skip-a-node",
-		"hold kernel":               "#hold-a-kernel",
-		"How do I remove nodes?":    "#remove-a-node",
-		"lua check between nodes":   "#check-something-between-nodes-in-lua",
+	for query, name := range map[string]string{
+		"exclude host from upgrade":            "guides/recipes#skip-a-node",
+		"How do I remove nodes?":               "guides/recipes#remove-a-node",
+		"automatic updates":                    "guides/unattended",
+		"ha":                                   "reference/modules/ha_resource",
+		"letsencrypt cloudflare dns challenge": "reference/modules/acme",
 	} {
-		found := m.Search(query)
-		require.NotEmpty(t, found, query)
-		assert.Equal(t, "guides/recipes"+anchor, found[0].Name())
+		found := lists.Map(m.Search(query), (*manual.Section).Name)
+		require.Greater(t, len(found), 3, query)
+		assert.Contains(t, found[:3], name, query)
 	}
 }
