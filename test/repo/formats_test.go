@@ -40,7 +40,7 @@ func TestEveryStoredFormatNamesATest(t *testing.T) {
 	require.NotEmpty(t, rows)
 	exists := testNames(t)
 	for _, row := range rows {
-		if row[0] == "| stored | since | test |" {
+		if row[0] == "| stored | test |" {
 			continue
 		}
 		for name := range strings.SplitSeq(row[1], ",") {
