@@ -87,7 +87,7 @@ func normalPath(path string) string {
 }
 
 func acl() module.Module {
-	spec := module.Spec{Summary: "Grant roles on a path to users, groups or API tokens", Doc: aclDoc}
+	spec := module.Spec{Summary: "Grant permissions: roles on a path for users, groups or API tokens", Doc: aclDoc}
 	return reconcile.Define(spec, aclKind())
 }
 

@@ -96,7 +96,7 @@ const (
 var realmOptions = []string{"case-sensitive,flag,unset=1", "query-userinfo,flag,unset=1"}
 
 func realm() module.Module {
-	spec := module.Spec{Summary: "Declare sign-in by LDAP, Active Directory or OpenID", Doc: realmDoc}
+	spec := module.Spec{Summary: "Declare login by LDAP, Active Directory or OpenID (SSO)", Doc: realmDoc}
 	return reconcile.Define(spec, reconcile.Kind[realmArgs]{
 		Natural:    reconcile.KeyOf("directory", "server1", "base_dn", "domain", "issuer-url", "client-id"),
 		Collection: realms, ReadOnly: []string{"plugin"}, Lost: "its secret",

@@ -69,7 +69,7 @@ type certificateModule struct{ module.Module }
 
 func certificate() module.Module {
 	return certificateModule{module.Define(module.Spec{
-		Name: "certificate", Summary: "Install your own certificate for a node's web interface and API",
+		Name: "certificate", Summary: "Install your own SSL/TLS certificate for a node's web interface and API",
 		Doc: certificateDoc, Scope: module.PerHost, ExplicitFacts: true,
 	}, module.Funcs[certificateArgs, certificateOutputs]{
 		Plan: planCertificate,

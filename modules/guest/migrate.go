@@ -111,7 +111,7 @@ type migrateOut struct {
 
 func migrate() module.Module {
 	return module.Define(module.Spec{
-		Name: "migrate", Summary: "Migrate guests to another node", Doc: migrateDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
+		Name: "migrate", Summary: "Migrate VMs and containers to another node", Doc: migrateDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
 		ExplicitFacts: true,
 		Purpose:       module.Procedure,
 	}, module.Funcs[migrateArgs, migrateOut]{

@@ -69,7 +69,7 @@ type haResourceOut struct {
 
 func haResource() module.Module {
 	m := module.Define(module.Spec{
-		Name: "ha_resource", Summary: "Put guests under high availability", Doc: haResourceDoc, Scope: module.PerCluster,
+		Name: "ha_resource", Summary: "Put guests under high availability (HA)", Doc: haResourceDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haResourceArgs, haResourceOut]{
 		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return failoverProbes(t) },

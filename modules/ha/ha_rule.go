@@ -81,7 +81,7 @@ type haRuleOut struct {
 
 func haRule() module.Module {
 	m := module.Define(module.Spec{
-		Name: "ha_rule", Summary: "Declare an HA rule: keep guests on certain nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
+		Name: "ha_rule", Summary: "Declare an HA affinity rule: keep guests on certain nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[haRuleArgs, haRuleOut]{
 		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return failoverProbes(t) },

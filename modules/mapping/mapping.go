@@ -40,9 +40,9 @@ type kind struct{ name, file, noun, lister string }
 // All returns the modules of this family.
 func All() []module.Module {
 	return []module.Module{
-		define[pciArgs]("mapping_pci", kind{"pci", "pci", "PCI mapping", "lspci -Dnn"}, "a PCI device", pciDoc),
-		define[usbArgs]("mapping_usb", kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "a USB device", usbDoc),
-		define[dirArgs]("mapping_dir", kind{"dir", "directory", "directory mapping", ""}, "a directory", dirDoc),
+		define[pciArgs]("mapping_pci", kind{"pci", "pci", "PCI mapping", "lspci -Dnn"}, "PCI passthrough, such as of a GPU", pciDoc),
+		define[usbArgs]("mapping_usb", kind{"usb", "usb", "USB mapping", "lsusb; lsusb -t"}, "USB passthrough", usbDoc),
+		define[dirArgs]("mapping_dir", kind{"dir", "directory", "directory mapping", ""}, "a directory that a node shares with its guests", dirDoc),
 	}
 }
 
@@ -52,7 +52,7 @@ type declaration interface {
 }
 
 func define[A declaration](name string, k kind, what, doc string) module.Module {
-	spec := module.Spec{Name: name, Summary: "Declare a resource mapping, through which guests use " + what + " of their node", Doc: doc}
+	spec := module.Spec{Name: name, Summary: "Declare a resource mapping for " + what, Doc: doc}
 	return reconcile.Define(spec, reconcile.Kind[A]{
 		Collection: &reconcile.Collection{
 			Name: name, Noun: k.noun, Path: "/cluster/mapping/" + k.name, Key: "id", List: k.list,

@@ -66,7 +66,7 @@ type timeSyncOut struct {
 
 func timeSync() module.Module {
 	return module.Define(module.Spec{
-		Name: "time_sync", Summary: "Install and run chrony with the given servers, and check the clock offset", Doc: timeSyncDoc,
+		Name: "time_sync", Summary: "Run chrony with the given NTP servers, and check the clock offset", Doc: timeSyncDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[timeSyncArgs, timeSyncOut]{
 		Probes: func(t module.Target, _ timeSyncArgs) []module.Probe {

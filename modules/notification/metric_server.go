@@ -102,7 +102,7 @@ func (a *metricArgs) Validate() error {
 }
 
 func metricServer() module.Module {
-	spec := module.Spec{Summary: "Declare a server that gets the cluster's metrics", Doc: metricServerDoc}
+	spec := module.Spec{Summary: "Send the cluster's metrics to a server such as InfluxDB or Graphite", Doc: metricServerDoc}
 	return reconcile.Define(spec, reconcile.Kind[metricArgs]{
 		Natural: reconcile.KeyOf("destination", "server", "port", "bucket", "path"),
 		Collection: &reconcile.Collection{

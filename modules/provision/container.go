@@ -70,5 +70,5 @@ func (a containerArgs) declared(task string) (l *lifecycle, err error) {
 }
 
 func containerModule() module.Module {
-	return defineGuest[containerArgs](guest.CT, module.Spec{Name: "container", Summary: "Declare a container or its template", Doc: containerDoc})
+	return defineGuest[containerArgs](guest.CT, module.Spec{Name: "container", Summary: "Create and configure an LXC container or its template", Doc: containerDoc})
 }

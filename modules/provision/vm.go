@@ -90,5 +90,5 @@ func (a vmArgs) declared(task string) (l *lifecycle, err error) {
 }
 
 func vmModule() module.Module {
-	return defineGuest[vmArgs](guest.VM, module.Spec{Name: "vm", Summary: "Declare a virtual machine or its template", Doc: vmDoc})
+	return defineGuest[vmArgs](guest.VM, module.Spec{Name: "vm", Summary: "Create and configure a virtual machine (VM) or its template", Doc: vmDoc})
 }

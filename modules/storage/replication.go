@@ -113,7 +113,7 @@ type replicationOut struct {
 
 func replication() module.Module {
 	m := module.Define(module.Spec{
-		Name: "replication", Summary: "Declare a replication job, which copies a guest's disks to another node", Doc: replicationDoc, Scope: module.PerCluster,
+		Name: "replication", Summary: "Declare a ZFS replication job, which copies a guest's disks to another node", Doc: replicationDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[replicationArgs, replicationOut]{
 		Probes: func(t module.Target, _ replicationArgs) []module.Probe { return probes(t) },

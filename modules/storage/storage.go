@@ -41,7 +41,7 @@ type storageOut struct {
 
 func storageModule() module.Module {
 	m := module.Define(module.Spec{
-		Name: "storage", Summary: "Declare a storage of the cluster, and verify that its nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
+		Name: "storage", Summary: "Add a storage such as NFS, CIFS, iSCSI or PBS, and verify that nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
 		ExplicitFacts: true,
 	}, module.Funcs[storageArgs, storageOut]{
 		Probes: storageProbes,

@@ -104,7 +104,7 @@ func (a commandArgs) Validate() error {
 
 func newCommand() module.Module {
 	return module.Define(module.Spec{
-		Name: "command", Summary: "Run a command on each host", Doc: commandDoc,
+		Name: "command", Summary: "Run a shell command", Doc: commandDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[commandArgs, commandResult]{
 		Probes: func(t module.Target, a commandArgs) []module.Probe { return a.probes(t, a.workplace()) },

@@ -64,7 +64,7 @@ func (a scriptArgs) Validate() error {
 
 func newScript() module.Module {
 	return module.Define(module.Spec{
-		Name: "script", Summary: "Run a local script on each host", Doc: scriptDoc,
+		Name: "script", Summary: "Run a local script", Doc: scriptDoc,
 		ExplicitFacts: true,
 	}, module.Funcs[scriptArgs, commandResult]{
 		Probes: func(t module.Target, a scriptArgs) []module.Probe { return a.probes(t, a.workplace()) },
