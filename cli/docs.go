@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 
@@ -51,7 +52,8 @@ func showDocs(a *app, query string) error {
 // showInTerminal prints the text itself if the text fits the screen, or if the pager fails.
 func showInTerminal(a *app, text string) error {
 	if height := a.height(); height > 0 && strings.Count(text, "\n") >= height {
-		// Ctrl-C is a key of the pager, and a killed pager would leave the terminal in raw mode.
+		// Ctrl-C is a key of the pager. If pxrun ended first, the shell and the pager would share the terminal.
+		defer a.Signals(make(chan os.Signal, 1))()
 		pager := exec.CommandContext(context.Background(), "sh", "-c", cmp.Or(a.Env("PAGER"), "less"))
 		pager.Stdin, pager.Stdout, pager.Stderr, pager.Env = strings.NewReader(text), output.Bare(a.Out), output.Bare(a.Err), a.Environ
 		if pager.Run() == nil {

@@ -27,9 +27,15 @@ func TestOnlyALongPageInATerminalUsesThePager(t *testing.T) {
 			s, out, errs := quietStreams(t, "PAGER="+c.pager, "PATH="+os.Getenv("PATH"))
 			s.OutTerminal = c.isTerminal
 			s.Height = func() int { return c.height }
+			catchesInterrupts := false
+			s.Signals = func(chan<- os.Signal) func() {
+				catchesInterrupts = true
+				return func() {}
+			}
 			require.Equal(t, exitOK, Main([]string{"docs", "guides/ssh"}, s), errs.String())
 			assert.True(t, strings.HasPrefix(out.String(), c.want), out.String())
 			assert.Equal(t, 1, strings.Count(out.String(), "## Host keys"))
+			assert.Equal(t, c.isTerminal && c.height == 24, catchesInterrupts, "Ctrl-C belongs to the pager")
 		})
 	}
 }
