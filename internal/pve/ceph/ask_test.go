@@ -34,6 +34,12 @@ func TestARefusalAnErrorAndALateAnswerDiffer(t *testing.T) {
 	assert.JSONEq(t, `{"prefix":"status","format":"json"}`, answers.Text("status"))
 }
 
+func TestAnOSDWithDataIsNotSafeToDestroy(t *testing.T) {
+	t.Parallel()
+	_, exit := askStandIn(t, "", Question{Prefix: "osd safe-to-destroy", IDs: []string{"1"}})
+	assert.Equal(t, 16, exit)
+}
+
 func TestANewManagerIsAskedAgain(t *testing.T) {
 	t.Parallel()
 	answers, _ := askStandIn(t, "", AskStop("osd", "osd", "1"))

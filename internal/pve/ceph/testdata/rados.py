@@ -33,6 +33,8 @@ class Rados:
         return 0, text.encode(), ""
 
     def mgr_command(self, text: str, _: bytes) -> tuple[int, bytes, str]:
+        if "safe-to-destroy" in text:
+            return (0, b'{"safe_to_destroy":[]}', "") if "format" in text else (-errno.EBUSY, b"", "it has data")
         if FAULT == "no manager":
             threading.Event().wait()
         self.stop_questions += 1
