@@ -107,13 +107,13 @@ func (s *Section) Name() string { return shortName(s.Page) + s.Anchor }
 
 // Find returns the page or section with that path. Leading folders and ".md" are optional, and a folder means its index.
 // If no heading has the anchor, Find returns the whole page.
-// A plain word such as "ha" is an admin's question, so it does not name a page for developers.
+// A plain word such as "ha" is an admin's question, so it does not name a page in a folder for developers.
 func (m Manual) Find(name string) (*Section, bool) {
 	wanted := "/" + shortName(name)
 	isPath := strings.ContainsAny(name, "./#")
 	section, found := lists.Find(m, func(s *Section) bool {
 		own := "/" + s.Name()
-		isNamed := strings.HasSuffix(own, wanted) && (isPath || !forDevelopers.MatchString(s.Page))
+		isNamed := strings.HasSuffix(own, wanted) && (isPath || !forDevelopers.MatchString(path.Dir(s.Page)+"/"))
 		return isNamed || strings.HasSuffix(own, path.Join(wanted, "README"))
 	})
 	if page, _, hasAnchor := strings.Cut(name, "#"); hasAnchor && !found {
