@@ -18,7 +18,7 @@ var (
 	comment     = lazy.Compile(`(^\|?|[\s:])#.*`)
 	cephComment = lazy.Compile(`;.*`)
 	// label is a comment by which a read separates answers, with an optional exit status. Its word is in the command.
-	label = lazy.Compile(`^#([a-z_-]*)( \d{1,3})?$`)
+	label = lazy.Compile(`^#([a-z_-]*\d{0,3})( \d{1,3})?$`)
 	// heading is a comment by which a read or GRUB separates files.
 	heading = lazy.Compile(`^\|?(# ?/(etc|var|run|proc|sys)/\S+|### (BEGIN|END) \S+ ###|# GRUB Environment Block|#+)$`)
 	// freeText is a setting whose whole value is written by a person.
