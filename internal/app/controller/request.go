@@ -129,6 +129,7 @@ type Request struct {
 	splitByCluster       bool                  // The request is one cluster's part of a request for several clusters.
 	inCombinedPlan       bool                  // Its plan is shown together with those of the other clusters.
 	combinedPlanApproved bool                  // All of those plans are approved.
+	withoutRunID         bool                  // pxrun has chosen the run to resume.
 }
 
 // Script describes the Lua file of `pxrun run FILE.lua`, which has no runbook block to hold these settings.

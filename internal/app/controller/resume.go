@@ -42,6 +42,7 @@ func (c *Controller) Resume(ctx context.Context, word string, r Request, signals
 	if r.Files, err = Absolute(r.Files); err != nil {
 		return err
 	}
+	r.withoutRunID = word == "" || word == "last"
 	id, err := c.fetchAndChooseRun(ctx, store, word, r)
 	if err != nil {
 		return err
@@ -68,7 +69,7 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if c.reportFinished(info) {
 		return nil
 	}
-	if err := c.refuseReplaced(store, info.Meta); err != nil {
+	if err := c.refuseReplaced(store, info.Meta, r); err != nil {
 		return err
 	}
 	c.expectKeyLogins(store, id)
@@ -173,7 +174,7 @@ func (s *session) attemptResume(ctx context.Context, store *journal.Store, known
 	if finished := s.c.reportFinished(newest); finished {
 		return nil
 	}
-	if err := s.c.refuseOvertakenRun(store, known, newest); err != nil {
+	if err := s.refuseOvertakenRun(store, known, newest); err != nil {
 		return err
 	}
 	run, record, err := store.Resume(known.ID)
@@ -217,14 +218,14 @@ func (s *session) connectForResume(ctx context.Context, known journal.Info) erro
 }
 
 // refuseOvertakenRun fails if another controller has rolled the run back, resumed it, or done its work in a later run.
-func (c *Controller) refuseOvertakenRun(store *journal.Store, known, newest journal.Info) error {
+func (s *session) refuseOvertakenRun(store *journal.Store, known, newest journal.Info) error {
 	if rolledBack(newest) {
-		return c.refuseRolledBack(newest)
+		return s.c.refuseRolledBack(newest)
 	}
 	if resumedElsewhere := newest.Generation != known.Generation; resumedElsewhere {
 		return errOutdated
 	}
-	return c.refuseReplaced(store, known.Meta)
+	return s.c.refuseReplaced(store, known.Meta, s.req)
 }
 
 // startResumedEngine records the resume in the open journal (run), waits for the cluster, and starts an engine with the

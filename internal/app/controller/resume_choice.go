@@ -36,7 +36,7 @@ func (c *Controller) fetchAndChooseRun(ctx context.Context, store *journal.Store
 		return "", err
 	}
 	fetch := r // the request with which the records are fetched
-	if unfinished := unfinishedRuns(runs); len(unfinished) > 0 && (word == "" || word == "last") {
+	if unfinished := unfinishedRuns(runs); len(unfinished) > 0 && r.withoutRunID {
 		// The newest unfinished run is the likely choice, so connect as it did. That supplies its variables, and keeps a run
 		// of a lab away from real hosts.
 		if likely := unfinished[0]; c.refersToSiteOf(ctx, r, likely) {
@@ -110,10 +110,6 @@ func (c *Controller) chooseRun(ctx context.Context, store *journal.Store, word s
 	newest := unfinished[0]
 	if err := c.refuseBesideNewerRun(newest, runs); err != nil {
 		return "", err
-	}
-	if later := FollowedBy(store, newest.Meta); later != "" {
-		return "", Invalid("run %s is unfinished, but a resume may overwrite what the later run %s has done with other inputs.\n"+
-			"To resume it anyway: pxrun resume %[1]s%[3]s", newest.ID, later, c.Flags)
 	}
 	if len(unfinished) == 1 {
 		return newest.ID, nil
@@ -289,13 +285,16 @@ func findLaterRun(store *journal.Store, run journal.Meta, covers func(later, old
 	return ""
 }
 
-func (c *Controller) refuseReplaced(store *journal.Store, run journal.Meta) error {
-	later := ReplacedBy(store, run)
-	if later == "" {
-		return nil
+func (c *Controller) refuseReplaced(store *journal.Store, run journal.Meta, r Request) error {
+	if later := ReplacedBy(store, run); later != "" {
+		return Invalid("run %s cannot be resumed: the later run %s of %s has succeeded on the same hosts.\n"+
+			"To repeat the work, start a new run. To list the remaining temporary changes: pxrun release%s", run.ID, later, run.Runbook, c.Flags)
 	}
-	return Invalid("run %s cannot be resumed: the later run %s of %s has succeeded on the same hosts.\n"+
-		"To repeat the work, start a new run. To list the remaining temporary changes: pxrun release%s", run.ID, later, run.Runbook, c.Flags)
+	if later := FollowedBy(store, run); later != "" && r.withoutRunID {
+		return Invalid("run %s is unfinished, but a resume may overwrite what the later run %s has done with other inputs.\n"+
+			"To resume it anyway: pxrun resume %[1]s%[3]s", run.ID, later, c.Flags)
+	}
+	return nil
 }
 
 // mayReplace reports whether later is a successful run of the same runbook that selected at least the tasks of old.

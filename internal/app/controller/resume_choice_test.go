@@ -62,10 +62,9 @@ func TestOnlyTheSameWorkReplacesARun(t *testing.T) {
 			later := record(r)
 			require.Equal(t, tt.replaces, ReplacedBy(store, old) == later.ID)
 			if tt.replaces || len(later.Arguments) > 0 {
-				_, err := (&Controller{}).chooseRun(t.Context(), store, "", Request{AutoApprove: true})
-				require.Error(t, err, "only its ID resumes the old run")
-				require.Equal(t, later.ID, FollowedBy(store, old))
+				require.Error(t, new(Controller).refuseReplaced(store, old, Request{withoutRunID: true}))
 			}
+			require.Equal(t, tt.replaces, new(Controller).refuseReplaced(store, old, Request{}) != nil, "its ID resumes the old run")
 		})
 	}
 }
