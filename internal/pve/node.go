@@ -71,6 +71,8 @@ type NodeState struct {
 	HandedOverBy string
 	// AuthorizedKeys and HostKeys are lines of public keys.
 	AuthorizedKeys, HostKeys []string
+	// Ahead is the outcome of the caller's own commands (see frame.Ask).
+	Ahead frame.Ahead `json:"-"`
 }
 
 // Restart is the restart of a node that pxrun asked for last; the zero value if there was none.
@@ -96,21 +98,22 @@ func (s NodeState) GoingDown() (run string, since time.Duration, yes bool) {
 
 // ReadNode reads a node. It returns a state in every case; Err in it is set when nothing could be read.
 func ReadNode(ctx context.Context, host string, conn transport.Conn, o Options) NodeState {
-	answers, err := AskSettled(ctx, conn, ProbeNode(o))
-	return nodeOrError(host, answers, err)
+	return readNodeWith(ctx, host, conn, ProbeNode(o))
 }
 
-// ReadMembership is ReadNode with only the MembershipReads. It also returns the outcome of the commands in ahead (see frame.Ask).
-func ReadMembership(ctx context.Context, host string, conn transport.Conn, q CorosyncQuery, ahead ...transport.Command) (NodeState, frame.Ahead) {
-	answers, err := AskSettled(ctx, conn, frame.Command(probeTimeout, MembershipReads(q)...), ahead...)
-	return nodeOrError(host, answers, err), answers.Ahead
+// ReadMembership is ReadNode with only the MembershipReads.
+func ReadMembership(ctx context.Context, host string, conn transport.Conn, q CorosyncQuery, ahead ...transport.Command) NodeState {
+	return readNodeWith(ctx, host, conn, frame.Command(probeTimeout, MembershipReads(q)...), ahead...)
 }
 
-func nodeOrError(host string, answers frame.Answers, err error) NodeState {
+func readNodeWith(ctx context.Context, host string, conn transport.Conn, probe transport.Command, ahead ...transport.Command) NodeState {
+	answers, err := AskSettled(ctx, conn, probe, ahead...)
 	if err != nil {
-		return NodeState{Host: host, Err: fmt.Errorf("cannot read the state of %s: %w", host, err)}
+		return NodeState{Host: host, Err: fmt.Errorf("cannot read the state of %s: %w", host, err), Ahead: answers.Ahead}
 	}
-	return NodeOf(host, answers)
+	s := NodeOf(host, answers)
+	s.Ahead = answers.Ahead
+	return s
 }
 
 // ReadCluster reads hosts at once. The states stand in the order of the hosts.

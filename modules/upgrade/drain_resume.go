@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
@@ -42,7 +41,7 @@ func readClusterWithOptionalLinks(ctx context.Context, t module.Target, avoid st
 	w.ledgers = map[string]*ledger{}
 	w.latest = map[string]*ledger{}
 	for _, s := range w.states {
-		open, closed, err := drainRecordsOf(s, w.seen.Ahead[s.Host])
+		open, closed, err := drainRecordsOf(s)
 		if open != nil {
 			w.ledgers[s.Host], w.latest[s.Host] = open, open
 		} else if closed != nil {
@@ -57,11 +56,11 @@ func readClusterWithOptionalLinks(ctx context.Context, t module.Target, avoid st
 }
 
 // drainRecordsOf parses the answer to the ledgerProbe that was sent ahead of a node's state.
-func drainRecordsOf(s pve.NodeState, records frame.Ahead) (open, closed *ledger, err error) {
-	if len(records.Results) == 0 {
-		return nil, nil, fmt.Errorf("%s: cannot read %s: %w", s.Host, ledgerFile, cmp.Or(records.Err, s.Err))
+func drainRecordsOf(s pve.NodeState) (open, closed *ledger, err error) {
+	if len(s.Ahead.Results) == 0 {
+		return nil, nil, fmt.Errorf("%s: cannot read %s: %w", s.Host, ledgerFile, cmp.Or(s.Ahead.Err, s.Err))
 	}
-	return parseLedgers(s.Host, records.Results[0])
+	return parseLedgers(s.Host, s.Ahead.Results[0])
 }
 
 // addEarlierDrains tells the simulation of the remaining drains what earlier drains of these nodes have done: the load

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/forms"
-	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -32,12 +31,12 @@ import (
 //  3. Storage that the node itself exports (WithNodeDown).
 
 // findServers sets w.servers from the nodes' answers to infra.Probe, and notes those that are missing or were not understood.
-func (w *world) findServers(t module.Target, away []string, answers map[string]frame.Ahead) {
+func (w *world) findServers(t module.Target, away []string) {
 	w.servers.Coverage = infra.NewCoverage(t.Cluster().Nodes, away)
 	var locations []infra.Location
 	var errs []error
-	for _, node := range slices.Sorted(maps.Keys(answers)) {
-		located := answers[node]
+	for _, node := range slices.Sorted(maps.Keys(w.answers)) {
+		located := w.answers[node].Ahead
 		if !located.Complete() {
 			continue
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/forms"
-	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -70,7 +69,6 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 	first := likely(offline.Without(t, asked), avoid)
 	var site *guest.Site
 	var nodes map[string]*guest.Node
-	var located map[string]frame.Ahead
 	var told world // what Ceph told
 	settled := false
 	var all conc.WaitGroup
@@ -79,7 +77,7 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 	})
 	all.Go(func() {
 		all := guest.Site{Nodes: map[string]*guest.Node{}}
-		located = all.ReadNodesAfter(ctx, asked, t.Conn, infra.Probe)
+		all.ReadNodesAfter(ctx, asked, t.Conn, infra.Probe)
 		nodes = all.Nodes
 	})
 	if first != "" {
@@ -102,7 +100,7 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 		w.takeNodes(nodes)
 		w.findReusedGuestIDs(t)
 		w.askIdleMachines(ctx, t)
-		w.findServers(t, away, located)
+		w.findServers(t, away)
 		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)
 		if w.ceph, w.silence = told.ceph, told.silence; name != first || !settled {

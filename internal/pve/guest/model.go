@@ -208,6 +208,8 @@ type Node struct {
 	merged    int64           // bytes that KSM saves
 	signature string          // family and model number of the processors
 	qemuFlags map[string]bool // by flagKey; empty if unknown
+	// Ahead is the outcome of the caller's own commands (see frame.Ask).
+	Ahead frame.Ahead `json:"-"`
 }
 
 // Site is the guests of a cluster and all that decides whether they can move.

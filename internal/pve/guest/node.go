@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/wait"
@@ -62,19 +61,18 @@ func NodeProbe() transport.Command { return nodeProbe }
 // ReadNode reads what a node alone knows: which guests run on it, and what it can run. It takes one round trip. What went
 // wrong is in Node.Err.
 func ReadNode(ctx context.Context, node string, conn transport.Conn) *Node {
-	answers, err := frame.Ask(ctx, conn, nodeProbe)
-	return nodeOrError(node, answers, err)
+	return readNode(ctx, node, conn, nodeProbe)
 }
 
 // ReadNodeFor is ReadNode for a caller that needs to know only of some guests whether they run.
 func ReadNodeFor(ctx context.Context, node string, conn transport.Conn, guests []Guest) *Node {
-	answers, err := frame.Ask(ctx, conn, nodeProbeWith(listRunningOf(guests)))
-	return nodeOrError(node, answers, err)
+	return readNode(ctx, node, conn, nodeProbeWith(listRunningOf(guests)))
 }
 
-func nodeOrError(node string, answers frame.Answers, err error) *Node {
+func readNode(ctx context.Context, node string, conn transport.Conn, probe transport.Command, ahead ...transport.Command) *Node {
+	answers, err := frame.Ask(ctx, conn, probe, ahead...)
 	if err != nil {
-		return &Node{Name: node, Err: fmt.Errorf("cannot read the guests of %s: %w", node, err)}
+		return &Node{Name: node, Err: fmt.Errorf("cannot read the guests of %s: %w", node, err), Ahead: answers.Ahead}
 	}
 	return ParseNode(node, answers)
 }
@@ -84,29 +82,20 @@ func (s *Site) ReadNodes(ctx context.Context, nodes []string, connect func(conte
 	s.ReadNodesAfter(ctx, nodes, connect)
 }
 
-// ReadNodesAfter also sends commands ahead in the same round trip. It returns their outcome by node.
-func (s *Site) ReadNodesAfter(
-	ctx context.Context, nodes []string, connect func(context.Context, string) (transport.Conn, error), ahead ...transport.Command,
-) map[string]frame.Ahead {
-	outcomes := map[string]frame.Ahead{}
-	var mu sync.Mutex
+// ReadNodesAfter also sends commands ahead in the same round trip. Node.Ahead has their results.
+func (s *Site) ReadNodesAfter(ctx context.Context, nodes []string, connect func(context.Context, string) (transport.Conn, error), ahead ...transport.Command) {
 	read := wait.All(nodes, 64, func(name string) *Node {
 		conn, err := connect(ctx, name)
 		if err != nil {
 			return &Node{Name: name, Err: err}
 		}
-		answers, err := frame.Ask(ctx, conn, nodeProbe, ahead...)
-		mu.Lock()
-		outcomes[name] = answers.Ahead
-		mu.Unlock()
-		return nodeOrError(name, answers, err)
+		return readNode(ctx, name, conn, nodeProbe, ahead...)
 	})
 	for i, n := range read {
 		s.Nodes[nodes[i]] = n
 	}
 	s.keep()
 	s.ReadFiles(ctx, connect)
-	return outcomes
 }
 
 // arcShare is the part of a node's memory that the cache of ZFS is left, if it uses as much: one in so many. It is what Proxmox VE's installer
@@ -127,7 +116,7 @@ func (s *Site) keep() {
 
 // ParseNode reads the answers to NodeProbe. A node whose running guests cannot be told is an error: nothing may be decided on it.
 func ParseNode(name string, answers frame.Answers) *Node {
-	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}}
+	n := &Node{Name: name, Running: map[int]Kind{}, Flags: map[string]bool{}, Ahead: answers.Ahead}
 	n.StockSSHD = sshd.Unlimited(answers)
 	n.Running, n.Err = parseRunning(name, answers.Get("running").Text, answers.Get("running").RC)
 	n.NotUnderstood = answers.NotUnderstood()

@@ -35,8 +35,6 @@ type Facts struct {
 	Clocks map[string]time.Time
 	// Spans are the same to be compared with each other, by host.
 	Spans map[string]Span
-	// Ahead has the outcome of the commands that the caller of ReadStates has sent along, by host.
-	Ahead map[string]frame.Ahead
 	// HA is what the HA manager says; nil if no quorate node could tell.
 	HA *ha.State
 	// Running are the guests whose processes exist on the node, with an error if that could not be told.
@@ -286,7 +284,7 @@ func (r *reader) elsewhere(ctx context.Context) {
 func ReadStates(
 	ctx context.Context, hosts []string, q pve.CorosyncQuery, connect func(context.Context, string) (transport.Conn, error), ahead ...transport.Command,
 ) Facts {
-	f := Facts{Spans: map[string]Span{}, Clocks: map[string]time.Time{}, Ahead: map[string]frame.Ahead{}}
+	f := Facts{Spans: map[string]Span{}, Clocks: map[string]time.Time{}}
 	var mu sync.Mutex
 	began := time.Now()
 	f.States = wait.All(hosts, 64, func(host string) pve.NodeState {
@@ -295,10 +293,9 @@ func ReadStates(
 			return pve.NodeState{Host: host, Err: err}
 		}
 		asked := time.Since(began)
-		s, outcome := pve.ReadMembership(ctx, host, conn, q, ahead...)
+		s := pve.ReadMembership(ctx, host, conn, q, ahead...)
 		mu.Lock()
 		defer mu.Unlock()
-		f.Ahead[host] = outcome
 		if !s.Time.IsZero() {
 			f.Spans[host] = spanOf(s.Time, asked, time.Since(began))
 			f.Clocks[nameOf(s)] = s.Time
