@@ -159,11 +159,11 @@ func send(ctx context.Context, t module.Target, host string, s start, expect str
 // askTimeout bounds the question whether a node is back.
 const askTimeout = 20 * time.Second
 
-// startProbe asks for the identity of the running system and for the clock. A refusal of the reboot goes to standard error.
+// startProbe asks for the identity of the running system and for the clock. A refusal of the reboot comes last.
 var startProbe = transport.Command{
 	Script: `read -r id </proc/sys/kernel/random/boot_id && echo "$id"; date +%s.%N
-[ ! -e ` + refusalFile + ` ] || cat ` + refusalFile + ` >&2
-sed -n 's/^at //p' ` + sentFile,
+sed -n 's/^at //p' ` + sentFile + ` || exit
+[ ! -e ` + refusalFile + ` ] || sed 's/^/refused:/' ` + refusalFile,
 	Timeout: askTimeout,
 }
 
@@ -260,9 +260,9 @@ func askStart(ctx context.Context, t module.Target, host string) (id string, sin
 	if err != nil {
 		return "", 0, err
 	}
-	if reason := firstOf(string(r.Stderr)); reason != "" {
+	if _, reason, refused := strings.Cut(r.Out(), "refused:"); refused {
 		return "", 0, fmt.Errorf("%w of %s: %s\n  check: systemd-inhibit --list; journalctl -u pxrun-reboot\n"+
-			"  next: let the program that blocks the reboot finish, or stop it", errRebootRefused, host, reason)
+			"  next: let the program that blocks the reboot finish, or stop it", errRebootRefused, host, firstOf(reason))
 	}
 	f := strings.Fields(r.Out())
 	if len(f) == 0 {
