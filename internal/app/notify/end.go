@@ -45,8 +45,10 @@ func (t *tracker) ended(b event.RunDone) Message {
 		subject = run.Down.Headline() + ": " + subject
 		end.result = slices.Insert(end.result, 0, run.Down.Text()+".")
 	}
-	for _, start := range slices.Backward(run.Startable(b.Summary).Starts(t.SharedFlags)) {
-		end.result = slices.Insert(end.result, 1, strings.TrimSpace(start.String()))
+	separator := " " // the first advice shares the first line, which a phone shows
+	for _, start := range run.Startable(b.Summary).Starts(t.SharedFlags) {
+		end.result[0] += separator + strings.TrimSpace(start.String())
+		separator = "\n"
 	}
 	return t.compose("", subject, slices.Concat(end.result, t.standing(b, run), end.next, []string{t.footer()}))
 }
