@@ -137,7 +137,7 @@ func TestAnotherMachineResumesAScriptUnlessItsSourcesDiffer(t *testing.T) {
 		require.Equal(t, 6, code)
 		require.Contains(t, out, "was approved: job.lua, var.mark")
 		bob.must("resume", "--auto-approve")
-		require.Equal(t, "(),(()", n.visits())
+		require.Equal(t, "(),()", n.visits())
 	})
 }
 
@@ -257,7 +257,10 @@ host("web1"):run("echo -n " .. result.results.web1.stdout .. " >>/root/visits")`
 		n.pass(5 * time.Second)
 		ann.kill()
 		n.pass(3 * time.Minute)
-		bob.must("resume", "--auto-approve")
+		code, out := bob.run("resume", "--auto-approve")
+		require.Equal(t, 6, code, "the command has finished on web2, and its output is lost: %s", out)
+		require.Equal(t, "x,x", n.visits())
+		bob.must("resume", "--auto-approve", "--on-doubt=start-over")
 		require.Equal(t, "xdone,xx", n.visits())
 	})
 }

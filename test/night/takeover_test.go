@@ -57,7 +57,7 @@ func TestATakeoverDoesNotRepeatCommandsOnFinishedHosts(t *testing.T) {
 		n.untilVisits("(),(,")
 		n.runner().kill()
 		n.ends("nightly", "changed")
-		require.Equal(t, "(),((),()", n.visits())
+		require.Equal(t, "(),(),()", n.visits())
 	})
 }
 
@@ -69,7 +69,7 @@ func TestATakeoverAfterTheWindowFinishesOnlyTheHostThatWasBegun(t *testing.T) {
 		n.untilVisits("(),(,")
 		n.runner().kill()
 		n.ends("nightly", "deferred")
-		require.Equal(t, "(),((),", n.visits())
+		require.Equal(t, "(),(),", n.visits())
 	})
 }
 
@@ -86,7 +86,7 @@ func TestATakeoverAfterTheWindowBeginsNoSecondBlock(t *testing.T) {
 		n.untilVisits("a,")
 		n.runner().kill()
 		n.ends("nightly", "deferred")
-		require.Equal(t, "aa,", n.visits())
+		require.Equal(t, "a,", n.visits())
 	})
 }
 
@@ -99,7 +99,7 @@ func TestATakeoverFinishesAHostAfterTheRunbooksOwnHours(t *testing.T) {
 		n.untilVisits("(,")
 		n.runner().kill()
 		n.ends("nightly", "deferred")
-		require.Equal(t, "((),", n.visits())
+		require.Equal(t, "(),", n.visits())
 	})
 }
 
@@ -111,7 +111,7 @@ func TestASingleControllerResumesItsRunAfterARestart(t *testing.T) {
 		n.untilVisits("(,")
 		ann.kill().timer = true
 		n.ends("nightly", "changed")
-		require.Equal(t, "((),()", n.visits())
+		require.Equal(t, "(),()", n.visits())
 		n.received("pager")
 	})
 }
@@ -128,7 +128,7 @@ func TestADeadRunIsLeftToAPersonByDay(t *testing.T) {
 		require.Equal(t, "(,", n.visits())
 		n.received("pager", `^.*resume it\n.*pxrun resume `+o.Run+` -i /`)
 		n.laptop("dee").must("resume", o.Run, "--auto-approve")
-		require.Equal(t, "((),()", n.visits())
+		require.Equal(t, "(),()", n.visits())
 	})
 }
 
@@ -187,7 +187,7 @@ func TestATakeoverDoesOnlyWhatWasApproved(t *testing.T) {
 		require.Equal(t, 6, code, out)
 		require.Equal(t, "(,", n.visits())
 		require.Contains(t, bob.must("resume", "--auto-approve", "--accept-changes"), "runbook.visit")
-		require.Equal(t, "((!,(!", n.visits())
+		require.Equal(t, "(!,(!", n.visits())
 	})
 }
 

@@ -138,7 +138,7 @@ func interruptedQuestionError(store *journal.Store, id, flags string) error {
 	if err != nil || !Incomplete(run, true) {
 		return nil //nolint:nilerr // the caller has an error already
 	}
-	return Invalid("run %s has stopped, so your answer was not recorded.\n"+
+	return Invalid("run %s has stopped, or was interrupted while it waited, so your answer was not recorded.\n"+
 		"Resume the run, and answer if it asks again: pxrun resume %[1]s%s", id, flags)
 }
 
