@@ -27,6 +27,9 @@ import (
 //go:embed ask.py
 var askProgram string
 
+// askCommand is quoted once, because many scripts are built when pxrun starts.
+var askCommand = "/usr/bin/python3 -IB -c " + shellescape.Quote(askProgram) + " "
+
 // Question is a command of the monitors or the manager that changes nothing. Its answer is JSON, but a question about IDs is
 // answered by its status. It is sent without a format, because with one, "osd safe-to-destroy" also succeeds if Ceph refuses.
 type Question struct {
@@ -65,12 +68,12 @@ const Seconds = 30
 
 // Script returns the shell command that asks some questions within a time limit.
 func Script(seconds int, questions ...Question) string {
-	words := []string{"/usr/bin/python3", "-IB", "-c", askProgram, strconv.Itoa(seconds)}
+	words := []string{strconv.Itoa(seconds)}
 	for _, q := range questions {
 		text, _ := json.Marshal(q) //nolint:errchkjson // it has only strings
 		words = append(words, string(text))
 	}
-	return shellescape.QuoteCommand(words)
+	return askCommand + shellescape.QuoteCommand(words)
 }
 
 // Query returns the command that asks some questions. Its exit status is Elsewhere on a node that cannot ask.

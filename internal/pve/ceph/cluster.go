@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve"
@@ -58,13 +59,15 @@ func monitorsRead() frame.Read {
 	return read
 }
 
-var clusterProbe = frame.Command(clusterTimeout, frame.InFamily(forms.Ceph,
-	pve.CephFile.Read("conf"),
-	frame.Read{Name: "keyring", Seconds: readSeconds, Command: ifPresent("ls", "/etc/pve/priv/ceph.client.admin.keyring"), Pmxcfs: true},
-	pve.StorageFile.Read("storages"),
-	frame.Read{Name: "firewall", Seconds: readSeconds, Command: ifPresent(`grep -isE "^ *enable: *[1-9]"`, "/etc/pve/firewall/cluster.fw"), Pmxcfs: true},
-	monitorsRead(),
-)...)
+var clusterProbe = sync.OnceValue(func() transport.Command {
+	return frame.Command(clusterTimeout, frame.InFamily(forms.Ceph,
+		pve.CephFile.Read("conf"),
+		frame.Read{Name: "keyring", Seconds: readSeconds, Command: ifPresent("ls", "/etc/pve/priv/ceph.client.admin.keyring"), Pmxcfs: true},
+		pve.StorageFile.Read("storages"),
+		frame.Read{Name: "firewall", Seconds: readSeconds, Command: ifPresent(`grep -isE "^ *enable: *[1-9]"`, "/etc/pve/firewall/cluster.fw"), Pmxcfs: true},
+		monitorsRead(),
+	)...)
+})
 
 // ifPresent returns a command that runs a program on a file of pmxcfs. If the file is absent, it fails without output
 // and starts no process.
@@ -73,11 +76,11 @@ func ifPresent(program, file string) string {
 }
 
 // ProbeCluster is the command that ReadCluster runs: the same text each time.
-func ProbeCluster() transport.Command { return clusterProbe }
+func ProbeCluster() transport.Command { return clusterProbe() }
 
 // ReadCluster asks one node.
 func ReadCluster(ctx context.Context, host string, conn transport.Conn) (*Cluster, error) {
-	answers, err := frame.Ask(ctx, conn, clusterProbe)
+	answers, err := frame.Ask(ctx, conn, clusterProbe())
 	if err != nil {
 		return nil, fmt.Errorf("cannot read Ceph's state from %s: %w", host, err)
 	}

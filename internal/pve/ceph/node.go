@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/wait"
@@ -61,26 +62,28 @@ const (
 )
 
 // A node's reads. ceph-volume starts an interpreter, so it is asked only where logical volumes and running OSDs do not agree.
-var nodeProbe = frame.Command(nodeTimeout,
-	pve.PackagesRead("ceph", "ceph-common", "ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"),
-	frame.Read{Name: "here", Seconds: readSeconds, Command: `sh -c 'for f in /usr/bin/ceph-mon ` + InstallFlag + `; do if [ -e "$f" ]; then echo "$f"; fi; done; if [ -L /etc/ceph/ceph.conf ]; then echo "link $(readlink /etc/ceph/ceph.conf)"; elif [ -e /etc/ceph/ceph.conf ]; then echo "link file"; fi'`},
-	frame.Read{Name: "installing", Seconds: readSeconds, Command: `pgrep -f '[p]veceph install'`},
-	frame.Read{Name: "audit", Seconds: readSeconds, Command: `sh -c 'if [ -e ` + InstallFlag + ` ]; then dpkg --audit; fi'`},
-	frame.Read{Name: "repository", Seconds: readSeconds, Command: `sh -c 'for f in /etc/apt/sources.list.d/ceph.sources /etc/apt/sources.list.d/ceph.list; do if [ -e "$f" ]; then grep -H "" "$f"; fi; done'`},
-	frame.Read{Name: "daemons", Seconds: readSeconds, Command: `sh -c 'set --; for k in mon mgr mds osd; do for d in /var/lib/ceph/$k/ceph-*; do if [ -d "$d" ]; then n=${d##*/ceph-}; echo "$k $n"; set -- "$@" "ceph-$k@$n"; fi; done; done; if [ $# -gt 0 ]; then echo; systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState "$@"; fi'`},
-	frame.Read{Name: "disks", Seconds: readSeconds, Command: `lsblk -J -b -o ` +
-		`NAME,KNAME,PATH,TYPE,SIZE,ROTA,FSTYPE,PTTYPE,MOUNTPOINTS,SERIAL,MODEL,UUID,PTUUID,PARTUUID,PARTTYPE`},
-	frame.Read{Name: "links", Seconds: readSeconds, Command: `sh -c 'for l in /dev/disk/by-id/*; do if [ -L "$l" ]; then echo "$l $(readlink -f "$l")"; fi; done'`},
-	frame.Read{Name: "osds", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do for v in block block.db block.wal; do if [ -L "$d/$v" ]; then echo "${d##*/ceph-} $v $(readlink "$d/$v") $(readlink -f "$d/$v")"; fi; done; done'`},
-	frame.Read{Name: "volumes", Seconds: 3 * readSeconds, Command: `sh -c 'v=$(lsblk -rno NAME | grep -e -osd--block-- | sort -u | wc -l); o=0; for b in /var/lib/ceph/osd/ceph-*/block; do if [ -L "$b" ]; then o=$((o+1)); fi; done; if [ "$v" -ne "$o" ] && command -v ceph-volume >/dev/null; then ceph-volume lvm list --format json 2>/dev/null; fi'`},
-)
+var nodeProbe = sync.OnceValue(func() transport.Command {
+	return frame.Command(nodeTimeout,
+		pve.PackagesRead("ceph", "ceph-common", "ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume"),
+		frame.Read{Name: "here", Seconds: readSeconds, Command: `sh -c 'for f in /usr/bin/ceph-mon ` + InstallFlag + `; do if [ -e "$f" ]; then echo "$f"; fi; done; if [ -L /etc/ceph/ceph.conf ]; then echo "link $(readlink /etc/ceph/ceph.conf)"; elif [ -e /etc/ceph/ceph.conf ]; then echo "link file"; fi'`},
+		frame.Read{Name: "installing", Seconds: readSeconds, Command: `pgrep -f '[p]veceph install'`},
+		frame.Read{Name: "audit", Seconds: readSeconds, Command: `sh -c 'if [ -e ` + InstallFlag + ` ]; then dpkg --audit; fi'`},
+		frame.Read{Name: "repository", Seconds: readSeconds, Command: `sh -c 'for f in /etc/apt/sources.list.d/ceph.sources /etc/apt/sources.list.d/ceph.list; do if [ -e "$f" ]; then grep -H "" "$f"; fi; done'`},
+		frame.Read{Name: "daemons", Seconds: readSeconds, Command: `sh -c 'set --; for k in mon mgr mds osd; do for d in /var/lib/ceph/$k/ceph-*; do if [ -d "$d" ]; then n=${d##*/ceph-}; echo "$k $n"; set -- "$@" "ceph-$k@$n"; fi; done; done; if [ $# -gt 0 ]; then echo; systemctl show -p Id,LoadState,ActiveState,SubState,UnitFileState "$@"; fi'`},
+		frame.Read{Name: "disks", Seconds: readSeconds, Command: `lsblk -J -b -o ` +
+			`NAME,KNAME,PATH,TYPE,SIZE,ROTA,FSTYPE,PTTYPE,MOUNTPOINTS,SERIAL,MODEL,UUID,PTUUID,PARTUUID,PARTTYPE`},
+		frame.Read{Name: "links", Seconds: readSeconds, Command: `sh -c 'for l in /dev/disk/by-id/*; do if [ -L "$l" ]; then echo "$l $(readlink -f "$l")"; fi; done'`},
+		frame.Read{Name: "osds", Seconds: readSeconds, Command: `sh -c 'for d in /var/lib/ceph/osd/ceph-*; do for v in block block.db block.wal; do if [ -L "$d/$v" ]; then echo "${d##*/ceph-} $v $(readlink "$d/$v") $(readlink -f "$d/$v")"; fi; done; done'`},
+		frame.Read{Name: "volumes", Seconds: 3 * readSeconds, Command: `sh -c 'v=$(lsblk -rno NAME | grep -e -osd--block-- | sort -u | wc -l); o=0; for b in /var/lib/ceph/osd/ceph-*/block; do if [ -L "$b" ]; then o=$((o+1)); fi; done; if [ "$v" -ne "$o" ] && command -v ceph-volume >/dev/null; then ceph-volume lvm list --format json 2>/dev/null; fi'`},
+	)
+})
 
 // ProbeNode is the command that ReadNode runs: the same text each time.
-func ProbeNode() transport.Command { return nodeProbe }
+func ProbeNode() transport.Command { return nodeProbe() }
 
 // ReadNode reads a node. It returns a Node in every case.
 func ReadNode(ctx context.Context, host string, conn transport.Conn) *Node {
-	answers, err := frame.Ask(ctx, conn, nodeProbe)
+	answers, err := frame.Ask(ctx, conn, nodeProbe())
 	if err != nil {
 		return &Node{Host: host, Err: fmt.Errorf("cannot read Ceph's state on %s: %w", host, err)}
 	}

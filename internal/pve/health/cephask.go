@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -17,7 +18,9 @@ import (
 // The first node asks Ceph beside its other reads. Only an OSD that is down or flagged needs cephMapRead, which is large.
 var (
 	cephRead    = readCeph()
-	cephMapRead = readCeph(ceph.Ask("osdmap", "osd dump"), ceph.Ask("tree", "osd tree"), ceph.Ask("metadata", "osd metadata"))
+	cephMapRead = sync.OnceValue(func() frame.Read {
+		return readCeph(ceph.Ask("osdmap", "osd dump"), ceph.Ask("tree", "osd tree"), ceph.Ask("metadata", "osd metadata"))
+	})
 )
 
 func readCeph(more ...ceph.Question) frame.Read {
@@ -47,7 +50,7 @@ func (s *Snapshot) completeCeph(ctx context.Context, connect Connector) {
 		}
 		status, _, err := s.cephAnswer()
 		if status != nil && (status.OSDs.Up < status.OSDs.Total || status.Health.Checks["OSD_FLAGS"].Severity != "") {
-			ask(n, cephMapRead)
+			ask(n, cephMapRead())
 		}
 		if rc := n.answers.Get(cephRead.Name).RC; rc > 0 && rc != ceph.Elsewhere {
 			tries++

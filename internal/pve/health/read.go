@@ -99,7 +99,7 @@ func readsWith(shared bool, more []frame.Read) []frame.Read {
 // ReusableReads are the reads of Read whose answers may be some seconds old. Those of HA are compared with the node's clock.
 func ReusableReads() []frame.Read {
 	return slices.Concat(nodeReads, LocalReads(), packages.NextBootReads(),
-		[]frame.Read{StorageConfigRead, storageTimeRead, monitorsRead, cephRead, cephMapRead})
+		[]frame.Read{StorageConfigRead, storageTimeRead, monitorsRead, cephRead, cephMapRead()})
 }
 
 // ownGuests is the list of guests of a node that is in no cluster. A member's is the same on every node, and long.
