@@ -74,7 +74,7 @@ func newCall(marker string, command transport.Command) *call {
 	if !printsOnlyErrors(command) {
 		c.streams = append(c.streams, transport.Stdout)
 	}
-	c.open.Store(int32(len(c.streams))) //nolint:gosec // one or two
+	c.open.Store(int32(len(c.streams)))
 	return c
 }
 
