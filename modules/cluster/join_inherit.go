@@ -5,6 +5,7 @@ import (
 	"context"
 	_ "embed"
 	"slices"
+	"sync"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -18,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -38,25 +40,27 @@ func shellRead(name, script string) frame.Read {
 }
 
 // inheritanceProbe reads what a joining node takes over from the cluster, and what it has for that.
-var inheritanceProbe = frame.Command(90*time.Second,
-	pve.StorageFile.Read("storages"),
-	storage.KeysRead,
-	pve.CephFile.Read("ceph_conf"),
-	frame.Read{
-		Name: "drives", Seconds: 10, Pmxcfs: true,
-		Command: "sh -c " + shellescape.Quote(shellfile.Fill(absentDrives, "drives", diskkey.Attached)),
-	},
-	shellRead("daemons", cephDaemons),
-	shellRead("zfs", unlessMember+"command -v zfs >/dev/null || exit 0\nzfs list -H -t filesystem -o name"),
-	shellRead("lvm", unlessMember+"vgs --noheadings -o vg_name && lvs --noheadings --separator / -o vg_name,lv_name"),
-	shellRead("mounts", unlessMember+"cat /proc/mounts"),
-)
+var inheritanceProbe = sync.OnceValue(func() transport.Command {
+	return frame.Command(90*time.Second,
+		pve.StorageFile.Read("storages"),
+		storage.KeysRead,
+		pve.CephFile.Read("ceph_conf"),
+		frame.Read{
+			Name: "drives", Seconds: 10, Pmxcfs: true,
+			Command: "sh -c " + shellescape.Quote(shellfile.Fill(absentDrives, "drives", diskkey.Attached)),
+		},
+		shellRead("daemons", cephDaemons),
+		shellRead("zfs", unlessMember+"command -v zfs >/dev/null || exit 0\nzfs list -H -t filesystem -o name"),
+		shellRead("lvm", unlessMember+"vgs --noheadings -o vg_name && lvs --noheadings --separator / -o vg_name,lv_name"),
+		shellRead("mounts", unlessMember+"cat /proc/mounts"),
+	)
+})
 
 func inheritanceProbes(t module.Target) []module.Probe {
 	if t.Cluster() == nil || len(t.Cluster().Nodes) < 2 {
 		return nil
 	}
-	return members.ProbesOn(t.Cluster().Nodes, inheritanceProbe)
+	return members.ProbesOn(t.Cluster().Nodes, inheritanceProbe())
 }
 
 // inheritance is a node with its answers to inheritanceProbe. unread says why there are none.
@@ -73,7 +77,7 @@ func (j *joining) readInheritances(ctx context.Context, t module.Target) map[str
 		if s.Err != nil {
 			return inheritance{host: s.Host, unread: s.Err.Error()}
 		}
-		answers, err := members.Answers(ctx, t, s.Host, inheritanceProbe)
+		answers, err := members.Answers(ctx, t, s.Host, inheritanceProbe())
 		if err != nil {
 			return inheritance{host: s.Host, unread: err.Error()}
 		}
