@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -15,9 +14,6 @@ import (
 // The new machine has no replicas, and a container is down while its migration copies its disks. HA takes a node that joins for
 // online for one round, in spite of maintenance mode, and sends its guests home (pve-ha-manager, NodeStatus.pm, update).
 // So HA is made to forget the home of replicated containers, and pxrun sends them there after their first sync.
-
-// firstSyncLimit bounds the copy of one guest's disks to the new machine.
-const firstSyncLimit = 24 * time.Hour
 
 // planHolding returns the record's list of such containers, and the changes for those whose home HA still knows.
 func (r *replacing) planHolding() (held []string, changes []module.Change) {
@@ -55,7 +51,7 @@ func (r *replacing) syncReplicas(ctx context.Context, t module.Target) error {
 	}
 	for _, g := range site.Guests {
 		if job, _ := g.JobTo(r.node); g.ByHA() && g.Node != r.node && !job.Disabled {
-			if err := moves.SyncReplica(ctx, t, site, g, r.node, firstSyncLimit); err != nil {
+			if err := moves.SyncReplica(ctx, t, site, g, r.node, moves.FirstSyncLimit); err != nil {
 				return err
 			}
 		}

@@ -58,7 +58,7 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	}
 	w.Guests = w.before.Guests
 	c := &changes[len(changes)-1]
-	edit := moves.Edit{Before: w.before, After: w.State, Nodes: w.nodes, Own: own, Timeout: timeout}
+	edit := moves.Edit{Before: w.before, After: w.State, Nodes: w.nodes, Own: own, Timeout: timeout, First: &changes[0]}
 	if err := edit.Foresee(ctx, t, c); err != nil || idle && c.Impact.Moves == 0 {
 		return nil, err
 	}

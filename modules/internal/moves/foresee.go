@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,6 +27,8 @@ type Edit struct {
 	Own []string
 	// Timeout is how long the manager may be idle while a move is due.
 	Timeout time.Duration
+	// First is where an edit of several changes begins.
+	First *module.Change
 }
 
 // hopeless are the reasons for which a migration fails however often the HA manager tries it.
@@ -36,6 +39,7 @@ var hopeless = []guest.Code{
 
 // Foresee adds the moves that an edit causes to its change: to the impact, and as a wait to Apply. Unless the change has
 // an Intent, they become that. It refuses a move that is sure to fail, since the manager would repeat it without end.
+// A container's replica is synced before the edit.
 func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) error {
 	manager := rolling.Manager{Nodes: e.Nodes, RebalanceOnStart: true} // whether anything can move is known without a read
 	if len(manager.Settle(e.After)) == 0 && !e.starts() {
@@ -62,6 +66,12 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 		wait.moves = append(wait.moves, r.Guest.SID())
 		if err := note(t, site, r, c); err != nil {
 			return err
+		}
+		if g, _ := site.Guest(r.Guest.ID); r.Way == guest.Restart {
+			first := cmp.Or(e.First, c)
+			first.Apply = members.InOrder(func(ctx context.Context, t module.Target) error {
+				return SyncReplica(ctx, t, site, g, r.To, FirstSyncLimit)
+			}, first.Apply)
 		}
 	}
 	forecast.Add(c, moves)

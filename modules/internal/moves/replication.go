@@ -20,6 +20,9 @@ import (
 // syncRaces is how often a move is repeated because a replication job has begun just before it.
 const syncRaces = 2
 
+// FirstSyncLimit bounds the copy of one guest's whole disks.
+const FirstSyncLimit = 24 * time.Hour
+
 // Syncing reports whether a replication job of a guest runs. A migration waits only ten seconds for it
 // (reference §10). If that cannot be read, the lock of Proxmox VE still keeps the two apart.
 func Syncing(ctx context.Context, t module.Target, g guest.Guest) bool {
