@@ -84,7 +84,7 @@ ACTIONLINT ?= $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 # scripts, and share variables with the other parts. They split words and expand patterns on purpose.
 SCRIPTS   = $(shell git grep -l '^\#!' -- '*.sh' .ci/run tools/pack/debian)
 FRAGMENTS = $(filter-out $(SCRIPTS),$(shell git ls-files '*.sh'))
-EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2010,SC2045,SC2046,SC2125,SC2254
+EXPECTED := SC2034,SC2154,SC1007,SC1010,SC1090,SC2010,SC2044,SC2045,SC2046,SC2125,SC2254
 
 # The stand-in for Ceph's library gives the type checker the signatures of its calls.
 PYTHON := internal/pve/ceph/ask.py internal/pve/ceph/testdata/rados.py

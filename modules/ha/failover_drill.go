@@ -287,7 +287,7 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot, o 
 
 // backInCluster starts corosync where that is safe: on a node that has restarted, or runs no guest. One that was cut off and goes
 // on running guests may run them a second time, since HA starts them elsewhere: only a restart helps there.
-const backInCluster = guest.RunningFunc + `systemctl is-active --quiet corosync && exit 0
+var backInCluster = guest.RunningFunc + `systemctl is-active --quiet corosync && exit 0
 guests=$(running_guests) || { echo "cannot tell which guests run here: restart the node by hand" >&2; exit 1; }
 if [ -n "$guests" ]; then
 	echo "guests run here that HA may have started elsewhere too: the watchdog restarts the node; if it does not, restart it by hand" >&2

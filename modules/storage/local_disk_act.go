@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"path"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -31,20 +33,13 @@ cd / || exit 1
 dev=$(readlink -f "$1"); serial=$2; size=$3
 ` + blockdev.Same + `exec pvesh set "/nodes/$4/disks/wipedisk" --disk "$dev"`
 
+//go:embed local_disk_create.sh
+var createFile string
+
 // createScript runs a command on the disks that were planned. lsblk and Proxmox VE rely on udev, which may be out of date, so
 // blkid reads each disk itself. Parameters: name, serial number and size of each disk, "--", and the command without the last
 // value, which is the list of devices.
-const createScript = `# create a pool on the disks that were planned
-cd / || exit 1
-list=
-while [ "$1" != -- ]; do
-dev=$(readlink -f "$1"); serial=$2; size=$3; shift 3
-` + blockdev.Same + `now=$(blkid -p -s TYPE -o value "$dev")
-case "$?:$now" in 0:|2:) ;; *) echo "$dev is not empty: ${now:-blkid failed}; run udevadm trigger $dev and plan again" >&2; exit 70;; esac
-list="$list,$dev"
-done
-shift
-exec "$@" "${list#,}"`
+var createScript = shellfile.Fill(createFile, "same_disk", strings.TrimSuffix(blockdev.Same, "\n"))
 
 // changes are one for each wipe, and one for the pool. A run that ends between them leaves empty disks.
 func (v *verdict) changes() []module.Change {

@@ -154,7 +154,7 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 
 // shutDownScript notes when the guest ($2, with the program $1, $3 in the HA manager) was stopped, and shuts it down within $4 seconds.
 // The note stays if that fails: the guest may go down later. Under HA, the command would become a request that ends in a hard stop.
-const shutDownScript = haStateScript + `managed=$(ha_state "$3") || exit 1
+var shutDownScript = haStateScript + `managed=$(ha_state "$3") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "it was put under HA in the meantime" >&2; exit 1; }
 mkdir -p ` + notesDir + ` && date +%s >"` + stoppedNotes + `$3" || exit 1
 "$1" shutdown "$2" --timeout "$4"`

@@ -30,16 +30,11 @@ const haIgnored = "ignored"
 const quorateScript = `[ "$(timeout -k 1 10 stat -c %a /etc/pve/local)" = 755 ] || { echo "/etc/pve is not writable here: no quorum" >&2; exit 1; }
 `
 
+//go:embed ha_state.sh
+var haStateFile string
+
 // haStateScript defines ha_state, which prints the requested state of a resource (vm:100), or nothing if there is no such resource.
-const haStateScript = frame.ReadFile + `ha_state() {
-	present /etc/pve/ha/resources.cfg || return 0
-	resources=$(read_file /etc/pve/ha/resources.cfg) || return 1
-	section=$(printf '%s\n' "$resources" | sed -n "/^${1%:*}: *${1#*:} *\$/,/^\$/p") || return 1
-	[ -n "$section" ] || return 0
-	state=$(printf '%s\n' "$section" | sed -n 's/^[[:space:]]*state[[:space:]]*\([a-z]*\).*/\1/p')
-	echo "${state:-started}"
-}
-`
+var haStateScript = frame.ReadFile + haStateFile
 
 // haManagerScript defines ha_manager, which repeats ha-manager while the HA configuration is locked. Each attempt waits 10 s, and the lock of
 // a killed process expires after 120 s (pve-cluster 9, Cluster.pm, cfs_lock; memdb.c, CFS_LOCK_TIMEOUT).

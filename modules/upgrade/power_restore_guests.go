@@ -164,5 +164,5 @@ func (r clusterRestore) startsUnwanted(g guest.Guest) bool {
 
 // shutDownUnwantedScript shuts a guest down if the node's boot has started it. $1 is qm or pct, $2 the guest's ID, and $3 its
 // HA ID (vm:100).
-const shutDownUnwantedScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
+var shutDownUnwantedScript = guest.RunningFunc + awaitBootScript + `running_guests | grep -qx "$3" || exit 0
 exec "$1" shutdown "$2"`

@@ -123,7 +123,7 @@ const replyDelay, handOverDelay = "2", "20"
 // sendScript restarts the node ($1: the boot id that it must still have) in $6 seconds. The
 // note comes first. The reboot follows the node's HA shutdown policy, and guests are shut down in order (reference §7.5).
 // Without AccuracySec the timer fires up to a minute after the gates were read (systemd.timer(5)).
-const sendScript = guest.RunningFunc + `set -e
+var sendScript = guest.RunningFunc + `set -e
 [ "$(cat /proc/sys/kernel/random/boot_id)" = "$1" ] || { echo "the node has been restarted meanwhile" >&2; exit 1; }
 [ ! -e ` + power.DeadlineFile + ` ] || { echo "the node is powering off under a deadline" >&2; exit 1; }
 guests=$(running_guests) || { echo "cannot tell which guests run on it" >&2; exit 1; }

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -143,17 +145,13 @@ func awaitTests(ctx context.Context, t module.Target, node, what string, tests [
 	return onlyWarn(ctx, t, err)
 }
 
+//go:embed await_servers.sh
+var awaitServersFile string
+
 // awaitScript waits until all tests pass, and meanwhile retries the logins to remote disks. It fails after serverBootTimeout.
 func awaitScript(tests []string) string {
-	return fmt.Sprintf(`(
-	end=$(($(date +%%s) + %d))
-	until %s; do
-		[ "$(date +%%s)" -lt "$end" ] || { echo "no answer in time" >&2; exit 1; }
-		%s
-		sleep 3
-	done
-)
-`, int(serverBootTimeout.Seconds()), strings.Join(tests, " && "), infra.LoginScript)
+	end := fmt.Sprintf("$(($(date +%%s) + %d))", int(serverBootTimeout.Seconds()))
+	return shellfile.Fill(awaitServersFile, "end", end, "login", infra.LoginScript, "tests", strings.Join(tests, " && ")) + "\n"
 }
 
 // storageReadyTests returns shell tests that pass when a guest's node has the shares and storages that the guest needs from

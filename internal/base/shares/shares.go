@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
 // kinds are the types of shares, as alternatives for both case and sed.
@@ -22,20 +23,11 @@ const IsShare = `is_share() {
 }
 `
 
+//go:embed generator.sh
+var generatorFile string
+
 // generator runs systemd-fstab-generator as a boot does: with no share mounted. Only its own namespace loses them.
-const generator = `#!/bin/sh
-# Written by pxrun, so that a reload of systemd does not wait for a dead share.
-PATH=/usr/sbin:/usr/bin:/sbin:/bin
-real=/lib/systemd/system-generators/systemd-fstab-generator
-unshare --mount --propagation private true || exec "$real" "$@"
-exec unshare --mount --propagation private sh -c '` + IsShare + `mounts=$(cat /proc/mounts)
-printf "%s\n" "$mounts" | while read -r _ at kind _; do
-	is_share "$kind" || continue
-	case $at in / | /usr | /etc) continue ;; esac
-	umount --lazy --no-mtab --no-canonicalize --internal-only "$(printf "%s\n" "$at" | sed "s/[\\]040/ /g")"
-done 2>/dev/null
-exec "$@"' sh "$real" "$@"
-`
+var generator = shellfile.Fill(generatorFile, "is_share", IsShare) + "\n"
 
 //go:embed reload.sh
 var reload string

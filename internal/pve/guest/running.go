@@ -2,12 +2,14 @@ package guest
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -22,29 +24,16 @@ import (
 //     nothing: it is elsewhere with cgroup v1, and outlives a container that was killed.
 //
 // The exit status of grep is useless, since stale pid files name missing processes. The header of the last file shows that it read them all.
-const RunningFunc = "running_guests() (" + RunningScript + "\n)\n"
+var RunningFunc = "running_guests() (" + RunningScript + "\n)\n"
+
+//go:embed running.sh
+var runningFile string
 
 // RunningScript is the body of that function, for a read that needs no subshell.
-const RunningScript = `
-	set --
-	for f in /run/qemu-server/[1-9]*.pid; do
-		[ -r "$f" ] || [ ! -e "$f" ] || exit 1
-		p=
-		read -r p <"$f" || :
-		[ -z "$p" ] || set -- "$@" "/proc/$p/cmdline"
-	done 2>/dev/null
-	complete=
-	for m in $(grep -ahosE "/run/qemu-server/[0-9]{3,}[.]pid|@/var/lib/lxc/[0-9]{3,}/command\$|^Num " "$@" /proc/net/unix); do
-		case $m in
-		*.pid) m=${m%.pid}; echo "vm:${m##*/}";;
-		*/command) m=${m%/command}; echo "ct:${m##*/}";;
-		Num) complete=1;;
-		esac
-	done
-	[ -n "$complete" ]`
+var RunningScript = shellfile.Fill(runningFile)
 
 // listRunning ends with a line of its own, so that output that was cut off is not taken for an empty node.
-const listRunning = RunningScript + " && echo end"
+var listRunning = RunningScript + " && echo end"
 
 // listRunningOf is listRunning for some guests, so that its cost does not grow with the others.
 func listRunningOf(guests []Guest) string {

@@ -11,7 +11,7 @@ import (
 
 // listAges adds the node's time, and the ages of the processes of QEMU and lxc-start, to listRunning. The arguments of
 // processes stay on the node.
-const listAges = `echo "now $(date +%s)"
+var listAges = `echo "now $(date +%s)"
 ps -eo etimes=,args= | sed -n \
 	-e 's|^ *\([0-9]*\) .* -pidfile [a-z/]*/qemu-server/\([0-9]*\)\.pid.*|age \2 \1|p' \
 	-e 's|^ *\([0-9]*\) *[a-z/]*/lxc-start .*-n \([0-9]*\).*|age \2 \1|p'

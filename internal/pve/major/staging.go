@@ -54,24 +54,18 @@ mkdir sources.list.d
 
 const listPackages = `dpkg-query -W -f '${Package} ${Version}\n'`
 
+//go:embed switch_sources.sh
+var switchFile string
+
 // SwitchScript makes the staged sources and lists the live ones. It fetches nothing, so apt installs what was judged. Files are
 // written before others are removed: wherever it is cut off, NewSources still finds every repository.
 func (s Sources) SwitchScript(present pve.SourceFiles) string {
 	var b strings.Builder
-	b.WriteString(safefile.Script("switch the sources to trixie", `set -e
-backup=`+SourcesBackup+`
-mkdir -p `+sourcesDir+`
-if [ ! -e `+switchedFile+` ]; then
-	rm -rf "$backup"
-	mkdir -p "$backup"
-	for f in /etc/apt/sources.list /etc/apt/sources.list.d `+lvmConfFile+`; do
-		if [ -e "$f" ]; then cp -RLp "$f" "$backup/"; fi
-	done
-	sync -f "$backup"
-fi
-rewrite `+switchedFile+` `+listPackages+`
-cp -RPp `+StagingDir+`/lists/*_* `+liveLists+`/
-`))
+	b.WriteString(safefile.Script("switch the sources to trixie", shellfile.Fill(switchFile,
+		"backup", SourcesBackup, "sources_dir", sourcesDir,
+		"switched", switchedFile, "lvm_conf", lvmConfFile,
+		"list_packages", listPackages, "staging", StagingDir,
+		"live_lists", liveLists)+"\n"))
 	paths := slices.Sorted(maps.Keys(s.Files))
 	for _, deb822 := range []bool{true, false} {
 		for _, path := range paths {

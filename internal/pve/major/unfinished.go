@@ -1,26 +1,25 @@
 package major
 
 import (
+	_ "embed"
 	"fmt"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
+//go:embed unfinished.sh
+var unfinishedFile string
+
 // UnfinishedRead is the read whose answer ParseUnfinished takes. Unlike StageProbe it prints a few lines only, so it can be polled.
-var UnfinishedRead = frame.Read{Name: "unfinished", Seconds: 20, Command: "sh -c " + shellescape.Quote(`command -v dpkg-query >/dev/null || exit 0
-for f in /var/lib/dpkg/updates/[0-9]*; do if [ -e "$f" ]; then echo interrupted; fi; break; done
-{ dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n'; echo "exit $?"; } | grep -E '^(exit|half-|unpacked|triggers-|installed pve-manager )'
-[ -e `+SourcesBackup+` ] || exit 0
-echo "kernel $(uname -r) $(cat /proc/version)"
-`+pinnedScript+`
-[ -e `+switchedFile+` ] || exit 0
-echo switched
-if `+listPackages+` | grep -qvxFf `+switchedFile+`; then echo begun; fi`)}
+var UnfinishedRead = frame.Read{Name: "unfinished", Seconds: 20, Command: "sh -c " + shellescape.Quote(shellfile.Fill(unfinishedFile,
+	"backup", SourcesBackup, "pinned", pinnedScript,
+	"switched", switchedFile, "list_packages", listPackages))}
 
 // UnfinishedLook is the command that shows a person what UnfinishedRead has found.
 const UnfinishedLook = "dpkg --audit; pveversion"

@@ -14,6 +14,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -231,31 +232,21 @@ func (k ArchivePlan) AllowsRollback() bool {
 	})
 }
 
+//go:embed write_record.sh
+var writeRecordFile string
+
 // PrepareCommand is the command that frees space and writes the record. Edited configuration files may hold secrets.
 func (k ArchivePlan) PrepareCommand() transport.Command {
-	script := "# note the versions before an upgrade\nset -e\n"
-	if !k.continued {
-		script += End + "\n"
-	}
-	script += `[ $# = 0 ] || rm -rf -- "$@"` + "\n"
+	free := `[ $# = 0 ] || rm -rf -- "$@"`
 	for _, dir := range k.bared {
-		script += "rm -rf " + dir + "/*.sum " + dir + "/*.deb " + dir + "/work\n"
+		free += "\nrm -rf " + dir + "/*.sum " + dir + "/*.deb " + dir + "/work"
 	}
-	c := transport.Command{Script: script, Argv: k.dropped, Mutates: true, Timeout: 2 * time.Minute}
+	c := transport.Command{Argv: k.dropped, Mutates: true, Timeout: 2 * time.Minute}
 	if k.continued {
+		c.Script = "# note the versions before an upgrade\nset -e\n" + free + "\n"
 		return c
 	}
-	c.Script += `mkdir -p ` + k.record.Path() + `
-chmod 700 ` + Dir + `
-cd ` + k.record.Path() + `
-[ ! -e begun ] || rm -f begun
-cat >input
-sed -n 1p input >record.json
-sed 1,2d input >wanted
-sync record.json
-sed -n 2p input >` + currentFile + `
-rm input
-`
+	c.Script = shellfile.Fill(writeRecordFile, "end", End, "free", free, "record", k.record.Path(), "dir", Dir, "current", currentFile) + "\n"
 	note, _ := json.Marshal(k.record.Note) //nolint:errchkjson // only strings
 	c.Stdin = fmt.Appendf(note, "\n%d %s\n%s", k.record.Number, strings.Join(k.words, " "), strings.Join(k.wanted, ""))
 	return c

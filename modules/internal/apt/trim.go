@@ -1,26 +1,22 @@
 package apt
 
 import (
+	_ "embed"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
+
+//go:embed trim_lists.sh
+var trimListsFile string
 
 // trimLists is a script that reduces the large lists of a stock to the packages in dpkg's status file and in "$@". Each
 // call of apt takes about a second for Debian's whole index. The whole lists are kept for restoreLists.
 // awk splits only the first line of each entry, which takes half the time of splitting the entry.
 func trimLists(dir, status string) string {
-	return `for f in $(find ` + dir + `/lists -name '*_Packages' -size +1M); do
-	mkdir -p ` + dir + `/whole
-	mv "$f" ` + dir + `/whole/
-	printf 'Package: %s\n\n' "$@" |
-		LC_ALL=C awk -v RS= -v ORS='\n\n' '!list { keep[$2]; next }
-			{ split(substr($0, 1, index($0, "\n")), first) }
-			first[1] != "Package:" || first[2] in keep' \
-			- ` + status + ` list=1 "` + dir + `/whole/${f##*/}" >"$f"
-done
-`
+	return shellfile.Fill(trimListsFile, "dir", dir, "status", status) + "\n"
 }
 
 // reportTrimmed is a script that prints "trimmed" if a stock has trimmed lists.
