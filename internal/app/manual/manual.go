@@ -32,7 +32,6 @@ var (
 	aroundName    = lazy.Compile(`^(.*docs/|[./]+)|\.md|[.,;:/)]+$`)
 	forDevelopers = lazy.Compile(`adr/|internals/|/architecture`)
 	howTo         = lazy.Compile(`guides/|modules/|tutorial`)
-	ending        = lazy.Compile(`^(..+?)e?(ally)?(ion)?(ed)?(ing)?s?$`)
 	wordPattern   = lazy.Compile(`[\pL\pN]+`)
 	link          = lazy.Compile(`\[([^\[\]]+)\]\(([\w./-]*)(#[\w-]+)?\)`)
 	html          = lazy.Compile(`(<!--.*-->|<a id="[^"]*"></a>)\n?`)
@@ -165,7 +164,11 @@ func stems(text string) []string {
 
 // stem lets "skipping nodes" match "Skip a node".
 func stem(word string) string {
-	word = ending.ReplaceAllString(word, "$1")
+	for _, ending := range []string{"s", "ing", "ed", "ion", "ally", "e"} {
+		if len(word) > len(ending)+1 {
+			word = strings.TrimSuffix(word, ending)
+		}
+	}
 	if last := len(word) - 1; last > 2 && word[last] == word[last-1] {
 		word = word[:last]
 	}
