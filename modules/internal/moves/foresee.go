@@ -70,7 +70,7 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 		if g, _ := site.Guest(r.Guest.ID); r.Way == guest.Restart {
 			first := cmp.Or(e.First, c)
 			first.Apply = members.InOrder(func(ctx context.Context, t module.Target) error {
-				return SyncReplica(ctx, t, site, g, r.To, FirstSyncLimit)
+				return module.Untouched(SyncReplica(ctx, t, site, g, r.To, FirstSyncLimit))
 			}, first.Apply)
 		}
 	}
