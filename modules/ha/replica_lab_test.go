@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -28,7 +29,8 @@ func TestLabAnHATaskSyncsAContainerBeforeItMoves(t *testing.T) {
 					t.Helper()
 					changes, err := target.Plan(m, args)
 					require.NoError(t, err)
-					require.Error(t, target.Apply(changes))
+					var untouched *module.UntouchedError
+					require.ErrorAs(t, target.Apply(changes), &untouched)
 					target.Must("pve3", "sleep 60")
 					require.Equal(t, before, target.Lab.Guests().List(), "the same place, and no further start")
 				}

@@ -20,6 +20,10 @@ import (
 // syncRaces is how often a move is repeated because a replication job has begun just before it.
 const syncRaces = 2
 
+// recentSync is the interval of the default schedule. A container is down while its migration copies what has changed
+// since the last sync, so an older replica is synced first, even if its own schedule allows that age.
+const recentSync = 15 * time.Minute
+
 // FirstSyncLimit bounds the copy of one guest's whole disks.
 const FirstSyncLimit = 24 * time.Hour
 
@@ -83,7 +87,8 @@ func SyncReplica(ctx context.Context, t module.Target, site *guest.Site, g guest
 		return err
 	}
 	r, stale := FindStaleReplica(ctx, t, site, g, to)
-	if !stale {
+	old := g.Kind != guest.VM && r.Age > recentSync && !r.Job.Disabled
+	if !stale && !old {
 		return nil
 	}
 	refusal := RefuseReplica(g, r)
