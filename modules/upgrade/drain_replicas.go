@@ -23,6 +23,7 @@ func (w *world) reviewReplicas(ctx context.Context, t module.Target, plans []rol
 		r, stale := moves.FindStaleReplica(ctx, t, w.Site, g, p.To)
 		switch {
 		case !stale, r.Passing && readiness.IsCheck(ctx):
+		case r.State == guest.Old && !r.Job.Disabled: // a slow schedule is no fault
 		case r.Job.Disabled, r.State == guest.Failing && readiness.IsCheck(ctx):
 			refusals = append(refusals, accept.RefuseProblem(t, accept.PolicyOf(t), r.Problem, moves.RefuseReplica(g, r))...)
 		default:

@@ -82,6 +82,13 @@ func TestNoContainerStopsForAReplicaThatIsNotCurrent(t *testing.T) {
 				failsUntilRepaired("pve2", drainModule(), args)
 				failsUntilRepaired("pve1", release(), "")
 				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(200))
+
+				// The replica is hours old, although its schedule has missed no sync.
+				tgt.Must("pve2", "pvesr update 200-0 --schedule 22:30 && sleep 60 && pvesr run --id 200-0 && pvesr disable 200-0 && sleep 7200")
+				staysUp("pve2", drainModule(), args)
+				tgt.Must("pve2", "pvesr enable 200-0")
+				tgt.Converge(drainModule(), args)
+				require.Equal(t, []string{"pve1"}, tgt.Lab.Guests().Where(200))
 			})
 		})
 	}

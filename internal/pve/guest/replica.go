@@ -24,6 +24,8 @@ const (
 	Overdue    ReplicaState = "overdue"
 	Failing    ReplicaState = "failing"
 	Incomplete ReplicaState = "incomplete"
+	// Old is the state of a replica that keeps its schedule, but is not recent enough for a container's migration.
+	Old ReplicaState = "old"
 	// Unseen is the state of a replica whose node was not read.
 	Unseen ReplicaState = "unknown"
 )

@@ -21,7 +21,7 @@ import (
 const syncRaces = 2
 
 // recentSync is the interval of the default schedule. A container is down while its migration copies what has changed
-// since the last sync, so an older replica is synced first, even if its own schedule allows that age.
+// since the last sync, so an older replica is stale, even if its own schedule allows that age.
 const recentSync = 15 * time.Minute
 
 // FirstSyncLimit bounds the copy of one guest's whole disks.
@@ -66,6 +66,9 @@ func FindStaleReplica(ctx context.Context, t module.Target, site *guest.Site, g 
 		return guest.Replica{}, false
 	}
 	r := ReadReplica(ctx, t, site.Storages, g, to, g.Node)
+	if r.State == guest.Current && g.Kind != guest.VM && r.Age > recentSync {
+		r.State, r.Why = guest.Old, "the container would be down while all changes since the last sync are copied"
+	}
 	return r, r.State != guest.Current
 }
 
@@ -87,8 +90,7 @@ func SyncReplica(ctx context.Context, t module.Target, site *guest.Site, g guest
 		return err
 	}
 	r, stale := FindStaleReplica(ctx, t, site, g, to)
-	old := g.Kind != guest.VM && r.Age > recentSync && !r.Job.Disabled
-	if !stale && !old {
+	if !stale {
 		return nil
 	}
 	refusal := RefuseReplica(g, r)

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	labguest "github.com/pxrun/pxrun/lab/guest"
@@ -14,13 +15,13 @@ import (
 func TestOnlyAContainersOldReplicaIsSyncedWithinItsSchedule(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		kind, since string
-		synced      bool
+		kind, since     string
+		synced, refused bool
 	}{
-		"a container, after hours":   {"lxc", "sleep 7200", true},
-		"a container, after minutes": {"lxc", "sleep 600", false},
-		"a container, job disabled":  {"lxc", "pvesr disable 200-0 && sleep 7200", false},
-		"a VM, after hours":          {"qemu", "sleep 7200", false},
+		"a container, after hours":   {"lxc", "sleep 7200", true, false},
+		"a container, after minutes": {"lxc", "sleep 600", false, false},
+		"a container, job disabled":  {"lxc", "pvesr disable 200-0 && sleep 7200", false, true},
+		"a VM, after hours":          {"qemu", "sleep 7200", false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -35,8 +36,13 @@ func TestOnlyAContainersOldReplicaIsSyncedWithinItsSchedule(t *testing.T) {
 				require.NoError(t, err)
 				g, _ := site.Guest(200)
 
-				require.NoError(t, SyncReplica(t.Context(), target, site, g, "pve1", time.Hour))
+				err = SyncReplica(t.Context(), target, site, g, "pve1", time.Hour)
 
+				if c.refused {
+					testkit.Refused(t, err, "pvesr enable 200-0")
+				} else {
+					require.NoError(t, err)
+				}
 				age := ReadReplica(t.Context(), target, site.Storages, g, "pve1").Age
 				require.Equal(t, c.synced, age < 5*time.Minute, "the replica's age is %s", age)
 			})
