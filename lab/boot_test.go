@@ -13,7 +13,7 @@ import (
 const (
 	oldKernel = "6.17.2-1-pve"
 	newKernel = "6.17.4-1-pve"
-	install   = "touch /boot/vmlinuz-" + newKernel
+	install   = "touch /boot/vmlinuz-" + newKernel + "; update-initramfs -c -k " + newKernel
 	pinBoth   = "proxmox-boot-tool kernel pin " + oldKernel + " && proxmox-boot-tool kernel pin " + newKernel + " --next-boot"
 )
 

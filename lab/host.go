@@ -376,7 +376,10 @@ func (h *host) kernels() error {
 		p := machine.Package{Name: "proxmox-kernel-" + k + "-signed", Version: strings.TrimSuffix(k, "-pve"), Section: "kernel", Origin: "Proxmox"}
 		p.OnRemove = func(ctx context.Context, m *machine.Machine) error {
 			err := errors.Join(fs.RemoveAll("/boot/vmlinuz-"+k), fs.RemoveAll("/boot/initrd.img-"+k))
-			m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/update-grub"}, Dir: "/"})
+			hooks := []string{"/bin/sh", "-c", "/usr/sbin/proxmox-boot-tool refresh && /usr/sbin/update-grub"}
+			if m.Exec(ctx, machine.Proc{Argv: hooks, Dir: "/"}) != 0 {
+				return machine.ErrScript
+			}
 			return err
 		}
 		if err := h.machine.Install(h.lab.ctx, p); err != nil {

@@ -74,7 +74,7 @@ func (h *host) installUpdates(ctx context.Context, kernel string) error {
 		return err
 	})
 	if h.loader != nil {
-		o.ListedKernels = h.loader.Listed
+		o.ListedKernels, o.FillPartitions = h.loader.Listed, h.loader.FillPartitions
 	}
 	var err error
 	if h.updates, err = updates.Install(ctx, o); err != nil {

@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,11 +23,10 @@ import (
 // Loader is the boot loader of a Proxmox node with proxmox-boot-tool, which configures it.
 type Loader struct {
 	m *machine.Machine
-	// partition is the EFI system partition, and disk reads it as the firmware does.
-	partition *fat
-	disk      *vfs.Tree
 
 	mu sync.Mutex
+	// partitions are the EFI system partitions, by UUID.
+	partitions map[string]*fat
 	// pinned is the kernel that the loader's own configuration names, as of the last refresh. Without ESPs, pin and unpin set it.
 	pinned string
 	// stale: the loader was never told of newer kernels. hang is the kernel that hangs; any but sound does if it is "*". late
@@ -50,14 +52,14 @@ const (
 // InstallLoader gives a node its boot loader: GRUB on the root file system, or with esp on an EFI system partition, where
 // nothing counts before a refresh.
 func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
-	l := &Loader{m: m, arguments: defaultArguments, partition: &fat{vfs.NewMem(m.Now)}}
-	l.disk = vfs.NewTree(l.partition)
+	l := &Loader{m: m, arguments: defaultArguments, partitions: map[string]*fat{}}
 	err := m.FS.MkdirAll("/etc/kernel", 0o755)
 	if esp {
 		err = errors.Join(err, m.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644))
 	}
 	m.Register("/usr/sbin/proxmox-boot-tool", l.program)
-	m.Register("grub-fstest", l.readESP)
+	m.Register("grub-fstest", l.grubFstest)
+	m.Register("/usr/sbin/fsck.fat", l.fsckFAT)
 	// What is pinned for one start is taken back by a unit, once that start has come far enough, and not by the boot loader.
 	m.AddUnit(machine.Unit{
 		Name: "proxmox-boot-cleanup.service", Description: "Clean up bootloader next-boot setting", Enabled: true, Oneshot: true,
@@ -69,9 +71,16 @@ func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
 
 // Boot decides how the node comes up.
 func (l *Loader) Boot() machine.Boot {
-	kernel, custom := l.customChoice()
+	f := l.filesystem(path.Base(espDevice))
+	if l.esp() {
+		f = cmp.Or(l.bootPartition(), f)
+	}
+	kernel, custom := l.customChoice(f)
 	if custom == "" {
-		kernel = l.next()
+		kernel = l.next(f)
+	}
+	if l.esp() && l.isCut(f, kernel) {
+		return machine.Boot{Kernel: kernel, Stuck: true}
 	}
 	l.mu.Lock()
 	l.custom = custom
@@ -85,12 +94,19 @@ func (l *Loader) Boot() machine.Boot {
 }
 
 // next is the kernel that the boot loader takes.
-func (l *Loader) next() string {
+func (l *Loader) next(f *fat) string {
 	l.mu.Lock()
-	stale, pinned := l.stale, l.pinned
+	stale := l.stale
 	l.mu.Unlock()
+	var pinned string
 	kernels := l.kernels()
-	if !l.esp() {
+	if l.esp() {
+		text, _ := f.disk.ReadFile(espMenu) // without a menu, the node does not get this far
+		pinned, kernels = defaultEntry(string(text)), nil
+		for _, m := range slices.Backward(menuImage.FindAllStringSubmatch(string(text), -1)) {
+			kernels = append(kernels, m[1])
+		}
+	} else {
 		pinned = l.takeDefault()
 	}
 	switch {
@@ -112,8 +128,14 @@ func (l *Loader) takeDefault() string {
 		return once
 	}
 	_, saved, _ := g.stored(environment, "saved_entry")
-	chosen := strings.Trim(strings.TrimPrefix(l.first("/boot/grub/grub.cfg"), "set default="), `"`)
-	return strings.ReplaceAll(chosen, "${saved_entry}", saved)
+	return strings.ReplaceAll(defaultEntry(l.text("/boot/grub/grub.cfg")), "${saved_entry}", saved)
+}
+
+var menuImage = regexp.MustCompile(`vmlinuz-(\S+)`)
+
+func defaultEntry(menu string) string {
+	line, _, _ := strings.Cut(menu, "\n")
+	return strings.Trim(strings.TrimPrefix(line, "set default="), `"`)
 }
 
 // Listed are the kernels that the boot loader knows of.
@@ -150,26 +172,34 @@ func (l *Loader) SetHang(kernel string, late bool) {
 	l.hang, l.late, l.sound = kernel, late, l.m.Kernel()
 }
 
-func (l *Loader) esp() bool { return l.exists(espList) }
+// esp reports whether the node boots from partitions of proxmox-boot-tool.
+func (l *Loader) esp() bool { return len(l.uuids()) > 0 }
+
+// hasList is all that proxmox-boot-tool asks. With an empty list, its pins reach no boot loader.
+func (l *Loader) hasList() bool { return l.exists(espList) }
 
 func (l *Loader) exists(name string) bool {
 	_, err := l.m.FS.Lstat(name)
 	return err == nil
 }
 
+// text is a file's content; "" if it is missing.
+func (l *Loader) text(name string) string {
+	text, _ := l.m.FS.ReadFile(name)
+	return string(text)
+}
+
 // first is the first line of a file.
 func (l *Loader) first(name string) string {
-	text, err := l.m.FS.ReadFile(name)
-	if err != nil {
-		return ""
-	}
-	line, _, _ := strings.Cut(string(text), "\n")
+	line, _, _ := strings.Cut(l.text(name), "\n")
 	return strings.TrimSpace(line)
 }
 
 // kernels are those in /boot, oldest first.
-func (l *Loader) kernels() []string {
-	list, err := l.m.FS.ReadDir("/boot")
+func (l *Loader) kernels() []string { return kernelsIn(l.m.FS, "/boot") }
+
+func kernelsIn(tree *vfs.Tree, folder string) []string {
+	list, err := tree.ReadDir(folder)
 	if err != nil {
 		return nil
 	}
@@ -201,14 +231,17 @@ func compareKernels(a, b string) int {
 
 func (l *Loader) cleanUp() {
 	_ = l.m.FS.Remove(onceFile)
-	l.refresh()
-	if !l.esp() {
-		_ = l.writeMenu() // the unit does not fail with it
+	_ = l.syncPartitions(io.Discard) // the boot continues if the unit fails
+	if !l.hasList() {
+		_ = l.writeMenu()
 	}
 }
 
 // refresh tells the boot loader what the pins say.
 func (l *Loader) refresh() {
+	if l.hasList() && !l.esp() {
+		return
+	}
 	wanted := l.wanted()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -227,6 +260,11 @@ func (l *Loader) program(ctx context.Context, p *machine.Proc) int {
 	switch at(0) {
 	case "refresh":
 		return l.refreshCommand(ctx, p)
+	case "init":
+		return l.initCommand(ctx, p, at(1), at(2))
+	case "clean":
+		present := slices.DeleteFunc(l.uuids(), func(uuid string) bool { return !l.exists(byUUID + uuid) })
+		return exit(p, writeList(p, espList, present))
 	case "status":
 		return l.status(p)
 	case "kernel", "kernels":
@@ -238,29 +276,52 @@ func (l *Loader) program(ctx context.Context, p *machine.Proc) int {
 func (l *Loader) refreshCommand(ctx context.Context, p *machine.Proc) int {
 	fmt.Fprintln(p.Stdout, "Running hook script 'proxmox-auto-removal'..")
 	fmt.Fprintln(p.Stdout, "Running hook script 'zz-proxmox-boot'..")
-	if !l.esp() {
+	if !l.hasList() {
 		return pvetool.Die(p, 0, "No %s found, skipping ESP sync.", espList)
 	}
-	if device := "/dev/disk/by-uuid/" + l.first(espList); !l.exists(device) {
-		return pvetool.Die(p, 0, "WARN: %s does not exist - clean '%s'! - skipping", device, espList)
+	if code := l.readArguments(ctx, p); code != 0 {
+		return code
 	}
-	fmt.Fprintln(p.Stderr, "Copying and configuring kernels on /dev/disk/by-uuid/"+l.first(espList))
-	for _, k := range l.kernels() {
-		fmt.Fprintln(p.Stderr, "\tCopying kernel "+k)
+	if err := l.syncPartitions(p.Stderr); err != nil {
+		return pvetool.Die(p, 1, "%v", err)
 	}
-	l.refresh()
-	return l.readArguments(ctx, p)
+	return 0
+}
+
+func (l *Loader) initCommand(ctx context.Context, p *machine.Proc, device, mode string) int {
+	f := l.open(device)
+	if f == nil || mode != "grub" {
+		return p.Fail(1, "not simulated: anything but init %sUUID grub, on a readable partition", byUUID)
+	}
+	if err := errors.Join(f.disk.MkdirAll("/grub", 0o755), writeList(p, espList, append(l.uuids(), f.uuid))); err != nil {
+		return exit(p, err)
+	}
+	return l.refreshCommand(ctx, p)
+}
+
+// writeList writes each entry once, in sorted order.
+func writeList(p *machine.Proc, file string, entries []string) error {
+	text := ""
+	for _, entry := range slices.Compact(slices.Sorted(slices.Values(entries))) {
+		text += entry + "\n"
+	}
+	return p.View().WriteFile(file, []byte(text), 0o644)
 }
 
 func (l *Loader) status(p *machine.Proc) int {
-	if !l.esp() {
+	if !l.hasList() {
 		return pvetool.Die(p, 2, "E: %s does not exist.", espList)
 	}
-	mountPoint := cmp.Or(p.Env["TMPDIR"], "/var/tmp") + "/espmounts/" + l.first(espList)
-	if err := errors.Join(p.View().MkdirAll(mountPoint, 0o755), p.View().Remove(mountPoint)); err != nil {
-		return pvetool.Die(p, 0, "creation of mountpoint %s failed - skipping", mountPoint)
+	p.Println("System currently booted with uefi")
+	for _, uuid := range l.uuids() {
+		mountPoint := cmp.Or(p.Env["TMPDIR"], "/var/tmp") + "/espmounts/" + uuid
+		err := errors.Join(p.View().MkdirAll(mountPoint, 0o755), p.View().Remove(mountPoint))
+		if f := l.open(byUUID + uuid); f != nil && err == nil {
+			p.Printf("%s is configured with: grub (versions: %s)\n", uuid, strings.Join(kernelsIn(f.disk, "/"), ", "))
+		} else {
+			fmt.Fprintf(p.Stderr, "mount of %s failed - skipping\n", byUUID+uuid)
+		}
 	}
-	fmt.Fprintf(p.Stdout, "System currently booted with uefi\n%s is configured with: grub (versions: %s)\n", l.first(espList), strings.Join(l.Listed(), ", "))
 	return 0
 }
 
@@ -268,6 +329,11 @@ func (l *Loader) kernelCommand(p *machine.Proc, args []string) int {
 	switch {
 	case len(args) == 1 && args[0] == "list":
 		return l.list(p)
+	case len(args) == 2 && args[0] == "add" && l.exists("/boot/vmlinuz-"+args[1]):
+		return exit(p, writeList(p, manualFile, append(strings.Fields(l.text(manualFile)), args[1])))
+	case len(args) == 2 && args[0] == "remove":
+		others := slices.DeleteFunc(strings.Fields(l.text(manualFile)), func(kernel string) bool { return kernel == args[1] })
+		return exit(p, writeList(p, manualFile, others))
 	case len(args) >= 1 && args[0] == "pin" && (len(args) == 2 || len(args) == 3 && args[2] == "--next-boot"):
 		return l.pin(p, args[1], len(args) == 3)
 	case len(args) >= 1 && args[0] == "unpin" && (len(args) == 1 || len(args) == 2 && args[1] == "--next-boot"):
@@ -278,8 +344,8 @@ func (l *Loader) kernelCommand(p *machine.Proc, args []string) int {
 }
 
 func (l *Loader) list(p *machine.Proc) int {
-	manual := cmp.Or(l.first(manualFile), "None.")
-	fmt.Fprintf(p.Stdout, "Manually selected kernels:\n%s\n\nAutomatically selected kernels:\n%s\n", manual, strings.Join(l.kernels(), "\n"))
+	manual := cmp.Or(strings.TrimSpace(l.text(manualFile)), "None.")
+	fmt.Fprintf(p.Stdout, "Manually selected kernels:\n%s\n\nAutomatically selected kernels:\n%s\n", manual, strings.Join(l.selected(), "\n"))
 	if pin := l.first(pinFile); pin != "" {
 		fmt.Fprintf(p.Stdout, "\nPinned kernel:\n%s\n", pin)
 	}
@@ -304,7 +370,7 @@ func (l *Loader) pin(p *machine.Proc, version string, once bool) int {
 	if err := p.View().WriteFile(file, []byte(version+"\n"), 0o644); err != nil {
 		return pvetool.Die(p, 2, "/usr/sbin/proxmox-boot-tool: cannot create %s: %v", file, reason(err))
 	}
-	if l.esp() {
+	if l.hasList() {
 		fmt.Fprintf(p.Stdout, "Set kernel '%s' in %s. Use the 'refresh' command to update the ESPs.\n", version, file)
 	} else {
 		fmt.Fprintf(p.Stdout, "Setting '%s' as grub default entry and running update-grub.\n", l.wanted())
@@ -329,7 +395,7 @@ func (l *Loader) unpin(p *machine.Proc, once bool) int {
 		fmt.Fprintf(p.Stdout, "Removed %s.\n", pinFile)
 	}
 	switch {
-	case !l.esp():
+	case !l.hasList():
 		fmt.Fprintln(p.Stdout, "Reset default grub entry and running update-grub.")
 		l.refresh()
 		l.updateGrub(p)

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
-	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 const (
@@ -30,22 +28,10 @@ var entries = []struct{ label, file string }{
 	systemdEntry:   {"Linux Boot Manager", "/EFI/systemd/systemd-bootx64.efi"},
 }
 
-// fat is an EFI system partition.
-type fat struct{ *vfs.Mem }
-
-// MountInfo says what it is in lists of mounts.
-func (*fat) MountInfo() (source, kind, options string) { return "/dev/sda2", "vfat", "rw,relatime" }
-
-// UUID is that of its file system.
-func (*fat) UUID() string { return path.Base(espDevice) }
-
-// mountESPAt mounts the partition with the menu that proxmox-boot-tool keeps there.
-func (s *Startup) mountESPAt(dir string) (err error) {
-	if s.loader.esp() {
-		menu := []byte(s.loader.currentMenu())
-		err = errors.Join(s.disk.MkdirAll("/grub", 0o755), s.disk.WriteFile("/grub/grub.cfg", menu, 0o644))
-	}
-	return errors.Join(err, s.m.FS.Mount(dir, s.esp))
+// hasPartitionAt reports whether an EFI system partition is mounted on a folder.
+func (s *Startup) hasPartitionAt(dir string) bool {
+	_, is := s.m.FS.Mounted(dir).(*fat)
+	return is
 }
 
 func (s *Startup) mounted() bool { return s.m.FS.Mounted(espMount) != nil }
@@ -67,12 +53,15 @@ func (s *Startup) setEntry(entry int) {
 // it meets LVM metadata that it cannot read.
 func (s *Startup) startLoader() error {
 	for _, dir := range s.m.FS.Mounts() {
-		if dir != espMount && s.m.FS.Mounted(dir) == s.esp {
+		if dir != espMount && s.hasPartitionAt(dir) {
 			_ = s.m.FS.Unmount(dir) // the power was cut while it was mounted
 		}
 	}
-	needsESP := s.loader.esp() || s.loader.exists(efiDir)
-	if needsESP && !s.loader.exists(espDevice) {
+	gone := s.loader.exists(efiDir) && !s.loader.exists(espDevice)
+	if s.loader.esp() {
+		gone = s.loader.bootPartition() == nil
+	}
+	if gone {
 		return errors.New("no bootable device: the EFI system partition is gone")
 	}
 	if s.loader.esp() || !s.loader.exists(efiDir) {
@@ -117,8 +106,12 @@ func (s *Startup) efibootmgr(_ context.Context, p *machine.Proc) int {
 
 func (s *Startup) mount(ctx context.Context, p *machine.Proc) int {
 	switch {
-	case p.UID == 0 && len(p.Args()) == 4 && slices.Equal(p.Args()[:3], []string{"-t", "vfat", espDevice}):
-		return exit(p, s.mountESPAt(p.Args()[3]))
+	case p.UID == 0 && len(p.Args()) == 4 && slices.Equal(p.Args()[:2], []string{"-t", "vfat"}) && strings.HasPrefix(p.Args()[2], byUUID):
+		f := s.loader.open(p.Args()[2])
+		if f == nil {
+			return p.Fail(32, "%s: can't read superblock on %s.", p.Args()[3], p.Args()[2])
+		}
+		return exit(p, s.m.FS.Mount(p.Args()[3], f))
 	case p.UID != 0 || !slices.Equal(p.Args(), []string{espMount}):
 		return machine.Mount(ctx, p)
 	case !strings.Contains(s.read("/etc/fstab"), espMount):
@@ -130,7 +123,7 @@ func (s *Startup) mount(ctx context.Context, p *machine.Proc) int {
 }
 
 func (s *Startup) umount(ctx context.Context, p *machine.Proc) int {
-	if p.UID != 0 || len(p.Args()) != 1 || s.m.FS.Mounted(p.Args()[0]) != s.esp {
+	if p.UID != 0 || len(p.Args()) != 1 || !s.hasPartitionAt(p.Args()[0]) {
 		return machine.Umount(ctx, p)
 	}
 	return exit(p, s.m.FS.Unmount(p.Args()[0]))

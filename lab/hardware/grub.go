@@ -97,13 +97,12 @@ func (s *Startup) grubInstall(_ context.Context, p *machine.Proc) int {
 	return exit(p, err)
 }
 
-// menu is the text of grub.cfg.
-func (l *Loader) menu(pinned string) string {
+// menu is the text of grub.cfg for some kernels, which are in ascending order.
+func (l *Loader) menu(kernels []string) string {
 	var b strings.Builder
 	l.mu.Lock()
-	fmt.Fprintf(&b, "set default=\"%s\"\n%s### BEGIN /etc/grub.d/10_linux ###\n", cmp.Or(pinned, "0"), l.settings)
+	fmt.Fprintf(&b, "set default=\"%s\"\n%s### BEGIN /etc/grub.d/10_linux ###\n", cmp.Or(l.pinned, "0"), l.settings)
 	l.mu.Unlock()
-	kernels := l.Listed()
 	slices.Reverse(kernels)
 	for i, k := range slices.Concat(kernels[:min(len(kernels), 1)], kernels) { // the newest has a second entry at the top
 		id := k
@@ -120,29 +119,7 @@ func (l *Loader) menu(pinned string) string {
 }
 
 func (l *Loader) writeMenu() error {
-	return errors.Join(l.m.FS.MkdirAll("/boot/grub", 0o755), l.m.FS.WriteFile("/boot/grub/grub.cfg", []byte(l.currentMenu()), 0o644))
-}
-
-// readESP is grub-fstest. The menu on the ESP is that of the last refresh.
-func (l *Loader) readESP(_ context.Context, p *machine.Proc) int {
-	args := p.Args()
-	if len(args) != 3 || args[1] != "cat" {
-		return p.Fail(1, "not simulated: anything but DEVICE cat FILE")
-	}
-	if args[2] == "/grub/grub.cfg" {
-		p.Printf("%s", l.currentMenu())
-		return 0
-	}
-	text, err := l.disk.ReadFile(args[2])
-	p.Printf("%s", text)
-	return exit(p, err)
-}
-
-func (l *Loader) currentMenu() string {
-	l.mu.Lock()
-	pinned := l.pinned
-	l.mu.Unlock()
-	return l.menu(pinned)
+	return errors.Join(l.m.FS.MkdirAll("/boot/grub", 0o755), l.m.FS.WriteFile("/boot/grub/grub.cfg", []byte(l.menu(l.Listed())), 0o644))
 }
 
 func (s *Startup) updateGrub(ctx context.Context, p *machine.Proc) int {

@@ -18,18 +18,19 @@ const (
 // grubRun is GRUB while it reads custom.cfg. It knows one command on each line, and reaches no disk but the ESP.
 type grubRun struct {
 	esp       *vfs.Tree
+	uuid      string
 	variables map[string]string
 	// entries are the kernels' command lines, by the IDs of their menu entries.
 	entries map[string]string
 }
 
 // customChoice is the entry that custom.cfg adds and makes the default; line is "" if there is none.
-func (l *Loader) customChoice() (kernel, line string) {
+func (l *Loader) customChoice(f *fat) (kernel, line string) {
 	text, _ := l.m.FS.ReadFile("/boot/grub/custom.cfg") // most nodes have none
 	if l.esp() {
-		text, _ = l.disk.ReadFile("/grub/custom.cfg")
+		text, _ = f.disk.ReadFile("/grub/custom.cfg")
 	}
-	g := grubRun{esp: l.disk, variables: map[string]string{}, entries: map[string]string{}}
+	g := grubRun{esp: f.disk, uuid: f.uuid, variables: map[string]string{}, entries: map[string]string{}}
 	g.read(string(text))
 	line = g.entries[g.variables["default"]]
 	image, _, _ := strings.Cut(line, " ")
@@ -74,7 +75,7 @@ func (g grubRun) run(words []string) bool {
 		name, value, _ := strings.Cut(a, "=")
 		g.variables[name] = value
 		return true
-	case is("search --no-floppy --fs-uuid --set=%s %s", &a, &b) && b == path.Base(espDevice):
+	case is("search --no-floppy --fs-uuid --set=%s %s", &a, &b) && b == g.uuid:
 		g.variables[a] = "hd0,gpt2"
 		return true
 	case is("[ %q = %s ]", &a, &b):

@@ -3,6 +3,7 @@ package hardware
 import (
 	"context"
 	"errors"
+	"io"
 	"net/netip"
 	"path"
 	"regexp"
@@ -47,8 +48,8 @@ type Startup struct {
 
 // InstallStartup makes a node boot by UEFI: through proxmox-boot-tool if the loader uses that, else by GRUB from /boot/efi.
 func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startup, error) {
-	s := &Startup{m: m, loader: l, esp: l.partition}
-	s.disk, s.around.Bonds = l.disk, &Bonds{m: m}
+	s := &Startup{m: m, loader: l, esp: l.filesystem(path.Base(espDevice))}
+	s.disk, s.around.Bonds = s.esp.disk, &Bonds{m: m}
 	s.adopt()
 	l.refresh() // the node may come with pins
 	for name, program := range map[string]machine.Program{
@@ -59,7 +60,7 @@ func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startu
 	} {
 		m.Register(name, program)
 	}
-	return s, errors.Join(s.installGrub(ctx), s.installCards(), s.installKernel())
+	return s, errors.Join(s.installGrub(ctx), l.syncPartitions(io.Discard), s.installCards(), s.installKernel())
 }
 
 // Boot starts a kernel. An error is why the node never answers, as its console would show it.
@@ -71,6 +72,8 @@ func (s *Startup) Boot(kernel string) error {
 	switch {
 	case s.read(crypttab) != "" && s.trixie() && !s.has("systemd-cryptsetup"):
 		return errors.New("emergency mode: an encrypted volume did not appear")
+	case asksForPassphrase.MatchString(s.read(crypttab)) && !s.has("clevis-initramfs"):
+		return errors.New("the initramfs waits for a passphrase")
 	case s.has(driverPackage) && !s.loader.exists(driverFile(nicDriver, kernel)):
 		return errors.New("the NIC has no driver")
 	case !unit.Enabled:
@@ -99,6 +102,9 @@ func (s *Startup) mountAll() error {
 }
 
 var (
+	// asksForPassphrase matches a volume without a key file, and without options that could unlock it or let the boot continue.
+	asksForPassphrase = regexp.MustCompile(`(?m)^\w\S* +\S+ +none +((luks|discard|initramfs),?)+$`)
+
 	frrRestart = regexp.MustCompile(`(?m)^\s*(post-up )?(/usr/bin/)?systemctl restart frr`)
 	postUp     = regexp.MustCompile(`(?m)^\s*post-up (/usr/local/\S+)`)
 )
@@ -129,10 +135,7 @@ func (s *Startup) has(name string) bool {
 }
 
 // read is a file's content; "" if it is missing.
-func (s *Startup) read(name string) string {
-	text, _ := s.m.FS.ReadFile(name)
-	return string(text)
-}
+func (s *Startup) read(name string) string { return s.loader.text(name) }
 
 func (s *Startup) write(name, text string) error {
 	return errors.Join(s.m.FS.MkdirAll(path.Dir(name), 0o755), s.m.FS.WriteFile(name, []byte(text), 0o644))
@@ -159,7 +162,7 @@ func exit(p *machine.Proc, err error) int {
 	return 0
 }
 
-func (s *Startup) updateInitramfs(_ context.Context, p *machine.Proc) int {
+func (s *Startup) updateInitramfs(ctx context.Context, p *machine.Proc) int {
 	kernels, args := s.loader.kernels(), p.Args()
 	if i := slices.Index(args, "-k"); i < 0 || i+1 == len(args) {
 		kernels = kernels[max(len(kernels)-1, 0):]
@@ -175,5 +178,9 @@ func (s *Startup) updateInitramfs(_ context.Context, p *machine.Proc) int {
 		p.Println("update-initramfs: Generating /boot/initrd.img-" + k)
 		err = errors.Join(err, p.View().WriteFile("/boot/initrd.img-"+k, []byte("initramfs\n"), 0o644))
 	}
-	return exit(p, err)
+	if err != nil || !s.loader.hasList() {
+		return exit(p, err)
+	}
+	// The hook proxmox-boot-sync.
+	return s.m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/proxmox-boot-tool", "refresh"}, Dir: "/", Stdout: p.Stdout, Stderr: p.Stderr})
 }

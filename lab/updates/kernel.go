@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -116,11 +115,8 @@ func (n *Node) addKernel(ctx context.Context, kernel string) error {
 		return machine.ErrScript
 	}
 	say("run-parts: executing /etc/kernel/postinst.d/zz-proxmox-boot %s %s", kernel, image)
-	if err := n.syncESPs(kernel, say); err != nil {
-		return err
-	}
-	if len(n.esps()) > 0 { // the same hook writes the pins to the ESPs
-		m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/proxmox-boot-tool", "refresh"}, Dir: "/"})
+	if m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/proxmox-boot-tool", "refresh"}, Dir: "/", Stderr: out}) != 0 {
+		return machine.ErrScript
 	}
 	say("run-parts: executing /etc/kernel/postinst.d/zz-update-grub %s %s", kernel, image)
 	if m.Exec(ctx, machine.Proc{Argv: []string{"/usr/sbin/update-grub"}, Dir: "/", Stdout: out, Stderr: out}) != 0 {
@@ -141,17 +137,4 @@ func (n *Node) removeKernel(ctx context.Context, kernel string) error {
 		}
 	}
 	return nil
-}
-
-// kernels are those in /boot, oldest first.
-func (n *Node) kernels() []string {
-	list, _ := n.Machine.FS.ReadDir("/boot") // it is always there
-	var out []string
-	for _, entry := range list {
-		if k, ok := strings.CutPrefix(entry.Name, "vmlinuz-"); ok {
-			out = append(out, k)
-		}
-	}
-	slices.SortFunc(out, machine.CompareVersions)
-	return out
 }

@@ -26,6 +26,8 @@ type Options struct {
 	Kernel string
 	// ListedKernels returns the kernels that the boot loader knows of; nil without a boot loader.
 	ListedKernels func() []string
+	// FillPartitions leaves so many bytes free on the EFI system partitions; nil without a boot loader.
+	FillPartitions func(free int64) (undo func())
 	// Ceph makes the packages of a version of Ceph; nil where there is none.
 	Ceph func(version string) []machine.Package
 }
@@ -36,8 +38,6 @@ type Node struct {
 	chronyDown atomic.Bool // until the next boot
 
 	boot *partition // nil while /boot is a folder of the root file system
-	// espOther is what other files than kernels take on each EFI system partition, in bytes.
-	espOther atomic.Int64
 }
 
 // Install prepares a host: the package of its kernel, the files in /boot.
@@ -85,7 +85,6 @@ func Install(ctx context.Context, o Options) (*Node, error) {
 	if o.Node == nil {
 		return n, nil
 	}
-	m.Register("/usr/sbin/fsck.fat", n.fsckFAT)
 	if err := n.base(ctx); err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ func (d device) bootRefuses(ctx context.Context, t module.Target) module.Refusal
 	var next boot.State
 	conn, err := t.Conn(ctx, d.node)
 	if err == nil {
-		next, err = boot.Ask(ctx, conn)
+		next, err = boot.AskWith(ctx, conn, gates.BootProbe(t))
 	}
 	if err != nil {
 		t.Warn(d.node, "cannot check whether the node will boot again: "+err.Error())

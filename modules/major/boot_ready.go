@@ -84,7 +84,7 @@ func readBoot(ctx context.Context, t module.Target) (proofs []boot.Proof, stage 
 	if err != nil {
 		return nil, stage, err
 	}
-	results, err := conn.Batch(ctx, []transport.Command{boot.Probe, major.StageProbe})
+	results, err := conn.Batch(ctx, []transport.Command{gates.BootProbe(t), major.StageProbe})
 	if err != nil {
 		return nil, stage, fmt.Errorf("cannot inspect the boot setup: %w", err)
 	}

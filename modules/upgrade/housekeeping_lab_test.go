@@ -41,6 +41,9 @@ func TestScenarioRejectedUntilNewerOrAllowed(t *testing.T) {
 
 		require.NoError(t, tgt.Lab.AddUpdates(nil, "proxmox-kernel-6.17=6.17.5-1"))
 		tgt.Must("pve1", "apt-get update")
+		// The partition has the old kernel only because its series is still installed.
+		series := machine.Package{Name: "proxmox-kernel-6.14", Version: "6.14.8-2", Origin: "Proxmox"}
+		require.NoError(t, tgt.Lab.Machine("pve1").Install(t.Context(), series))
 		tgt.Fault(lab.Fault{Kind: "esp-full", Target: "pve1"})
 		require.Contains(t, fmt.Sprint(upkeep().Findings), "too full for another kernel")
 		_, err := tgt.Plan(upgradePackages(), "")

@@ -25,7 +25,7 @@ import (
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
 func restart(ctx context.Context, t module.Target, host string, args rebootArgs, d decision) error {
-	s, err := readStart(ctx, t, host, boot.Probe)
+	s, err := readStart(ctx, t, host, boot.ProbeBeforeReboot)
 	if err != nil {
 		return module.Untouched(err)
 	}

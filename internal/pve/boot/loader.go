@@ -15,12 +15,15 @@ func (s State) access() (f findings, ok bool) {
 	switch l := s.loader; {
 	case l.has("esp"):
 		for _, uuid := range l.facts["esp"] {
-			if _, readable := l.kernelsOn(uuid); !readable {
+			if !l.isReadable(uuid) {
 				f.add(major.Note, "esp:"+uuid, "the EFI system partition "+uuid+" cannot be read and gets no new kernel",
 					"if its disk was replaced, set up the new disk with proxmox-boot-tool format and init, then run proxmox-boot-tool clean")
 			}
 		}
-		return append(f, lost...), len(lost) == 0
+		if len(lost) > 0 {
+			return append(f, lost...), false
+		}
+		return append(f, l.proveNoneSkipped()...), true
 	case len(lost) > 0:
 		return lost, false
 	case l.has("uefi") && !l.has("mounted") && l.has("fstab") && !l.foreign():
@@ -120,7 +123,7 @@ func (s State) proveLoader() findings {
 	}
 	switch {
 	case l.has("esp"):
-		return append(f, l.proveESPs(next)...)
+		return append(f, s.proveCopies()...)
 	case l.has("uefi"):
 		f = append(f, l.proveEFIGrub()...)
 	case !l.modulesCurrent("i386-pc"):
@@ -128,17 +131,6 @@ func (s State) proveLoader() findings {
 	}
 	if menu := l.facts["menu"]; !slices.Contains(menu, "vmlinuz-"+next) || !slices.Contains(menu, "initrd.img-"+next) {
 		f.repair("boot:menu", "GRUB's menu is missing kernel "+next+" or its initramfs", major.Repair{Summary: "update GRUB's menu", Script: "update-grub"})
-	}
-	return f
-}
-
-func (l loader) proveESPs(next string) (f findings) {
-	lacking := slices.DeleteFunc(slices.Clone(l.facts["esp"]), func(uuid string) bool {
-		kernels, readable := l.kernelsOn(uuid)
-		return !readable || slices.Contains(kernels, next)
-	})
-	if len(lacking) > 0 {
-		f.repair("boot:menu", "kernel "+next+" is not on the EFI system partition "+list(lacking), major.Repair{Summary: "copy the kernels to the EFI system partitions", Script: "proxmox-boot-tool refresh"})
 	}
 	return f
 }

@@ -8,11 +8,14 @@ fi
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then
 for u in $(cat /etc/kernel/proxmox-boot-uuids); do
 echo "esp $u"
-fsck.fat -n -l "/dev/disk/by-uuid/$u" 2>/dev/null | awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3; n++ }
+device=/dev/disk/by-uuid/$u
+files=$(timeout -s KILL 20 fsck.fat -n -l "$device" 2>/dev/null | awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3; n++ }
 NF && !/^fsck/ && first == "" { first = $0 }
 /^fsck/ { known = 1 }
 / clusters$/ && !/ 0 files/ { known = 0 }
-END { if (!n && !known && first != "") print "unread fsck.fat", first }'
+END { if (!n && !known && first != "") print "unread fsck.fat", first }')
+printf '%s\n' "$files"
+compare_copies
 done
 exit 0
 fi

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
 // loaderScript lists the partitions of proxmox-boot-tool with fsck.fat, on which that tool's package depends. The tool's own
@@ -14,6 +15,19 @@ import (
 //
 //go:embed loader.sh
 var loaderScript string
+
+//go:embed copies.sh
+var copiesScript string
+
+// loaderRead compares the kernels on the partitions with those in /boot: by size, or inFull by content.
+func loaderRead(inFull bool) frame.Read {
+	if !inFull {
+		return script("boot_loader", "in_full=\n"+copiesScript+loaderScript)
+	}
+	r := script("boot_loader", "in_full=yes\n"+copiesScript+loaderScript)
+	r.Seconds = 300 // the system may be on a slow memory card
+	return r
+}
 
 // loader is how the firmware gets to a kernel.
 type loader struct {
@@ -34,6 +48,9 @@ var (
 
 func parseLoader(text string) loader {
 	l := loader{facts: parseFacts(text), sums: map[string]string{}}
+	for _, uuid := range l.facts["unusable"] { // proxmox-boot-tool skips a partition that it cannot mount
+		delete(l.facts, "file:"+uuid)
+	}
 	for _, line := range l.facts["sum"] {
 		sum, file, _ := strings.Cut(line, "  ")
 		l.sums[strings.ToLower(file)] = sum
@@ -61,22 +78,26 @@ func (l loader) bySystemdBoot() bool {
 	return strings.Contains(l.last("started"), "systemd-boot") || l.current == l.systemdBootFile()
 }
 
-// kernelsOn lists what proxmox-boot-tool has put on a partition for the loader in use. A former loader's list may still be there.
-func (l loader) kernelsOn(uuid string) (kernels []string, readable bool) {
+// isReadable reports whether a partition of proxmox-boot-tool can be read. That of a dead disk cannot.
+func (l loader) isReadable(uuid string) bool { return l.has("file:" + uuid) }
+
+// kernelsOn lists the kernels of a partition for the loader in use: with the key "file:" all, with "differs:" those that are
+// not whole. A former loader's kernels may still be there.
+func (l loader) kernelsOn(key, uuid string) (kernels []string) {
 	grub, systemd := l.holds(uuid, "/grub"), l.holdsSystemdBoot(uuid)
 	if !grub && !systemd {
-		return nil, l.has("file:" + uuid)
+		return nil
 	}
 	image := grubKernel
 	if systemd && (!grub || l.bySystemdBoot()) {
 		image = systemdKernel
 	}
-	for _, file := range l.facts["file:"+uuid] {
+	for _, file := range l.facts[key+uuid] {
 		if m := image.FindStringSubmatch(file); m != nil {
 			kernels = append(kernels, m[1])
 		}
 	}
-	return kernels, true
+	return kernels
 }
 
 // holds reports whether a partition of proxmox-boot-tool has a file or folder.

@@ -28,7 +28,7 @@ type Ahead struct {
 
 var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
-	anyHost = lazy.Compile(`^(kernel:|fstab:|btrfs:|ssh:|unread:(udevadm|fsck)|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	anyHost = lazy.Compile(`^(kernel:|boot:incomplete$|passphrase:|fstab:|btrfs:|ssh:|unread:(udevadm|fsck)|nic:.*:renamed$|network:(pending|unapplied)$)`)
 	// reinstalled are the findings that an installation makes or removes.
 	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
@@ -40,9 +40,11 @@ var (
 // Restart judges an ordinary restart. It has the proofs of the major upgrade, but only what will be different at this
 // boot stands against it, and everything can be decided.
 func (s State) Restart(ahead Ahead) []Proof {
-	if ahead.Repin && s.LoaderOutdated() {
+	repins := ahead.Repin && s.LoaderOutdated()
+	if repins {
 		s.Boot = s.Repinned()
 	}
+	willRefresh := repins || ahead.Kernel || ahead.Drivers
 	proofs := s.Proofs()
 	for i, p := range proofs {
 		proofs[i].Findings = nil
@@ -50,6 +52,10 @@ func (s State) Restart(ahead Ahead) []Proof {
 			switch {
 			case !s.has("pve-manager") && !s.holdsOnAnyHost(f.Name):
 				continue
+			case s.loader.has("esp") && (f.Name == missingCopy || f.Name == incompleteCopy):
+				if willRefresh && f.Kind == major.Fixable {
+					continue
+				}
 			case ahead.Packages && reinstalled.MatchString(f.Name):
 				continue
 			case ahead.Packages && strings.HasPrefix(f.Name, "kernel:") && s.Pin+s.OneShotPin == "":
@@ -120,11 +126,8 @@ func (l loader) startsCurrentGrub() bool {
 	return l.imageCurrent(l.efi(l.grubFolder() + "/grub"))
 }
 
-// lists reports whether the loader can start a kernel.
+// lists reports whether the GRUB in /boot can start a kernel.
 func (l loader) lists(kernel string) bool {
-	if l.has("esp") {
-		return len(l.proveESPs(kernel)) == 0
-	}
 	return slices.Contains(l.facts["menu"], "vmlinuz-"+kernel) && slices.Contains(l.facts["menu"], "initrd.img-"+kernel)
 }
 

@@ -69,11 +69,10 @@ func script(name, text string) frame.Read {
 	return frame.Read{Name: name, Seconds: 60, Command: "sh -c " + shellescape.Quote(text)}
 }
 
-// required are the reads without which nothing can be judged.
+// required are the reads without which nothing can be judged, besides loaderRead.
 var required = []frame.Read{
 	script("boot_packages", `command -v dpkg-query >/dev/null || exit 0
 dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
-	script("boot_loader", strings.TrimSpace(loaderScript)),
 	script("boot_staged", stagedScript),
 	script("boot_network", networkScript),
 	script("boot_hooks", hooksScript),
@@ -83,15 +82,20 @@ dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
 	sharedRead,
 }
 
-// Probe is the command whose output Read takes.
-var Probe = frame.Command(8*time.Minute, slices.Concat(
-	required, []frame.Read{cephRead, bridgesRead}, packages.ESPReads(),
-	packages.QuickBootReads(),
-)...)
+// Probe and ProbeBeforeReboot are the commands whose output Read takes. Only the second reads whole kernels.
+var Probe, ProbeBeforeReboot = probe(false), probe(true)
+
+func probe(inFull bool) transport.Command {
+	reads := []frame.Read{loaderRead(inFull), cephRead, bridgesRead}
+	return frame.Command(8*time.Minute, slices.Concat(required, reads, packages.ESPReads(), packages.QuickBootReads())...)
+}
 
 // Ask runs Probe and reads its output.
-func Ask(ctx context.Context, conn transport.Conn) (State, error) {
-	r, err := conn.Run(ctx, Probe)
+func Ask(ctx context.Context, conn transport.Conn) (State, error) { return AskWith(ctx, conn, Probe) }
+
+// AskWith is Ask for either probe.
+func AskWith(ctx context.Context, conn transport.Conn, probe transport.Command) (State, error) {
+	r, err := conn.Run(ctx, probe)
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
 	}
@@ -104,7 +108,7 @@ func Read(result transport.Result) (State, error) {
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
 	}
-	s, err := parse(frames, required)
+	s, err := parse(frames, append([]frame.Read{loaderRead(false)}, required...))
 	if err != nil {
 		return s, fmt.Errorf("inspect the boot setup: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/major"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // BootRules say what may pass at a node's next boot.
@@ -76,12 +77,20 @@ func (v BootVerdict) Report(t module.Target) error {
 	return nil
 }
 
+// BootProbe compares whole kernels only in a run, which asks before a reboot. A plan, such as that of status, compares sizes.
+func BootProbe(t module.Target) transport.Command {
+	if module.Performing(t) {
+		return boot.ProbeBeforeReboot
+	}
+	return boot.Probe
+}
+
 // NextBoot reads what will change at a host's next boot, and refuses what nobody has decided.
 func NextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, ahead boot.Ahead) module.Refusals {
 	var s boot.State
 	conn, err := t.Conn(ctx, host)
 	if err == nil {
-		s, err = boot.Ask(ctx, conn)
+		s, err = boot.AskWith(ctx, conn, BootProbe(t))
 	}
 	return JudgeBoot(t, host, s, err, decided, ahead)
 }
