@@ -56,7 +56,9 @@ func (s *Site) TooOld(g Guest, from, to Versions) string {
 		return ""
 	}
 	machine := s.Machines[g.ID]
-	known := machineVersion.MatchString(machine) && to.QEMU != "" && !strings.HasSuffix(from.Manager, Newer)
+	// A VM's machine type is never newer than the QEMU that runs it now.
+	bounded := machineVersion.MatchString(machine) || !before(to.QEMU, s.presentQEMU(g.ID, from))
+	known := bounded && to.QEMU != "" && !strings.HasSuffix(from.Manager, Newer)
 	if !known && !older {
 		return ""
 	}
@@ -72,6 +74,15 @@ func (s *Site) TooOld(g Guest, from, to Versions) string {
 		return fmt.Sprintf("qemu-server %s cannot receive a VM with a VirtIO NIC from qemu-server %s", to.Server, from.Server)
 	}
 	return to.Lacks(machine, from)
+}
+
+// presentQEMU is the QEMU of the node on which a VM really runs. A simulation may have moved the VM to a node with the versions from.
+func (s *Site) presentQEMU(id int, from Versions) string {
+	g, _ := s.Guest(id)
+	if n := s.Nodes[g.Node]; n != nil {
+		return cmp.Or(n.QEMU, from.QEMU)
+	}
+	return from.QEMU
 }
 
 // Lacks says why these versions cannot run a machine type that others can; "" if they can, or if it names no version.
@@ -114,6 +125,9 @@ func (s *Site) ReadMachines(
 	all := slices.Concat(coming, lists.Map(slices.Collect(maps.Values(s.Nodes)), (*Node).Versions))
 	// A node that stays behind, as after a rollback of it alone, gets its own VMs back from newer ones.
 	staysBehind := slices.ContainsFunc(coming, func(v Versions) bool { return slices.ContainsFunc(all, v.Behind) })
+	if staysBehind {
+		nodes = s.Names()
+	}
 	ahead := lists.Filter(lists.AppendNew([]string(nil), nodes...), func(name string) bool {
 		n := s.Nodes[name]
 		if n == nil || !slices.Contains(slices.Collect(maps.Values(n.Running)), VM) {

@@ -98,7 +98,7 @@ func (m *sim) cannotReturn(l *leaving, at int, move guest.Move) bool {
 		short -= max(m.allowance(home.name)-home.capacity, 0)
 	}
 	switch {
-	case !move.Can() && l.ha:
+	case !move.Can() && l.ha && !m.s.Rollback:
 		for _, reason := range move.Reasons {
 			b := blockOf(reason)
 			b.Gate, b.Saw = HAGate, "the HA manager would migrate it back to "+home.name+", where it cannot run: "+b.Saw

@@ -46,3 +46,15 @@ func TestAnOlderNodeIsTheLastChoice(t *testing.T) {
 	w.s.Site.Machines, w.s.Site.Nodes["pve2"].QEMU = map[int]string{100: "pc-q35-10.0+pve0"}, "10.0.2-1"
 	require.Equal(t, "pve3", Targets(w.s, "pve1", nil)[0].To)
 }
+
+func TestAnHAGuestThatCannotReturnBlocksNoRollback(t *testing.T) {
+	for _, rollback := range []bool{false, true} {
+		w := newWorld("pve1", "pve2", "pve3").guest(100, "pve2", gib).managed(100)
+		w.s.Site.Machines = map[int]string{100: "pc-q35-10.0+pve0"}
+		w.s.Site.Guests[0].Managed.Service.MaintenanceNode = "pve1"
+		w.s.Displaced = map[int]string{100: "pve1"}
+		w.s.Nodes = []Node{{Name: "pve1", Work: Work{Packages: 1, QEMU: "9.2.0-5", Manager: "9.0.11"}}}
+		w.s.Rollback = rollback
+		require.Equal(t, rollback, len(w.prove().Blocks) == 0)
+	}
+}

@@ -71,6 +71,8 @@ type Situation struct {
 	DeferStops bool
 	// Only, unless it is nil, has the guests that must move once or restart. No node goes down, so the others may stay.
 	Only map[int]bool
+	// Rollback says that the run repairs its nodes. An HA guest that may be unable to return does not block that.
+	Rollback bool
 	// QuorumLoss lets one of two nodes without a QDevice go.
 	QuorumLoss bool
 	// Soak has the first node proved with guests; nil does not.
