@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/pve/tasklog"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -69,7 +72,27 @@ func (w *world) readCanaryGuests(ctx context.Context, t module.Target, node stri
 	if err != nil {
 		return nil, err
 	}
+	for _, source := range lists.Without(w.Names(), node) {
+		if w.Online(source) {
+			r, _ := members.Try(ctx, t, source, migrationsProbe) // without an answer, the ages of the processes count
+			excludeMigrations(u, tasklog.Parse(r.Out()))
+		}
+	}
 	return canaryGuestsOf(u, w.Site, w.latest[node]), nil
+}
+
+// migrationsProbe lists the finished migrations of VMs. Only the source of a migration logs its end.
+var migrationsProbe = transport.Command{
+	Script:  "cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index 2>/dev/null | grep -a :qmigrate:",
+	Timeout: askTimeout,
+}
+
+// excludeMigrations counts the age of each VM from the end of its migration. Until then, the new QEMU has run no guest code.
+func excludeMigrations(u guest.Uptimes, migrations []tasklog.Task) {
+	for _, task := range migrations {
+		id, _ := strconv.Atoi(task.ID)
+		u.Ages[id] = min(u.Ages[id], u.Now.Sub(task.End))
+	}
 }
 
 // canaryGuestsOf returns the guests that test the new versions. It omits paused guests, and guests that kept running
