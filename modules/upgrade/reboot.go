@@ -157,6 +157,10 @@ func readStart(ctx context.Context, t module.Target, host string, more ...transp
 	return s, nil
 }
 
+func (s start) wasRebootedBy(run string) bool {
+	return s.sent != nil && run != "" && s.sent.Run == run && s.sent.BootID != s.BootID
+}
+
 // isOwn reports whether pxrun runs on the node.
 func (r rebooter) isOwn(s start) bool { return s.BootID != "" && s.BootID == r.ownBootID() }
 
@@ -181,6 +185,9 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	s, err := readStart(ctx, t, host)
 	if err != nil {
 		return nil, err
+	}
+	if module.Performing(t) && s.wasRebootedBy(t.Run()) {
+		awaitClusterFilesystem(ctx, t)
 	}
 	if rollbacks.Tolerates(t).PendingReboot && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
 		s.sent, s.pinned = nil, nil
@@ -336,7 +343,7 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		return decision{pin: p.Untried, restart: true, unpin: true, reasons: reasons}, nil
 	}
 	needed, reasons := s.Reboot(args.Mode)
-	restarted := s.sent != nil && run != "" && s.sent.Run == run && s.sent.BootID != s.BootID
+	restarted := s.wasRebootedBy(run)
 	switch {
 	case restarted && s.sent.Expect != "" && s.sent.Expect != s.Running:
 		return decision{}, &module.Refusal{

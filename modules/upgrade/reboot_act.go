@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
@@ -29,8 +30,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if err != nil {
 		return module.Untouched(err)
 	}
-	if s.sent != nil && t.Run() != "" && s.sent.Run == t.Run() && s.sent.BootID != s.BootID && !s.newKernelSince() &&
-		!s.hasSettingsAwaitingReboot() {
+	if s.wasRebootedBy(t.Run()) && !s.newKernelSince() && !s.hasSettingsAwaitingReboot() {
 		return cameBack(t, host, s.sent.Kernel, s.sent.Expect, s.Running) // between the plan and now
 	}
 	var breaker *powercycle.Switch
@@ -91,6 +91,16 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	t.Record(host, module.Phase{Name: "reboot", Took: took})
 	recordDowntime(ctx, t, host, stopping, took)
 	return checkBootedKernel(t, host, s.Running, expect, now)
+}
+
+// awaitClusterFilesystem delays the tasks and hooks after a reboot, because a node answers over SSH before it has quorum. It
+// belongs to the task's proof, which a resume makes too. A time-out only warns: a hook may be what repairs the node's network,
+// and node_healthy names the cause.
+func awaitClusterFilesystem(ctx context.Context, t module.Target) {
+	isMember := t.Host().Cluster != ""
+	if err := backAgain(ctx, t, isMember); err != nil {
+		t.Warn(t.Host().Name, moves.FirstLine(err))
+	}
 }
 
 // checkBootedKernel compares the kernel that runs after a reboot with the expected one.
@@ -196,6 +206,9 @@ func waitForStart(
 				}
 				w.down, w.last = true, firstOf(err.Error())
 				w.counted = w.counted || countWithout(ctx, t, host)
+				if failure, ok := errors.AsType[*transport.UnreachableError](err); ok && failure.Phase == "authenticate" {
+					return notYetError("the node refuses the login, as it does until /etc/pve is mounted (check: systemctl status pve-cluster)")
+				}
 				return notYetError("the node is not responding yet") // lostNode reports w.last after a timeout
 			case id == before:
 				return notYetError("the node has not shut down yet")

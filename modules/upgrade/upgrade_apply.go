@@ -174,7 +174,7 @@ func backAgain(ctx context.Context, t module.Target, was bool) error {
 		case err != nil:
 			return err
 		case !now:
-			return errors.New("pve-cluster or corosync has not recovered after the upgrade (check: systemctl status pve-cluster corosync)")
+			return errors.New("pve-cluster or corosync has not recovered (check: systemctl status pve-cluster corosync)")
 		}
 		return nil
 	}})
