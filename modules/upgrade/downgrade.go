@@ -278,7 +278,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkg
 }
 
 // check refuses the rollback if its plan has objections, if a package archive is damaged, or if apt would deviate from
-// the plan.
+// the plan. Each of these would leave the node half installed, or unable to boot.
 func (plan rollback) check(ctx context.Context, t module.Target) error {
 	host := t.Host().Name
 	r, err := members.Exec(ctx, t, host, plan.ListDamagedCommand())

@@ -9,7 +9,7 @@ if present "/etc/pve/nodes/$4/$conf/$2.conf"; then
 fi
 present "/etc/pve/nodes/$3/$conf/$2.conf" || { echo "@caveat@$2 is no longer on $3, and is left where it is"; exit 0; }
 if grep -q '^lock: backup' "/etc/pve/nodes/$3/$conf/$2.conf"; then revive "$sid" "$4" "$3" || exit; fi
-grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "$2 is locked" >&2; exit 1; }
+grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "@caveat@$2 is locked, and stays on $3"; exit 0; }
 if [ "$kind" = lxc ]; then set -- "$@" --restart 1; else set -- "$@" --online 1 --with-local-disks 1; fi
 tool=$1 id=$2 from=$3 to=$4; shift 4
 managed=$(ha_state "$sid") || exit 1
@@ -18,7 +18,7 @@ locate
 case $status in running | paused | suspended | prelaunch) ;; *) revive "$sid" "$to" "$from"; exit ;; esac
 timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does not answer: $id stays on $from" >&2; exit 1; }
 if [ "$kind" = qemu ]; then
-	why=$(older "$to" "$from") || { echo "the versions of $to and $from cannot be read: $id stays on $from" >&2; exit 1; }
+	why=$(older "$to" "$from") || why="the versions of $to and $from cannot be read"
 	[ -z "$why" ] || { echo "@caveat@$id stays on $from: $why, and a revert moves no VM to older versions"; exit 0; }
 elif older_major "$to" "$from" true; then
 	echo "@caveat@$id stays on $from: $to has an older major version, or a version cannot be read"

@@ -338,7 +338,7 @@ func (f *evacuation) failedStart(t module.Target, s *ha.State) error {
 // restarted reports whether those containers run. Until then, no other guest follows them.
 func (f *evacuation) restarted(ctx context.Context, t module.Target, s *ha.State) error {
 	for _, g := range f.restarting(s) {
-		if g.Managed.Service.Running || f.running[g.ID] != "" {
+		if svc := g.Managed.Service; svc.Running || svc.State == "error" || f.running[g.ID] != "" { // the callers report an error
 			continue
 		}
 		conn, err := t.Conn(ctx, g.Node) // it knows a round earlier than the HA manager

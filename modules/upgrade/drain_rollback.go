@@ -41,7 +41,8 @@ func (w *world) assumeRejoined(nodes []string) {
 	}
 }
 
-// refuseDisconnectedNodes refuses nodes that answer, but have left the cluster while they were in service.
+// refuseDisconnectedNodes refuses nodes that answer, but have left the cluster while they were in service. Their guests
+// cannot migrate, and would stop with the rollback's reboot.
 func (w *world) refuseDisconnectedNodes(nodes []string) (out module.Refusals) {
 	for _, member := range w.Members.Nodes {
 		n := w.answers[member.Name]

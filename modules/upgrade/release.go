@@ -64,19 +64,19 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	if err != nil {
 		return nil, err
 	}
-	changes, err := planReturn(ctx, t, args, next.drain)
-	if err != nil {
-		return nil, err
-	}
-	repair, err := next.plan(t, args.Decided)
+	repair, hazards := next.plan(t, args.Decided)
+	changes, err := planReturn(ctx, t, args, next.drain, hazards)
 	if err != nil {
 		return nil, err
 	}
 	return append(repair, changes...), nil
 }
 
-// planReturn reverts what the drain record lists.
-func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledger) ([]module.Change, error) {
+// planReturn reverts what the drain record lists. hazards are the refusals of the node's next boot.
+//
+// A return refuses only what would do harm (ADR 152): guests do not go to a node that is unavailable, that another run has
+// reserved, or that would not survive its next boot. Nor is a drain record deleted while pxrun cannot see what is left of it.
+func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledger, hazards error) ([]module.Change, error) {
 	node := t.Host().Name
 	b := t.Block()
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
@@ -93,9 +93,9 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 			ID: node + "/release", Host: node, Action: module.Update, Summary: summary, Shown: shown,
 			Predicted: "the changes to revert are known after the drain",
 			Apply:     func(context.Context, module.Target) error { return errors.New("a predicted change cannot be applied") },
-		}}, nil
+		}}, hazards
 	case l == nil:
-		return nil, nil
+		return nil, hazards
 	}
 	w, err := readBeforeReturn(ctx, t, node, l)
 	if err != nil {
@@ -118,23 +118,29 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	if refusals := w.refuseReserved(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {
 		return nil, refusals
 	}
-	if refusals := f.unknown(); len(refusals) > 0 {
-		return nil, refusals
-	}
-	if leaving := f.leaving(ctx, t); leaving != nil && !drained {
-		return nil, leaving
-	}
-	if err := f.refuseOlderMajor(t); err != nil {
-		return nil, err
-	}
 	if err := f.readStops(ctx, t); err != nil {
 		return nil, err
+	}
+	if refusal := cmp.Or(asError(f.unknown()), f.leaving(ctx, t), f.refuseOlderMajor(t), hazards); refusal != nil {
+		return f.planRefusal(t, refusal)
 	}
 	if l.Home != "" && l.Home != string(rolling.ReturnNever) || len(f.apart) > 0 {
 		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
 		w.ReadMachines(ctx, t.Conn, lists.Filter(slices.Sorted(maps.Keys(w.Nodes)), ahead))
 	}
 	return append(w.planEndReservation(node), f.afterFunctionTest(f.watchingHAStarts(f.changes()))...), nil
+}
+
+// planRefusal refuses a return. A run first starts the guests that went down with the node, since they can run nowhere else.
+func (f filling) planRefusal(t module.Target, refusal error) ([]module.Change, error) {
+	if !module.Performing(t) || !slices.ContainsFunc(f.l.Guests, ledgerGuest.DownWithNode) {
+		return nil, refusal
+	}
+	return []module.Change{f.startingGuestsOnFailure(module.Change{
+		ID: f.node + "/start", Host: f.node, Action: module.Run, Implied: true,
+		Summary: "start the guests that were stopped for " + f.node + ", although it cannot return to service",
+		Apply:   func(context.Context, module.Target) error { return module.Untouched(refusal) },
+	})}, nil
 }
 
 // readStops fills f.stopped and f.going.
@@ -159,7 +165,7 @@ func (f filling) readStops(ctx context.Context, t module.Target) (err error) {
 func (f filling) leaving(ctx context.Context, t module.Target) error {
 	var still []guest.Guest
 	for _, d := range f.l.Guests {
-		if g, ok := f.guest(d.SID); ok && d.MovesWithoutHA() && g.Node == f.node {
+		if g, ok := f.guest(d.SID); ok && d.MovesWithoutHA() && g.Node == f.node && !f.drainPlanned {
 			still = append(still, g)
 		}
 	}
@@ -253,7 +259,7 @@ func (f filling) changes() []module.Change {
 		out = append(out, f.leave())
 	}
 	starts, away := f.starts()
-	out = slices.Concat(out, f.resumeHA(starts), starts)
+	out = slices.Concat(lists.Map(out, f.startingGuestsOnFailure), f.resumeHA(starts), starts)
 	f.asInService()
 	home, stay := f.homecomers()
 	out = slices.Concat(out, f.restoreOnboot(), home)

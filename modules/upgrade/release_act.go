@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -21,22 +22,22 @@ import (
 // leaveMaintenance ends the maintenance, confirms that it is gone, and waits for the guests that come back by themselves.
 func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 	if err := f.refuseHAContainers(); err != nil {
-		f.startStoppedGuests(ctx, t)
 		return module.Untouched(err)
 	}
-	v := &evacuation{node: f.node, actor: f.w.actor}
+	v := &evacuation{node: f.node, actor: f.w.actor, running: map[int]guest.Kind{}}
 	before, err := v.read(ctx, t)
 	if err != nil {
 		return err
 	}
-	// The HA manager would stop a container first, and then wait for its replica, or fail to move it.
 	for _, g := range f.w.Guests {
 		if before.Manager.Services[g.SID()].MaintenanceNode != f.node {
 			continue
 		}
-		if err := moves.SyncReplica(ctx, t, f.w.Site, g, f.node, f.args.Move); err != nil {
-			f.startStoppedGuests(ctx, t)
+		if err := f.syncHAReplica(ctx, t, g); err != nil {
 			return module.Untouched(err)
+		}
+		if g.Kind == guest.CT {
+			v.expected = append(v.expected, rolling.Plan{ID: g.ID, Kind: g.Kind, Name: g.Name, Way: guest.Restart})
 		}
 	}
 	argv := []string{"ha-manager", "crm-command", "node-maintenance", "disable", f.node}
@@ -60,7 +61,41 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
-	return f.haHome(ctx, t, v, before)
+	if err := f.haHome(ctx, t, v, before); err != nil {
+		return err
+	}
+	f.awaitHAContainers(ctx, t, v)
+	return nil
+}
+
+// syncHAReplica prepares the return of an HA guest. A disabled job is only a warning, because the drain's migration has synced it,
+// and a VM keeps running if its migration fails. A container's failed sync keeps the node in maintenance: the HA manager
+// would stop the container for a migration that must fail, and under a rule it would do so again and again.
+func (f filling) syncHAReplica(ctx context.Context, t module.Target, g guest.Guest) error {
+	err := moves.SyncReplica(ctx, t, f.w.Site, g, f.node, f.args.Move)
+	_, jobIsDisabled := errors.AsType[module.Refusals](err)
+	if err == nil || (g.Kind == guest.CT && !jobIsDisabled) {
+		return err
+	}
+	t.Warn(f.node, "the HA manager migrates "+g.String()+" back without a current replica (check: pvesr status)")
+	return nil
+}
+
+// awaitHAContainers waits until the returned containers run, since their node starts them after the HA manager lists them there.
+// A container that stays down is left to prove.
+func (f filling) awaitHAContainers(ctx context.Context, t module.Target, v *evacuation) {
+	if len(v.expected) == 0 {
+		return
+	}
+	check := func(ctx context.Context) error {
+		s, err := v.read(ctx, t)
+		if err != nil {
+			return err
+		}
+		return v.restarted(ctx, t, s)
+	}
+	name := "the HA containers of " + f.node + " are running"
+	_ = t.WaitFor(ctx, module.Condition{Name: name, Timeout: f.args.Start, Every: haEvery, Check: check})
 }
 
 // haHome waits for the HA guests that left for the maintenance. One that does not come back, because a rule keeps it or the manager has
@@ -228,7 +263,8 @@ func (f filling) stoppedAt(ctx context.Context, t module.Target, sid string) int
 	return n
 }
 
-// bringHome moves a guest back. One that somebody else has got to first is a warning.
+// bringHome moves a guest back. A guest that cannot begin or finish its migration, and so keeps running, is only a warning.
+// A migration that fails otherwise is an error, because the node may be unable to run guests.
 func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) error {
 	if f.functions.hasBrokenTool(g) {
 		t.Warn(f.node, fmt.Sprintf("%s stays on %s: %s does not work on %s", g, g.Node, g.Kind.Tool(), f.node))
@@ -252,12 +288,8 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		took, err = timed(ctx, t, f.w.actor, move)
 	}
 	why := whyMigrationIsObsolete(ctx, t, j, err, f.w.Now.Unix())
-	mustStay := j.Has(guest.IsLocked) || j.Has(guest.IsHalted) || j.Has(guest.MemoryShort)
-	if why == "" && mustStay {
-		why = fmt.Sprintf("%s stays on %s: %s", g, g.Node, j.Reasons[0])
-	}
-	if why == "" && err != nil {
-		why = heldBack(ctx, t, j)
+	if why == "" && err != nil && ctx.Err() == nil {
+		why = heldBack(ctx, t, j, err)
 	}
 	if why != "" {
 		t.Warn(f.node, why)
@@ -278,9 +310,16 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	return f.rescue(ctx, t, g, g.Node, err)
 }
 
-// heldBack says why a guest stays where it is: another task has locked it just before its migration, or it is a VM that
-// has ended during it. The proof of the release deals with that one.
-func heldBack(ctx context.Context, t module.Target, j *moves.Move) string {
+// heldBack says why a guest stays where it is: its migration was refused, not begun or cancelled, another task has locked it
+// just before, or it is a VM that has ended during it. The proof of the release deals with that VM.
+func heldBack(ctx context.Context, t module.Target, j *moves.Move, failure error) string {
+	if !j.Can() {
+		return fmt.Sprintf("%s stays on %s: %s", j.Guest, j.Guest.Node, j.Reasons[0])
+	}
+	_, stalled := errors.AsType[*moves.StallError](failure)
+	if notBegun := j.Way == guest.Nowhere; notBegun || stalled {
+		return fmt.Sprintf("%s stays on %s: %s", j.Guest, j.Guest.Node, failure)
+	}
 	site, err := moves.Again(ctx, t, j.Actor, j.Guest.Node, j.Target)
 	if err != nil {
 		return "" // in doubt the move has failed

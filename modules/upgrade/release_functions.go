@@ -88,6 +88,19 @@ func (f filling) refuseHAContainers() error {
 	return nil
 }
 
+// startingGuestsOnFailure is for a change that precedes the starts of the stopped guests. Its failure must not keep them down.
+func (f filling) startingGuestsOnFailure(change module.Change) module.Change {
+	apply := change.Apply
+	change.Apply = func(ctx context.Context, t module.Target) error {
+		err := apply(ctx, t)
+		if err != nil && ctx.Err() == nil {
+			f.startStoppedGuests(ctx, t)
+		}
+		return err
+	}
+	return change
+}
+
 // startStoppedGuests starts the guests that went down with the node, although its test has failed. They can run
 // nowhere else, and a broken web interface is no reason to keep them off. If the drain has suspended HA for a guest, HA
 // stays suspended.

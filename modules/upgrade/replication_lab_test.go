@@ -49,13 +49,7 @@ func TestNoContainerStopsForAReplicaThatIsNotCurrent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				tgt := drainLab(t, func(s *lab.Spec) {
-					s.Hosts[0].Pools, s.Hosts[1].Pools = []string{"tank"}, []string{"tank"}
-				})
-				tgt.Must("pve2", "pvesm add zfspool tank --pool tank --content images,rootdir --nodes pve1,pve2")
-				disks := []labguest.Disk{{Storage: "tank", SizeGiB: 4}}
-				addGuest(t, tgt, "pve2", labguest.Spec{ID: 200, Type: "lxc", Running: true, MemoryMiB: 512, Disks: disks})
-				tgt.Must("pve2", "pvesr create-local-job 200-0 pve1 && pvesr run && "+manage)
+				tgt := replicatedLab(t, "lxc", manage)
 				staysUp := func(node string, m module.Module, args string) {
 					t.Helper()
 					before := tgt.Lab.Guests().List()
@@ -80,7 +74,10 @@ func TestNoContainerStopsForAReplicaThatIsNotCurrent(t *testing.T) {
 				staysUp("pve2", drainModule(), args)
 				tgt.Must("pve2", "pvesr enable 200-0 && sleep 120")
 				failsUntilRepaired("pve2", drainModule(), args)
-				failsUntilRepaired("pve1", release(), "")
+				if name == "by HA" { // any other container stays where it runs: TestAReplicaKeepsNoNodeOutOfService
+					failsUntilRepaired("pve1", release(), "")
+				}
+				tgt.Converge(release(), "")
 				require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(200))
 
 				// The replica is hours old, although its schedule has missed no sync.

@@ -45,7 +45,7 @@ var healthChecks = []Entry{
 	{Name: "sshd", Forms: []string{"sshd:NODE"}, Accept: ByPattern, FailsRunAnyway: []string{"*"}, Reads: []string{"h_sshd"}},
 	{Name: "reloads", Forms: []string{"reloads:NODE:SERVICE"}, Accept: ByPattern, OwnNode: true, Reads: []string{"h_reloads"}},
 	{Name: "certificate", Forms: []string{"certificate:NODE", "certificate:NODE:web", "certificate:ca"}, Accept: ByPattern, Levels: []string{"expired"}},
-	{Name: "replication", Forms: []string{"replication:NODE:ID"}, Accept: ByFullName},
+	{Name: "replication", Forms: []string{"replication:NODE:ID", "replication:JOB"}, Accept: ByFullName},
 	{
 		Name: "configuration", Forms: []string{"configuration", "configuration:NODE", "configuration:NODE:LINK"}, Accept: ByFullName,
 		OutageRisk: everyProblem,

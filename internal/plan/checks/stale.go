@@ -33,6 +33,8 @@ func isFoundOnlyByRunbooks(check, series string) bool {
 	case check == "release":
 		// Status finds "release" and "release:majors", which Forms lists literally. Only preflight finds "release:pve1".
 		return !slices.Contains(entryOf(check).Forms, series)
+	case check == "replication": // only a migration objects to a disabled job, as in "replication:100-0"
+		return strings.Count(series, ":") == 1
 	case check == "guest_policy": // only a plan shows that a policy stops a guest needlessly
 		return strings.HasSuffix(series, ":downtime")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -69,7 +70,18 @@ func FindStaleReplica(ctx context.Context, t module.Target, site *guest.Site, g 
 	if r.State == guest.Current && g.Kind != guest.VM && r.Age > recentSync {
 		r.State, r.Why = guest.Old, "the container would be down while all changes since the last sync are copied"
 	}
+	if job.Disabled {
+		r.Problem = disabledJobProblem(job, r.Problem, to)
+	}
 	return r, r.State != guest.Current
+}
+
+// disabledJobProblem is named after the job, because each migration reverses a job's direction. The replica's name on either
+// node accepts it too. It does not stop a rollback, whose upgrade has met the same job.
+func disabledJobProblem(job guest.Job, onSource checks.Problem, target string) checks.Problem {
+	onTarget := onSource
+	onTarget.Node = target
+	return checks.Problem{Check: onSource.Check, Subject: job.ID, Causes: []checks.Problem{onSource, onTarget}, Repairable: true}
 }
 
 // RefuseReplica refuses to migrate a guest because of its replica.
