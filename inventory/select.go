@@ -2,13 +2,13 @@ package inventory
 
 import (
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wildcard"
 )
 
 // Select returns the hosts that a pattern stands for, in the site's order. It is what --limit, exec and texts in a
@@ -85,10 +85,6 @@ func (s *Site) term(term string) ([]string, error) {
 	if term == "all" || term == "*" {
 		return s.hostNames(), nil
 	}
-	// As a wildcard, Ansible's range pve[1:3] would match pve1 and pve3, but not pve2.
-	if _, class, _ := strings.Cut(term, "["); strings.Contains(class, ":") {
-		return nil, fmt.Errorf("invalid pattern %q: write a range of single digits as [1-3], or list the hosts", term)
-	}
 	if strings.ContainsAny(term, "*?[") {
 		return s.glob(term)
 	}
@@ -107,9 +103,9 @@ func (s *Site) term(term string) ([]string, error) {
 func (s *Site) glob(pattern string) ([]string, error) {
 	var names []string
 	for _, h := range s.Hosts {
-		ok, err := path.Match(pattern, h.Name)
+		ok, err := wildcard.Match(pattern, h.Name)
 		if err != nil {
-			return nil, fmt.Errorf("invalid pattern %q: missing ] after [", pattern)
+			return nil, err
 		}
 		if ok {
 			names = append(names, h.Name)

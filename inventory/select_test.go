@@ -60,6 +60,7 @@ func TestSelectRefusesWhatStandsForNobody(t *testing.T) {
 		"x*":         `no host matches "x*"`,
 		"pve[":       `invalid pattern "pve[": missing ] after [`,
 		"!pve[1:3]":  `invalid pattern "pve[1:3]"`,
+		"!pve[8-12]": `invalid pattern "pve[8-12]"`,
 		"pve1,!pve1": `the pattern "pve1,!pve1" excludes all hosts`,
 		"lab,!pve9":  `there is no host, group or cluster "pve9". Did you mean "pve1"?`,
 		"none":       `the pattern "none" excludes all hosts`,

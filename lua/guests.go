@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/wildcard"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
 )
@@ -147,7 +147,7 @@ func clusterGuests() Func {
 				return nil, fmt.Errorf(`invalid kind %q: use "vm" or "ct"`, kind)
 			}
 			pattern, _ := filter["name"].(string)
-			if _, err := path.Match(pattern, ""); err != nil {
+			if _, err := wildcard.Match(pattern, ""); err != nil {
 				return nil, fmt.Errorf("name: %q is not a valid pattern", pattern)
 			}
 			all, err := c.Guests(ctx)
@@ -172,7 +172,7 @@ func guestMatches(fields, filter map[string]Value) bool {
 		case "tag":
 			match = slices.Contains(fields["tags"].([]string), want.(string))
 		case "name":
-			match, _ = path.Match(want.(string), fields["name"].(string)) // the pattern has been checked
+			match, _ = wildcard.Match(want.(string), fields["name"].(string)) // the pattern has been checked
 		default:
 			match = Show(fields[key]) == Show(want)
 		}

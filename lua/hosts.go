@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/base/shellscan"
+	"github.com/pxrun/pxrun/internal/base/wildcard"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
@@ -47,7 +48,7 @@ func sites(env Environment) []Func {
 					filter["name"] = h.Name()
 				}
 				if pattern, ok := filter["name"].(string); ok {
-					if _, err := path.Match(pattern, ""); err != nil {
+					if _, err := wildcard.Match(pattern, ""); err != nil {
 						return nil, fmt.Errorf("name: %q is not a valid pattern", pattern)
 					}
 				}
@@ -104,7 +105,7 @@ func (e Environment) offers(h Host, filter map[string]Value) bool {
 
 func fits(h Host, filter map[string]Value) bool {
 	if pattern, ok := filter["name"].(string); ok {
-		if match, _ := path.Match(pattern, h.Name()); !match {
+		if match, _ := wildcard.Match(pattern, h.Name()); !match {
 			return false
 		}
 	}

@@ -3,13 +3,13 @@ package runbooks
 import (
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wildcard"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -203,7 +203,12 @@ func (l *loader) selectClusters(attr *hcl.Attribute) (chosen []string) {
 func (l *loader) matchClusterPattern(pattern string, at hcl.Range) (matches []string) {
 	names := l.skeleton.clusterNames()
 	for _, name := range names {
-		if ok, _ := path.Match(pattern, name); ok { // a malformed pattern matches nothing
+		ok, err := wildcard.Match(pattern, name)
+		if err != nil {
+			l.report(diag.Error("Invalid pattern", err.Error()+".", at))
+			return nil
+		}
+		if ok {
 			matches = append(matches, name)
 		}
 	}

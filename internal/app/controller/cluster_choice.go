@@ -1,11 +1,11 @@
 package controller
 
 import (
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/wildcard"
 )
 
 // ClusterChoice is the value of --cluster: names and patterns, where "!" excludes. Example: prod-*,!prod-eu.
@@ -34,7 +34,7 @@ func (s ClusterChoice) Has(cluster string) bool {
 
 func matchCluster(term, cluster string) (excludes, matches bool) {
 	pattern, excludes := strings.CutPrefix(strings.TrimSpace(term), "!")
-	matches, _ = path.Match(pattern, cluster) // a malformed pattern matches nothing, which Check reports
+	matches, _ = wildcard.Match(pattern, cluster) // a malformed pattern matches nothing, which Check reports
 	return excludes, matches
 }
 
@@ -42,6 +42,11 @@ func matchCluster(term, cluster string) (excludes, matches bool) {
 // the error.
 func (s ClusterChoice) Check(names []string, whose string) error {
 	for _, term := range s {
+		for _, name := range names {
+			if _, err := wildcard.Match(strings.TrimLeft(term, "! "), name); err != nil {
+				return Invalid("--cluster: %s", err)
+			}
+		}
 		if !slices.ContainsFunc(names, func(name string) bool { _, ok := matchCluster(term, name); return ok }) {
 			return Invalid("no cluster of %s matches %q.%s\nAvailable clusters: %s", whose, term, diag.DidYouMean(term, names), strings.Join(names, ", "))
 		}
