@@ -1,6 +1,7 @@
-# Prints the encrypted ZFS datasets under storages whose key nothing is known to load at boot: locked DATASET ROOT MOUNT.
+# Prints the encrypted ZFS datasets under storages and host paths whose key nothing is known to load at boot: locked DATASET ROOT MOUNT.
 storage_datasets() {
-	grep -s '' /etc/pve/storage.cfg /proc/mounts | awk '
+	with_host_paths /etc/pve/storage.cfg /proc/mounts | awk '
+	$1 == "bound" { paths[$3] = 1 }
 	sub(/^\/etc\/pve\/storage.cfg:/, "") {
 		if ($1 ~ /:$/) type = $1
 		if ($1 == "pool" && type == "zfspool:") print $2
@@ -39,5 +40,5 @@ if [ -e /sys/module/zfs ] && ! grep -qs SUSPENDED /proc/spl/kstat/zfs/*/state; t
 		[ "$(timeout -s KILL 2 zfs list -H -o encryptionroot / 2>/dev/null)" != "$root" ] || continue
 		if mounted_early "$at" || loads_key "$root"; then continue; fi
 		echo "locked $name $root $at"
-		print_storages
+		print_users
 	done

@@ -43,11 +43,12 @@ unit() { echo "ExecStart=$*" >$wants/key.service; }
 		"mounted=9000000":  "",
 		"system=tank/safe": "",
 		"status=-":         "",
+		"mkdir -p /etc/pve/local/lxc; echo mp0: /safe/a,mp=/a >/etc/pve/local/lxc/200.conf; : >/etc/pve/storage.cfg": "guest:200",
 	} {
 		dir := t.TempDir()
 		relocate := strings.NewReplacer(`^\/`, `^.*\/`, "/etc/", dir+"/etc/", "/proc/", dir+"/proc/", "/sys/", dir+"/sys/", "/run/", dir+"/run/",
 			"/var/", dir+"/var/")
-		r, err := testkit.NewLocal(t).Run(t.Context(), transport.Command{Script: relocate.Replace(node + edit + "\n" + mountsScript + keysScript)})
+		r, err := testkit.NewLocal(t).Run(t.Context(), transport.Command{Script: relocate.Replace(node + edit + "\n" + hostPathsScript + mountsScript + keysScript)})
 		require.NoError(t, err)
 		var s State
 		s.system = facts{}

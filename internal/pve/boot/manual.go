@@ -22,6 +22,9 @@ import (
 var (
 	//go:embed services.sh
 	servicesFile string
+	//go:embed host_paths.sh
+	hostPathsScript string
+	// mountsScript uses the result of hostPathsScript.
 	//go:embed mounts.sh
 	mountsScript string
 	// keysScript uses the functions of mountsScript.
@@ -62,30 +65,41 @@ func (s State) proveMounts() (f findings) {
 		text += line + "\n"
 	}
 	node, _, _ := strings.Cut(s.system.last("hostname"), ".")
-	seen := map[string]bool{}
 	for _, entry := range storage.ParseStorages([]byte(text)) {
-		at := lists.First(s.system["unmounted"], func(at string) bool { return strings.HasPrefix(entry.Values["path"]+"/", at+"/") })
-		root := s.lockedRoot(entry)
-		if at+root == "" || seen[entry.ID] || !enabledOn(entry, node) {
-			continue
-		}
-		seen[entry.ID] = true
 		kind := major.Note
 		if needsItsMount(entry) {
 			kind = major.Decision
 		}
-		if root != "" {
-			f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" needs the ZFS key of "+root+", which is not loaded at boot",
-				"set keylocation to a file or URL, and enable a unit that runs zfs load-key "+root+" before zfs-mount.service")
-			continue
+		if enabledOn(entry, node) {
+			s.proveMount(&f, kind, "storage:"+entry.ID, "the storage "+entry.ID, entry)
 		}
-		f.add(kind, "storage:"+entry.ID, "the storage "+entry.ID+" is on "+at+", which is not mounted at boot",
-			"add "+at+" to /etc/fstab, with the option nofail and without noauto")
+	}
+	for _, line := range s.system["bound"] {
+		user, rest, _ := strings.Cut(line, " ")
+		path, only, _ := strings.Cut(rest, " ")
+		if only == "" || only == node {
+			subject := "the folder " + path + " of " + strings.Replace(user, ":", " ", 1)
+			s.proveMount(&f, major.Decision, user, subject, config.Section{Values: map[string]string{"path": path}})
+		}
 	}
 	return f
 }
 
-// lockedRoot is the encryption root under a storage if its key was loaded by hand, or "".
+// proveMount adds a finding, once for each name, if the next boot would not make the path or pool of entry available.
+func (s State) proveMount(f *findings, kind major.Kind, name, subject string, entry config.Section) {
+	at := lists.First(s.system["unmounted"], func(at string) bool { return strings.HasPrefix(entry.Values["path"]+"/", at+"/") })
+	switch root := s.lockedRoot(entry); {
+	case slices.ContainsFunc(*f, func(known major.Finding) bool { return known.Name == name }):
+	case root != "":
+		f.add(kind, name, subject+" needs the ZFS key of "+root+", which is not loaded at boot",
+			"set keylocation to a file or URL, and enable a unit that runs zfs load-key "+root+" before zfs-mount.service")
+	case at != "":
+		f.add(kind, name, subject+" is on "+at+", which is not mounted at boot",
+			"add "+at+" to /etc/fstab, with the option nofail and without noauto")
+	}
+}
+
+// lockedRoot is the encryption root under a path or pool if its key was loaded by hand, or "".
 func (s State) lockedRoot(entry config.Section) string {
 	for _, line := range s.system["locked"] {
 		dataset, rest, _ := strings.Cut(line, " ")

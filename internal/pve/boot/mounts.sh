@@ -3,15 +3,22 @@ mounted_early() {
 	micros=$(systemctl show -p ActiveEnterTimestampMonotonic --value "$1" 2>/dev/null)
 	[ "${micros:-0}" -gt 0 ] && [ "$micros" -lt 120000000 ]
 }
-print_storages() {
+with_host_paths() {
+	printf '%s\n' "${host_paths:-}"
+	grep -s '' "$@"
+}
+print_users() {
+	printf '%s\n' "$host_paths"
 	grep -E '^[a-z]|^[[:space:]]+(path|pool|content|nodes|disable|is_mountpoint)' /etc/pve/storage.cfg | sed 's/^/storage |/'
 }
-# Prints the mounts under storages that nothing is known to repeat at boot. ZFS, autofs and Proxmox VE mount their own.
-grep -s '' /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
+# Prints the mounts under storages and host paths that nothing is known to repeat at boot. ZFS, autofs and Proxmox VE mount their own.
+with_host_paths /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
 	function under(path, at) { return index(path "/", at "/") == 1 }
 	BEGIN { paths["/var/lib/vz"] = 1 }
+	$1 == "bound" { paths[$3] = 1; next }
 	sub(/^\/etc\/pve\/storage.cfg:/, "") {
 		if ($1 ~ /:$/) folder = $1 == "dir:" || $1 == "btrfs:"
+		if ($1 ~ /^(nfs|cifs|cephfs):/) known["/mnt/pve/" $2] = 1
 		if ($1 == "path" && folder) paths[$2] = 1
 		if ($1 == "path" && !folder) known[$2] = 1
 		next
@@ -36,5 +43,5 @@ grep -s '' /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
 		grep -qE "$word"; then continue; fi
 	if [ -z "$units" ] && mounted_early "$at" && ! edited /etc/fstab; then continue; fi
 	echo "unmounted $at"
-	print_storages
+	print_users
 done

@@ -31,7 +31,7 @@ var stagedFile string
 // sharedRead runs mountsScript and keysScript, and finds what pve-firewall-commit and pve-sdn-commit would activate.
 // Comparing times spares five calls of pvesh; an edit that was rolled back counts too.
 var sharedRead = frame.Read{Name: "boot_shared", Seconds: 10, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(
-	editedFunc+mountsScript+keysScript+`if [ -e /etc/pve/local/host.fw.new ]; then echo firewall; fi
+	editedFunc+hostPathsScript+mountsScript+keysScript+`if [ -e /etc/pve/local/host.fw.new ]; then echo firewall; fi
 r=/etc/pve/sdn/.running-config
 for k in zones vnets subnets controllers fabrics prefix-lists route-maps; do
 	f=/etc/pve/sdn/$k.cfg

@@ -100,7 +100,7 @@ func packageScriptForms() []form {
 		{reads: "boot_system", program: "ls /lib/modules", shape: keywords("headers raid empty unmanaged encrypted"), partial: true},
 		{reads: "boot_bridges", program: guestFiles, shape: keywords("bridge"), partial: true},
 		{reads: "boot_hooks", program: "/etc/network/if-up.d", shape: keywords("hook"), partial: true},
-		{reads: "boot_shared", program: "/proc/mounts", shape: keywords("unmounted locked storage firewall sdn"), partial: true},
+		{reads: "boot_shared", program: "/proc/mounts", shape: keywords("unmounted locked bound storage firewall sdn"), partial: true},
 	}
 }
 

@@ -70,6 +70,15 @@ chmod 755 /usr/local/sbin/ifquery; `
 		{mount + "echo 'none /mnt/a/ tmpfs nofail' >>/etc/fstab", "", false, false},
 		{mount + "echo 'mount -t tmpfs none /mnt/a' >/etc/rc.local", "", false, false},
 		{mount + "pvesm set usb --disable 1", "", false, false},
+		{bind("mp0: /mnt/a,mp=/data"), "guest:200", true, false},
+		{bind("mp3: mp=/data,volume=/mnt/a/my photos/"), "guest:200", true, false},
+		{bind("lxc.mount.entry: /mnt/a/b data none bind 0 0"), "guest:200", true, false},
+		{bind("[pve:pending]\\nmp0: /mnt/a,mp=/data"), "guest:200", true, false},
+		{bind("[old]\\nmp0: /mnt/a,mp=/data"), "", false, false},
+		{bind("mp0: /mnt/ab,mp=/mnt/a\\nlxc.mount.entry: /dev/dri dev/dri none bind 0 0"), "", false, false},
+		{bind("mp0: /mnt/a,mp=/data") + "; echo 'none /mnt/a tmpfs nofail' >>/etc/fstab", "", false, false},
+		{mapping("pve1"), "mapping:photos", true, false},
+		{mapping("pve2"), "", false, false},
 		{"qm create 100 --net0 virtio,bridge=vmbr0; qm start 100", "", false, false},
 		{"qm create 100 --net0 virtio,bridge=vmbr0; qm start 100; sed -i s/vmbr0/vmbr7/ /etc/pve/qemu-server/100.conf",
 			"network:bridge:vmbr7", false, false},
@@ -119,4 +128,16 @@ chmod 755 /usr/local/sbin/ifquery; `
 			})
 		})
 	}
+}
+
+const mountByHand = "sleep 180; mkdir /mnt/a; mount -t tmpfs none /mnt/a; "
+
+// bind gives a container some lines, on a node where somebody has mounted /mnt/a.
+func bind(lines string) string {
+	return mountByHand + `printf 'hostname: album\n` + lines + `\n' >/etc/pve/lxc/200.conf`
+}
+
+// mapping is bind for a directory mapping with an entry for a node.
+func mapping(node string) string {
+	return mountByHand + `mkdir -p /etc/pve/mapping; printf 'photos\n\tmap node=` + node + `,path=/mnt/a/b\n' >/etc/pve/mapping/directory.cfg`
 }
