@@ -96,13 +96,13 @@ func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	var routes []moves.Route
 	for _, step := range p.Steps() {
 		if a := b.forHost(step.Node); !slices.Contains(a.Ignore, gates.MigrationNetwork) {
-			routes = append(routes, a.routes(step.Guests)...)
+			routes = append(routes, a.routes(slices.Concat(step.Guests, step.Home))...)
 		}
 	}
 	return routes
 }
 
-// tryRoutes tests the migration network on each route, and refuses the routes that fail. It also refuses a firewall
+// tryRoutes tests the connection on each route, and refuses the routes that fail. It also refuses a firewall
 // that would keep a node from rejoining Ceph.
 func (w *world) tryRoutes(
 	ctx context.Context, t module.Target, policy checks.Policy, routes []moves.Route,

@@ -7,9 +7,12 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -31,8 +34,8 @@ type Route struct {
 // a refused connection shows that packets get through.
 const insecurePort = 60000
 
-// TryRoutes refuses routes whose migration network does not carry a migration, which Proxmox VE would find out by
-// hanging for two minutes. Routes without such a network, and those to or from a node that was not read, are not tried.
+// TryRoutes refuses routes that do not carry a migration, which Proxmox VE may find out only by hanging for two minutes,
+// or when a guest is to return. Routes to or from a node that was not read are not tried.
 // Live migrations also need the target's sshd to forward.
 func TryRoutes(
 	ctx context.Context, t module.Target, site *guest.Site, routes []Route, policy checks.Policy,
@@ -40,7 +43,9 @@ func TryRoutes(
 	if _, changes := forecast.Last[[]pve.DatacenterDiff](forecast.Of(t)); changes {
 		return nil, nil // the network may be another by then, and this is planned again
 	}
-	probes, unaddressed := routeProbes(site, routes)
+	// Without a migration network, status spares the nodes these logins, and a rollback is not kept from repairing them.
+	triesAll := !readiness.IsCheck(ctx) && !rollbacks.IsRollback(t)
+	probes, unaddressed := routeProbes(site, routes, triesAll)
 	results, err := reach.Run(ctx, t.Conn, probes, reach.Pace{})
 	if err != nil {
 		return nil, err
@@ -79,8 +84,9 @@ func routeProblem(node, target string) checks.Problem {
 }
 
 // routeProbes lists what each source has to try, once for each address. A target needs exactly one address in the
-// network (pve-cluster 9.1.6, CLI/pvecm.pm, mtunnel).
-func routeProbes(site *guest.Site, routes []Route) (map[string][]reach.Probe, module.Refusals) {
+// network (pve-cluster 9.1.6, CLI/pvecm.pm, mtunnel). With triesAll, a route without a migration network leads to the
+// target's address in the cluster.
+func routeProbes(site *guest.Site, routes []Route, triesAll bool) (map[string][]reach.Probe, module.Refusals) {
 	datacenter, _ := netip.ParsePrefix(site.MigrationNetwork)
 	probes := map[string][]reach.Probe{}
 	var refusals module.Refusals
@@ -89,10 +95,18 @@ func routeProbes(site *guest.Site, routes []Route) (map[string][]reach.Probe, mo
 			r.Network = datacenter
 		}
 		from, to := site.Nodes[r.From], site.Nodes[r.To]
-		if !r.Network.IsValid() || from == nil || to == nil || from.Err != nil || to.Err != nil || from == to {
+		if from == nil || to == nil || from.Err != nil || to.Err != nil || from == to {
 			continue
 		}
 		addrs := lists.Filter(to.Addrs, r.Network.Contains)
+		if !r.Network.IsValid() {
+			member, _ := site.Members.Member(r.To)
+			address, err := netip.ParseAddr(member.IP)
+			if err != nil || !triesAll {
+				continue
+			}
+			addrs = []netip.Addr{address}
+		}
 		if len(addrs) != 1 {
 			if !slices.ContainsFunc(refusals, func(known *module.Refusal) bool { return known.Host == r.To }) {
 				refusals = append(refusals, &module.Refusal{
@@ -113,16 +127,24 @@ func routeProbes(site *guest.Site, routes []Route) (map[string][]reach.Probe, mo
 	return probes, refusals
 }
 
+// keyError matches what ssh says of a host key that it does not trust, and of a login key that is not accepted.
+var keyError = lazy.Compile(`Host key verification failed|Permission denied`)
+
 func judgeRoute(from string, r reach.Result) *module.Refusal {
 	const firewall = "the firewall allows migrations only from the management networks: add this network to " +
 		"[IPSET management] in /etc/pve/firewall/cluster.fw"
+	fix := "check the network and sshd; " + firewall
+	if keyError.MatchString(r.LoginError) {
+		fix = "publish the nodes' SSH keys again; on " + from + " and on " + r.Login + ": pvecm updatecerts"
+	}
 	switch {
 	case r.LoginError != "":
 		return &module.Refusal{
 			Host: from, Saw: fmt.Sprintf("%s cannot log in to %s at %s: %q", from, r.Login, r.To, r.LoginError),
-			Want: "a working SSH login as root between the nodes over the migration network",
-			Look: fmt.Sprintf("on %s: ssh -o HostKeyAlias=%s root@%s true; pve-firewall status", from, r.Login, r.To),
-			Fix:  "check the network and the SSH keys; " + firewall,
+			Want: "a working SSH login as root between the nodes, which migrations need",
+			Look: fmt.Sprintf("on %s: ssh -o HostKeyAlias=%s -o UserKnownHostsFile=/etc/pve/nodes/%[2]s/ssh_known_hosts root@%s true; "+
+				"pve-firewall status", from, r.Login, r.To),
+			Fix: fix,
 		}
 	case r.TCP[insecurePort] == reach.Dropped:
 		return &module.Refusal{

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/stretchr/testify/require"
@@ -22,7 +23,7 @@ func TestWhatIsTriedOfRoutes(t *testing.T) {
 	probes, refusals := routeProbes(site, []Route{
 		{From: "a", To: "b"}, {From: "a", To: "b", Streams: true}, {From: "a", To: "b", Network: netip.MustParsePrefix("10.0.2.0/24")},
 		{From: "a", To: "none"}, {From: "b", To: "none"}, {From: "a", To: "two"}, {From: "a", To: "down"}, {From: "a"},
-	})
+	}, false)
 	require.Equal(t, map[string][]reach.Probe{"a": {
 		{To: addr("10.0.1.2"), Login: "b", Ports: []int{60000}}, {To: addr("10.0.2.2"), Login: "b"},
 	}}, probes)
@@ -42,7 +43,12 @@ func TestWhatIsTriedOfRoutes(t *testing.T) {
 	require.Contains(t, judged(""), "ssh did not finish")
 
 	site.MigrationNetwork = ""
-	probes, refusals = routeProbes(site, []Route{{From: "a", To: "b"}})
+	site.Members = &pve.Members{Nodes: []pve.Member{{Name: "a", IP: "10.0.1.1"}, {Name: "b", IP: "10.0.2.2"}}}
+	routes := []Route{{From: "a", To: "b"}, {From: "a", To: "none"}, {From: "a", To: "a"}}
+	probes, refusals = routeProbes(site, routes, true)
+	require.Equal(t, map[string][]reach.Probe{"a": {{To: addr("10.0.2.2"), Login: "b"}}}, probes)
+	require.Empty(t, refusals)
+	probes, refusals = routeProbes(site, routes, false)
 	require.Empty(t, probes)
 	require.Empty(t, refusals)
 }
