@@ -110,6 +110,13 @@ func (t *target) hasFailedAfterScript(gate *node, host string) bool {
 	return slices.ContainsFunc(pending, isAfter) && !slices.ContainsFunc(pending, isDrain)
 }
 
+// plansReturnOf reports whether the task is planned in a rolling block that returns a host to service. The block repeats the host's
+// pending after scripts before it takes another host out, and only the run can tell whether they succeed.
+func (t *target) plansReturnOf(host string) bool {
+	hosts, _, _ := t.e.hostsOf(t.b, t.n, Scope{Results: t.results})
+	return t.isPlanning() && t.n.isInRollingBlock() && slices.Contains(hosts, host) && t.RunsLater("release", host)
+}
+
 // planAfterAsUndo makes the after script pending.
 func (g gateCall) planAfterAsUndo(guests string) []module.Change {
 	if g.n.task.After == nil {

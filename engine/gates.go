@@ -112,7 +112,7 @@ func (t *target) recheckClosedGates(ctx context.Context, c *call) error {
 		for _, gate := range t.n.gates {
 			switch problem := gate.checkProblem(host); {
 			case err != nil, t.AcceptPolicy().Allows(problem):
-			case t.hasFailedAfterScript(gate, host):
+			case t.hasFailedAfterScript(gate, host) && !t.plansReturnOf(host):
 				err = accept.Named(&module.Refusal{
 					Host: host, Gate: "the gate " + problem.Subject, Saw: "the node is back, but the gate's after script has not succeeded",
 					Want: "a node that is fully in service", Fix: "fix the cause, then run the script: pxrun release " + host,

@@ -164,8 +164,9 @@ func (p *planner) warnOfDelegate(ctx context.Context, n *node, plans []HostPlan)
 			changing = append(changing, h.Host)
 		}
 	}
+	t := &target{e: p.e, b: p.b, n: n}
 	for _, delegate := range n.task.DelegatesOf(changing...) {
-		if len(changing) > 0 && !p.e.selects(n, delegate) {
+		if len(changing) > 0 && !t.InRun(delegate) {
 			p.warnAboutTask(ctx, n, "task "+n.task.Name+" changes its delegate "+delegate+", although --limit excludes that host")
 		}
 	}

@@ -101,8 +101,12 @@ func (t *target) Cluster() *inventory.Cluster {
 }
 
 func (t *target) Selected(host string) bool {
-	if t.n != nil && t.n.guards != nil { // An automatic rollback narrows the limit, but a gate's scripts still need their hosts.
+	// An automatic rollback narrows the limit for its own tasks. The site's gates and hooks still need their other hosts.
+	switch {
+	case t.n != nil && t.n.guards != nil:
 		return t.InRun(host)
+	case t.n != nil && t.n.isHookTask():
+		return t.InRun(host) && !t.b.leavesOut(host)
 	}
 	return t.e.selects(t.n, host) && !t.b.leavesOut(host)
 }

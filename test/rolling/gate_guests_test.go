@@ -191,6 +191,54 @@ func TestScenarioAFailedAfterScriptStaysPending(t *testing.T) {
 	}
 }
 
+func TestScenarioTheNextUpgradeTriesAFailedAfterScriptFirst(t *testing.T) {
+	t.Parallel()
+	for _, atOnce := range []int{1, 2} {
+		t.Run(fmt.Sprint(atOnce), func(t *testing.T) {
+			s := oneMember()
+			s.nodes, s.out = 2*atOnce+1, atOnce
+			inService(t, s, "", func(t *testing.T, v service) {
+				upgrade := fmt.Sprint("apply rolling_upgrade --arg max_unavailable=", atOnce, shutsDown)
+				v.scriptedGate("")
+				v.must(witness, "touch /root/stuck")
+				v.fail("apply rolling_upgrade --limit pve1,nas" + shutsDown)
+				stopped := v.versions()
+				require.Contains(t, v.fail(upgrade), "after.lua:1")
+				require.Equal(t, stopped, v.versions(), "no other node may leave")
+				v.must(witness, "rm /root/stuck")
+				v.succeed(upgrade)
+				require.Equal(t, beforePVE1+afterPVE1, v.takeLog())
+				require.NotEqual(t, stopped, v.versions())
+				require.Empty(t, v.c.pending())
+			})
+		})
+	}
+}
+
+func TestScenarioTheHooksOfAnAutomaticRollbackHaveTheUsersLimit(t *testing.T) {
+	t.Parallel()
+	const hooks = `hook "rolling_upgrade" "before_drain" {
+task "command" "cordon" { run = "true" }
+}
+hook "rolling_upgrade" "after_reboot" {
+task "command" "own" { run = "false" }
+}
+hook "rolling_upgrade" "after_release" {
+task "lua" "uncordon" { script = "uncordon.lua" }
+}
+`
+	for limit, log := range map[string]string{"": "pve1\n", " --limit pve1,pve2": ""} {
+		t.Run(limit, func(t *testing.T) {
+			inService(t, oneMember(), "", func(t *testing.T, v service) {
+				v.write("uncordon.lua", `host("nas"):run("echo " .. self.name .. " >>/root/log")`)
+				v.declare(hooks)
+				v.fail("apply rolling_upgrade --arg on_node_failure=rollback" + startsAtPVE1 + shutsDown + limit)
+				require.Equal(t, log, v.takeLog())
+			})
+		})
+	}
+}
+
 func TestScenarioAnAutomaticRollbackRunsTheAfterScriptOnce(t *testing.T) {
 	inService(t, oneMember(), "", func(t *testing.T, v service) {
 		v.scriptedGate("hook \"rolling_upgrade\" \"after_reboot\" {\ntask \"command\" \"own\" { run = \"false\" }\n}\n")
