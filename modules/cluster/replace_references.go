@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -72,6 +73,10 @@ func (r *replacing) planRemoval(ctx context.Context, t module.Target) ([]module.
 	if len(entries)+len(ids)+len(held) > len(r.record.Entries)+len(r.record.Jobs)+len(r.record.Held) {
 		changes = append(changes, r.noting("references", "record the references to "+r.node+" in HA and replication, to restore them later",
 			func(rec *replaceRecord) { rec.Entries, rec.Jobs, rec.Held = entries, ids, held }))
+	}
+	isHAContainer := func(g guest.Guest) bool { return g.Kind == guest.CT && g.ByHA() }
+	if len(entries) > 0 && slices.ContainsFunc(r.allGuests, isHAContainer) {
+		t.Warn(r.node, "a container restarts at the end of the run if a restored HA rule or group moves it back to this node")
 	}
 	changes = append(changes, holding...)
 	for _, j := range jobs {

@@ -104,3 +104,36 @@ func TestScenarioAContainerReturnsToANewMachineAfterItsReplica(t *testing.T) {
 		require.Less(t, outages[1].Duration, copying)
 	})
 }
+
+func TestScenarioADeadNodeThatTheSitePrefersIsReplacedInOneRun(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newReplicaSite(t)
+		defer s.close()
+		s.declare(replicaTasks + `
+task "ha_rule" "pair" {
+  type      = "node-affinity"
+  resources = ["ct:200"]
+  nodes     = { pve1 = 1, pve2 = 2 }
+}
+`)
+		s.expect(0, "apply", "site", "-i", s.dir, "--auto-approve")
+		s.strike("power-off", "pve2")
+		<-time.After(5 * time.Minute)
+		require.Equal(t, []string{"pve1"}, s.lab.Guests().Where(200))
+		installed := false
+		code, out := s.watched(builtIn, func(text string, _ func()) {
+			if strings.Contains(text, installNow) && !installed {
+				installed = true
+				_, err := s.lab.AddFault(lab.Fault{Kind: "new-machine", Target: "pve2"})
+				require.NoError(t, err)
+			} else if strings.Contains(text, `"type":"paused"`) {
+				s.answer()
+			}
+		}, "apply", "replace_node", "--arg", "node=pve2", "--auto-approve", "--json")
+		require.Zero(t, code, failures.FindAllString(out, -1))
+		<-time.After(2 * time.Minute)
+		require.Equal(t, []string{"pve2"}, s.lab.Guests().Where(200))
+		s.expect(0, "drift", "-i", s.dir)
+	})
+}

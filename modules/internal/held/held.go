@@ -130,19 +130,24 @@ func (h holders) add(node, file, content, run string) error {
 	}
 	var r struct {
 		Admitted bool
+		Finished string            `json:"finished_by"`
 		Entries  map[string]string `json:"ha_entries"`
 		Jobs     []string          `json:"replication_jobs"`
 	}
 	if err := json.Unmarshal([]byte(content), &r); err != nil {
 		return err
 	}
-	// The site that a replacement applies once it has admitted the new machine may put things back.
-	if r.Admitted {
+	if r.Finished != "" {
 		return nil
 	}
 	by := "the replacement of " + strings.TrimSuffix(strings.TrimPrefix(path.Base(file), "pxrun-replace-"), ".json") + " is not finished"
 	for entry := range r.Entries {
 		h[HANodes(path.Base(entry))] = by
+	}
+	// The site that a replacement applies to the new machine may enable the jobs. The HA entries are left to the replacement, which
+	// syncs the replicas before it lets HA send guests there.
+	if r.Admitted {
+		return nil
 	}
 	for _, id := range r.Jobs {
 		h[Replication(id)] = by

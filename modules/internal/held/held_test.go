@@ -57,7 +57,13 @@ func TestWhatAProcedureHolds(t *testing.T) {
 			free:   []Thing{Node("pve2"), Replication("100-1")},
 		},
 		"its machine is admitted": {
-			record: record(replacement, `{"admitted":true,"replication_jobs":["100-0"]}`), free: []Thing{Replication("100-0")},
+			record: record(replacement, `{"admitted":true,"ha_entries":{"rules/db":"pve3"},"replication_jobs":["100-0"]}`),
+			by:     "the replacement of pve3 is not finished",
+			held:   []Thing{HANodes("db")},
+			free:   []Thing{Replication("100-0")},
+		},
+		"it is finished": {
+			record: record(replacement, `{"admitted":true,"ha_entries":{"rules/db":"pve3"},"finished_by":"r"}`), free: []Thing{HANodes("db")},
 		},
 		"a stop":  {record: record(power.File, stop), by: "cluster_start", held: []Thing{Onboot("vm:100")}},
 		"its end": {record: record(power.File, stop+"1 "+power.Onboot+" vm:100 done\n"), free: []Thing{Onboot("vm:100")}},
