@@ -199,6 +199,27 @@ func (m *migration) speed(natural int64) int64 {
 // errTargetLost is the end of a copy whose target has gone.
 var errTargetLost = errors.New("aborting")
 
+// errNotSent is the end of a copy whose export has failed.
+var errNotSent = errors.New("export failed")
+
+// sender is a keeper of images that knows which of them cannot be exported.
+type sender interface {
+	CheckSend(node, volid, snapshot string) error
+}
+
+// checkSend logs why a volume cannot be exported, if it cannot.
+func (m *migration) checkSend(v volume) error {
+	s, knows := m.w.keeper.(sender)
+	if !knows {
+		return nil
+	}
+	if err := s.CheckSend(m.name, v.id, "__migration__"); err != nil {
+		m.log("%s", err)
+		return errNotSent
+	}
+	return nil
+}
+
 // copyOffline replicates, and copies the other volumes that are not mirrored.
 func (m *migration) copyOffline(ctx context.Context) error {
 	if !m.running { // HA may have recovered only the config to this node
@@ -220,8 +241,12 @@ func (m *migration) copyOffline(ctx context.Context) error {
 			m.log("copying local disk images")
 			first = false
 		}
-		if err := m.transfer(ctx, "migrate:copying", m.amount(v), m.speed(m.w.opt.DiskSpeed), func(int64) {}); err != nil {
-			if errors.Is(err, errTargetLost) {
+		err := m.checkSend(v)
+		if err == nil {
+			err = m.transfer(ctx, "migrate:copying", m.amount(v), m.speed(m.w.opt.DiskSpeed), func(int64) {})
+		}
+		if err != nil {
+			if errors.Is(err, errTargetLost) || errors.Is(err, errNotSent) {
 				err = fmt.Errorf("storage migration for '%s' to storage '%s' failed - command 'set -o pipefail && pvesm export …' failed: exit code 255", v.id, m.storageMap.of(strings.SplitN(v.id, ":", 2)[0]))
 			}
 			return err

@@ -341,6 +341,9 @@ func (n *Node) sync(v *vfs.View, j job, begin int64) error {
 			return fmt.Errorf("zfs error: cannot open '%s/%s': dataset does not exist", s.Values["pool"], d.name)
 		}
 		snapshot := fmt.Sprintf("%s/%s@__replicate_%s_%d__", s.Values["pool"], d.name, j.id, begin)
+		if n.w.CheckSend(g.node, d.storage+":"+d.name, "") != nil {
+			return fmt.Errorf("command 'set -o pipefail && pvesm export %s:%s zfs - …' failed: exit code 1", d.storage, d.name)
+		}
 		sent := volume{
 			storage: d.storage, name: d.name, vmid: g.id, size: d.size,
 			sparse: s.Values["sparse"] == "1", snapshot: snapshot,

@@ -40,6 +40,10 @@ func (n *Node) zpoolFeatures(p *machine.Proc) int {
 				p.Printf("%s\tfeature@%s\t%s\n", name, feature, state)
 			}
 		}
+	case args == "get -H -o value feature@encryption":
+		for _, name := range pools {
+			p.Println(map[bool]string{true: "active", false: "enabled"}[n.zfsSets.hasEncryption(name)])
+		}
 	case pool == "-a" || slices.Contains(pools, pool):
 		if n.upgraded == nil {
 			n.upgraded = map[string]string{}

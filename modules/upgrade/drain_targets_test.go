@@ -1,9 +1,11 @@
 package upgrade
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -27,6 +29,42 @@ func TestDrainTriesTheMigrationNetwork(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "firewall", Value: "10.0.1.0/24"})
 		tgt.Converge(drainModule(), "")
 		require.NotContains(t, tgt.Lab.Guests().Where(100), "pve2")
+	})
+}
+
+func TestNoNodeIsDrainedToWhichItsGuestsCannotReturn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const returns = `bring_home = "moved"`
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		tgt.Must("pve1", "sed s/^pve1/pve2/ /etc/pve/nodes/pve1/ssh_known_hosts >/etc/pve/nodes/pve2/ssh_known_hosts")
+
+		_, err := tgt.Plan(drainModule(), returns)
+		var refusals module.Refusals
+		require.ErrorAs(t, err, &refusals)
+		require.Regexp(t, `^migration_network:pve\d:pve2$`, refusals[0].Problem)
+
+		_, err = tgt.Plan(drainModule(), "")
+		require.NoError(t, err, "no guest is to return")
+
+		fix := refusals[0].Fix
+		tgt.Must("pve2", fix[strings.LastIndex(fix, ": ")+2:])
+		tgt.Converge(drainModule(), returns)
+	})
+}
+
+func TestAGuestReturnsToTheNodeOfItsBackupJob(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, nil)
+		addGuest(t, tgt, "pve2", onSAN(100))
+		addGuest(t, tgt, "pve2", onSAN(101))
+		tgt.Must("pve2", "pvesh create /cluster/backup --id own --schedule 21:00 --node pve2 --vmid 100 --storage local")
+		tgt.Converge(drainModule(), "")
+		tgt.Converge(release(), "")
+		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
+		require.NotContains(t, tgt.Lab.Guests().Where(101), "pve2")
 	})
 }
 

@@ -124,7 +124,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	if refusal := cmp.Or(asError(f.unknown()), f.leaving(ctx, t), f.refuseOlderMajor(t), hazards); refusal != nil {
 		return f.planRefusal(t, refusal)
 	}
-	if l.Home != "" && l.Home != string(rolling.ReturnNever) || len(f.apart) > 0 {
+	if l.Home != "" && l.Home != string(rolling.ReturnNever) || len(f.apart)+len(w.NodeBackups) > 0 {
 		ahead := func(name string) bool { return w.Nodes[node].Versions().Behind(w.Nodes[name].Versions()) }
 		w.ReadMachines(ctx, t.Conn, lists.Filter(slices.Sorted(maps.Keys(w.Nodes)), ahead))
 	}
@@ -409,8 +409,8 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 	var returning []guest.Guest
 	for _, d := range f.l.Guests {
 		g, ok := f.guest(d.SID)
-		isCrowded := f.isCrowded(g, returning)
-		isWanted := isCrowded || f.l.Home != string(rolling.ReturnNever) && f.l.Home != ""
+		mustReturn := f.isCrowded(g, returning) || f.w.LosesBackup(g.ID, f.node, g.Node)
+		isWanted := mustReturn || f.l.Home != string(rolling.ReturnNever) && f.l.Home != ""
 		if !d.MovesWithoutHA() || !isWanted {
 			continue
 		}
@@ -427,7 +427,7 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case !started && (!known || !runs):
 			stay = append(stay, fmt.Sprintf("%s is no longer running on %s, so it stays there", g, g.Node))
 			continue
-		case !isCrowded && f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
+		case !mustReturn && f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
 			continue // it is as well off where it is
 		}
 		if m := guest.CanMove(f.w.Site, g, f.node, options); !m.Can() {

@@ -90,3 +90,26 @@ func TestNoContainerStopsForAReplicaThatIsNotCurrent(t *testing.T) {
 		})
 	}
 }
+
+func TestAContainerOnEncryptedZFSIsNotStoppedForAMigration(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := drainLab(t, func(s *lab.Spec) { s.Hosts[0].Pools, s.Hosts[1].Pools = []string{"tank"}, []string{"tank"} })
+		for _, node := range []string{"pve1", "pve2"} {
+			tgt.Must(node, `echo passphrase >/root/key
+				zfs create -o encryption=on -o keyformat=passphrase -o keylocation=file:///root/key tank/safe`)
+		}
+		tgt.Must("pve2", "pvesm add zfspool safe --pool tank/safe --content rootdir --nodes pve1,pve2")
+		disks := []labguest.Disk{{Storage: "safe", SizeGiB: 4}}
+		addGuest(t, tgt, "pve2", labguest.Spec{ID: 200, Type: "lxc", Running: true, MemoryMiB: 512, Disks: disks})
+
+		_, err := tgt.Plan(drainModule(), `containers = "restart_container"`)
+		require.ErrorContains(t, err, "libpve-storage-perl")
+		require.Empty(t, tgt.Lab.Guests().Outages())
+
+		tgt.Must("pve2", "pct migrate 200 pve1 --restart | grep 'without the raw flag'")
+		tgt.Must("pve2", "pvesr create-local-job 200-0 pve1 && ! pvesr run --id 200-0 && pvesr delete 200-0 --force 1")
+		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(200))
+		tgt.Converge(drainModule(), `containers = "shutdown"`)
+	})
+}

@@ -59,7 +59,7 @@ func clusterForms() []form {
 		{reads: "guests/datacenter", program: "/etc/pve/datacenter.cfg", weight: Essential, shape: section},
 		{reads: "guests/users", program: "/etc/pve/user.cfg", weight: Essential, shape: section},
 		{reads: "guests/configs", program: "/etc/pve/nodes/*/*/*.conf", weight: Essential, shape: some(`^(==> |[\w-]+:)`)},
-		{reads: "u_jobs", program: "/etc/pve/jobs.cfg", weight: Minor, shape: section, hides: "backups:unread"},
+		{reads: "u_jobs guests/jobs", program: "/etc/pve/jobs.cfg", weight: Minor, shape: section, hides: "backups:unread"},
 		{reads: "u_root_cert", program: "/etc/pve/pve-root-ca.pem", weight: Minor, shape: some(`^-----BEGIN `), hides: "certificate:unread"},
 		{reads: "h_tasks u_backup_tasks", program: "/var/log/pve/tasks/index", weight: Minor, shape: some(`UPID:`), hides: "backups:unread"},
 		{reads: "i_tasks", program: "/var/log/pve/tasks/index", shape: some(`UPID:`)},

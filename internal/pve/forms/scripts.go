@@ -57,6 +57,7 @@ func guestScriptForms() []form {
 		{reads: "guests/running", program: "/run/qemu-server", weight: Essential, shape: rows(runningGuest)},
 		{reads: "guests/bridges", program: "ls /sys/class/net", weight: Essential, shape: some(`/bridge\b`)},
 		{reads: "guests/bridges", program: "ovs-vsctl show", shape: ovs, partial: true},
+		{reads: "guests/encryption", program: "zfs list", weight: Minor, shape: some(`\t(off|aes-\S+)$`)},
 		{reads: "guests/speeds", program: "/sys/class/net/*/speed", weight: Minor, shape: some(`^\S+ -?\d*$`)},
 		{reads: "qemu_flags", program: "/usr/share/kvm/recognized-CPUID-flags-x86_64", weight: Minor, shape: some(`^[\w. -]+$`)},
 		{reads: "h_locks", program: guestFiles, shape: some(`\.conf:`), hides: "guests:unread failover:unread"},
@@ -64,7 +65,7 @@ func guestScriptForms() []form {
 		{reads: "ha_commands", program: "/etc/pve/ha/crm_commands", weight: Minor, shape: some(`^[a-z][\w-]*( |$)`), partial: true},
 		{reads: "u_guest_lines", program: guestFiles, weight: Minor, shape: some(`\.conf:`), hides: ofBackups},
 		{reads: "u_pools", program: "/etc/pve/user.cfg", weight: Minor, shape: rows(`^pool:`), hides: ofBackups},
-		{reads: "u_cron", program: "/etc/pve/vzdump.cron", weight: Minor, shape: some(`^\s*(\w+\s*=|[\d*@])`), hides: ofBackups},
+		{reads: "u_cron guests/cron", program: "/etc/pve/vzdump.cron", weight: Minor, shape: some(`^\s*(\w+\s*=|[\d*@])`), hides: ofBackups},
 		{reads: "u_backups", program: "stat /var/log/vzdump", weight: Minor, shape: some(`\.log:`), hides: ofBackups},
 		{reads: "u_lists", program: "pvesh get /nodes/localhost/storage", weight: Minor, shape: some(`^@ \S+ \d`), hides: ofBackups},
 	}

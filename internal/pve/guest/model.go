@@ -205,6 +205,9 @@ type Node struct {
 	privateBridges map[string][]netip.Addr
 	ovs            ovsFailure
 
+	storageVersion string            // of the package storageLibrary
+	encryption     map[string]string // that property of the ZFS datasets; empty if none is encrypted
+
 	merged    int64           // bytes that KSM saves
 	signature string          // family and model number of the processors
 	qemuFlags map[string]bool // by flagKey; empty if unknown
@@ -246,6 +249,8 @@ type Site struct {
 	// LiveMappings are the mappings whose devices can migrate while their VM runs.
 	LiveMappings map[string]bool
 	Pools        map[string][]int
+	// NodeBackups are the enabled backup jobs that run on one node only.
+	NodeBackups []config.Section
 	// Nodes are those that were asked.
 	Nodes map[string]*Node
 	frame.Unread

@@ -51,7 +51,9 @@ var nodeReads = []frame.Read{
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
 	{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
 	{Name: "bridges", Seconds: readSeconds, Command: listBridges},
-	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager qemu-server`},
+	{Name: "versions", Seconds: readSeconds, Command: `dpkg-query -W -f '${Package} ${Version}\n' pve-qemu-kvm pve-manager pve-ha-manager qemu-server ` +
+		storageLibrary},
+	{Name: "encryption", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(encryptionScript)},
 	sshd.LimitsRead,
 }
 
@@ -181,6 +183,8 @@ func ParseNode(name string, answers frame.Answers) *Node {
 	n.Server = versions["qemu-server"]
 	n.Manager = versions["pve-manager"]
 	n.HAManager = versions["pve-ha-manager"]
+	n.storageVersion = versions[storageLibrary]
+	n.encryption = config.ParsePairs(string(answers.Text("encryption")), "\t")
 	return n
 }
 

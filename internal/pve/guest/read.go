@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +40,8 @@ var reads = append(ha.Reads(), frame.InFamily(forms.Guests,
 	pve.DatacenterFile.Read("datacenter"),
 	pve.ReplicationFile.Read("replication"),
 	pve.UsersFile.Read("users"),
+	pve.JobsFile.Read("jobs"),
+	frame.File("cron", "/etc/pve/vzdump.cron"),
 	mappingsRead,
 	frame.Read{Name: "policy_owners", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c '" + PolicyOwnersScript + "'"},
 	frame.Read{Name: "configs", Seconds: frame.GuestSeconds, Pmxcfs: true, Command: ConfigsCommand(cloudAddressKeys)},
@@ -78,6 +81,7 @@ func siteOf(node string, answers frame.Answers) *Site {
 	s.Storages = storage.ParseStorages(answers.Text("storages"))
 	s.datacenter(pve.ParseDatacenter(answers.Text("datacenter")))
 	s.Pools = storage.ParsePools(answers.Text("users"))
+	s.NodeBackups = enabledOnOneNode(slices.Concat(storage.ParseBackupJobs(answers.Text("jobs")), storage.ParseCronJobs(answers.Text("cron"))))
 	s.Mappings, s.LiveMappings = parseMappings(string(answers.Text("mappings")))
 	s.Guests = ParseConfigs(answers.Text("configs"))
 	if s.PolicyOwners = string(answers.Text("policy_owners")); s.PolicyOwners != "" {

@@ -183,6 +183,10 @@ func (d *decision) local(v Volume, from config.Section) {
 		d.no(LocalDisk, fmt.Sprintf("%s (%s) is on the local storage %s", v.File, FormatBytes(v.Size), v.Storage),
 			"permission to copy the disk over the network", d.show(), "").Override = permit.Set("with_local_disks", true)
 	}
+	sentAsStream := !mirrored || v.CloudInit || v.Key == "tpmstate0" || d.replicated(v)
+	if from.Type == "zfspool" && sentAsStream {
+		d.checkEncryption(v, from.Values["pool"])
+	}
 	d.m.Copied = append(d.m.Copied, v)
 }
 

@@ -73,6 +73,8 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	case m.s.Return == ReturnMoved:
 	case m.peersOn(r, r.at) > m.peersOn(r, at):
 		why = "returns to its original node, to stay apart from the other guests of its gate"
+	case m.s.Site.LosesBackup(r.ID, m.places[at].name, m.places[r.at].name):
+		why = "returns to its original node, because its backup job runs only there"
 	case m.s.Return == ReturnBalanced:
 		if m.places[r.at].used(0) <= m.places[at].used(r.Memory) {
 			return Plan{}, false

@@ -3,6 +3,7 @@ package rolling
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/stretchr/testify/require"
 )
@@ -37,6 +38,20 @@ func TestWhoComesHome(t *testing.T) {
 			}
 			require.Equal(t, tt.want, got)
 		})
+	}
+}
+
+func TestAGuestReturnsToItsBackupJob(t *testing.T) {
+	for _, policy := range []Return{ReturnNever, ReturnBalanced} {
+		w := newWorld("pve1", "pve2", "pve3")
+		w.guest(100, "pve1", 4*gib).guest(101, "pve1", 4*gib)
+		w.s.Return = policy
+		w.s.Site.NodeBackups = []config.Section{{Values: map[string]string{"node": "pve1", "vmid": "100"}}}
+		w.node("pve1").Canary = true
+		s, _ := w.prove().Step("pve1")
+		require.NotEmpty(t, s.Home, policy)
+		require.Equal(t, []any{100, "pve1"}, []any{s.Home[0].ID, s.Home[0].To}, policy)
+		require.True(t, policy == ReturnBalanced || len(s.Home) == 1, "guest 101 has no job")
 	}
 }
 
