@@ -342,8 +342,12 @@ func decide(s start, args rebootArgs, run, coming string) (decision, error) {
 		reasons := []string{"kernel " + p.New + " is pinned for the next boot"}
 		return decision{pin: p.Untried, restart: true, unpin: true, reasons: reasons}, nil
 	}
-	needed, reasons := s.Reboot(args.Mode)
 	restarted := s.wasRebootedBy(run)
+	if restarted && s.sent.Later != s.sent.Expect && s.Next() == s.sent.Later {
+		// The boot has used up a one-time pin. That later boots take another kernel is no reason for a second reboot.
+		s.OneShotPin, s.Choices = s.Running, nil
+	}
+	needed, reasons := s.Reboot(args.Mode)
 	switch {
 	case restarted && s.sent.Expect != "" && s.sent.Expect != s.Running:
 		return decision{}, &module.Refusal{

@@ -143,7 +143,7 @@ done
 umask 077
 mkdir -p ` + notesDir + `
 f=` + sentFile + `
-printf 'run %s\nboot_id %s\nkernel %s\nexpect %s\nat %s\n' "$2" "$1" "$3" "$4" "$(date +%s.%N)" >"$f.new"
+printf 'run %s\nboot_id %s\nkernel %s\nexpect %s\nlater %s\nat %s\n' "$2" "$1" "$3" "$4" "$7" "$(date +%s.%N)" >"$f.new"
 sync -f "$f.new" / /usr /boot
 mv "$f.new" "$f"
 sync "${f%/*}"
@@ -158,7 +158,8 @@ var errRebootRefused = errors.New("systemd refused the reboot")
 
 func send(ctx context.Context, t module.Target, host string, s start, expect string, stay []string, delay string) error {
 	err := runOn(ctx, t, host, "restart", transport.Command{
-		Script: sendScript, Argv: []string{s.BootID, t.Run(), s.Running, expect, strings.Join(stay, " "), delay}, Mutates: true, Timeout: time.Minute,
+		Script: sendScript, Argv: []string{s.BootID, t.Run(), s.Running, expect, strings.Join(stay, " "), delay, s.laterKernel()},
+		Mutates: true, Timeout: time.Minute,
 	})
 	if _, lost := errors.AsType[*transport.LostError](err); lost {
 		return nil // whether it restarts is seen from outside

@@ -104,7 +104,16 @@ func decideMajor(bootState start, stage major.Stage, args rebootArgs, run string
 // the latest Proxmox VE 8 and then 9.
 func (s start) newKernelSince() bool {
 	bootedExpectedKernel := s.sent != nil && s.sent.Expect == s.Running // sent describes pxrun's last reboot
-	return bootedExpectedKernel && s.Next() != s.Running
+	return bootedExpectedKernel && s.Next() != s.Running && s.Next() != s.sent.Later
+}
+
+// laterKernel is the kernel that the node boots once its one-time pin and its fallback pins are gone.
+func (s start) laterKernel() string {
+	s.OneShotPin = ""
+	if s.hasFallbackPins() {
+		s.Pin = s.pinned.Before
+	}
+	return s.IntendedKernel()
 }
 
 // predictRebootNeed says whether a node will need a reboot once the changes of the earlier tasks are made.

@@ -28,6 +28,7 @@ type sentNote struct {
 	BootID string // of the system that was ended
 	Kernel string // that ran
 	Expect string // the kernel that the next start was to take
+	Later  string // the kernel of the starts after that one, which differs from Expect under a one-time pin
 	At     string // seconds since 1970, by the node's clock
 }
 
@@ -63,7 +64,7 @@ func parseNotes(text string) (*sentNote, *pinNote) {
 	var sent *sentNote
 	var pins *pinNote
 	if n := notes[sentFile]; n["boot_id"] != "" {
-		sent = &sentNote{Run: n["run"], BootID: n["boot_id"], Kernel: n["kernel"], Expect: n["expect"], At: n["at"]}
+		sent = &sentNote{Run: n["run"], BootID: n["boot_id"], Kernel: n["kernel"], Expect: n["expect"], Later: n["later"], At: n["at"]}
 	}
 	if n := notes[pinsFile]; n["boot_id"] != "" && n["new"] != "" {
 		pins = &pinNote{BootID: n["boot_id"], Old: n["old"], New: n["new"], Before: n["before"]}

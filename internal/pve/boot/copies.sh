@@ -12,20 +12,23 @@ is_whole() {
 	# grub-fstest may be missing, and the device of a mounted partition lags behind its files.
 	at=$(mktemp -d) || return
 	result=0
-	if mount -t vfat "$device" "$at"; then
+	if why=$(mount -t vfat "$device" "$at" 2>&1); then
 		cmp -s "$at$folder/$1" "/boot/$1" || result=1
 		umount "$at"
 	else
-		echo "unusable $u"
+		# A kernel that cannot load the module vfat says nothing about the disk.
+		case $why in *"unknown filesystem type"*) result=1 ;; *) echo "unusable $u" ;; esac
 	fi
 	rmdir "$at"
 	return $result
 } 2>/dev/null
 
-# Prints the images among $files whose kernel is not whole on the partition $u.
+# Prints the images among $files whose kernel is not whole on the partition $u. Because status makes a plan, a plan
+# looks only at the pinned or newest kernel.
 compare_copies() {
+	[ -n "$in_full$only" ] || only=$({ cat /etc/kernel/*-boot-pin; ls /boot | sed -n 's/^vmlinuz-//p' | sort -rV; } 2>/dev/null | head -n 1)
 	for image in $files; do
-		case $image in */vmlinuz-*) folder=${image%/*} kernel=${image##*/vmlinuz-} ;; *) continue ;; esac
+		case $image in */vmlinuz-${only:-*}) folder=${image%/*} kernel=${image##*/vmlinuz-} ;; *) continue ;; esac
 		[ -n "$in_full" ] || listing=$(grub-fstest "$device" ls -- -l "$folder/" 2>/dev/null)
 		is_whole "vmlinuz-$kernel" && is_whole "initrd.img-$kernel" || echo "differs:$u $image"
 	done

@@ -61,12 +61,15 @@ umount() { rm "$1" && mkdir "$1"; }
 		cut, noTool = "echo init >esp/k/initrd.img-7; ", "fstest() { return 127; }; "
 		differs     = "differs:A /k/vmlinuz-7"
 	)
-	here := strings.NewReplacer("/boot/", "boot/", "grub-fstest", "fstest")
+	here := strings.NewReplacer(" /boot", " boot", `"/boot/`, `"boot/`, "/etc/", "etc/", "grub-fstest", "fstest")
 	for _, c := range []struct{ edit, bySize, inFull string }{
 		{"", "", ""},
 		{cut, differs, differs},
 		{"rm esp/k/initrd.img-7", differs, differs},
 		{"echo IMAGE >esp/k/vmlinuz-7", "", differs},
+		{cut + "touch boot/vmlinuz-10", "", differs},
+		{cut + "touch boot/vmlinuz-10; mkdir -p etc/kernel; echo 7 >etc/kernel/proxmox-boot-pin", differs, differs},
+		{cut + `mount() { echo "unknown filesystem type 'vfat'" >&2; return 32; }`, differs, differs},
 		{noTool, "", ""},
 		{noTool + cut, "", differs},
 		{cut + "mount() { return 32; }", differs, "unusable A"},

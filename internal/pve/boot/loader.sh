@@ -9,7 +9,8 @@ if [ -s /etc/kernel/proxmox-boot-uuids ]; then
 for u in $(cat /etc/kernel/proxmox-boot-uuids); do
 echo "esp $u"
 device=/dev/disk/by-uuid/$u
-files=$(timeout -s KILL 20 fsck.fat -n -l "$device" 2>/dev/null | awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3; n++ }
+files=$(timeout -s KILL 20 fsck.fat -n -l "$device" 2>/dev/null |
+awk -v u="$u" '/^Checking file / && !/\.(mod|MOD)/ { print "file:" u, $3; n++ }
 NF && !/^fsck/ && first == "" { first = $0 }
 /^fsck/ { known = 1 }
 / clusters$/ && !/ 0 files/ { known = 0 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -28,7 +29,8 @@ type Ahead struct {
 
 var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
-	anyHost = lazy.Compile(`^(kernel:|boot:incomplete$|passphrase:|fstab:|btrfs:|ssh:|unread:(udevadm|fsck)|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	anyHost = lazy.Compile(`^(kernel:|boot:incomplete$|passphrase:|fstab:|btrfs:|ssh:|` +
+		`unread:(udevadm|fsck)|nic:.*:renamed$|network:(pending|unapplied)$)`)
 	// reinstalled are the findings that an installation makes or removes.
 	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
@@ -98,6 +100,10 @@ func (s State) bootsAnyway(finding string) bool {
 // foresee finds, under the same names, what the proofs would find only after the installation.
 func (s State) foresee(ahead Ahead) (f findings) {
 	f = s.foreseeDrivers(ahead)
+	if ahead.Kernel && s.system.has("esp-empty-list") {
+		f.add(major.Note, "boot:pins", "a rollback could not select the old kernel, because "+kernel.EmptyList+" disables pins",
+			kernel.EmptyListFix)
+	}
 	if !ahead.Grub || !s.has("pve-manager") {
 		return f
 	}

@@ -61,6 +61,10 @@ func (s State) proveSystem() (f findings) {
 			"/etc/fstab mounts "+at+" from "+device+", which does not exist: the boot would stop in emergency mode",
 			"correct or remove the line, or add the option nofail to the line")
 	}
+	for _, volume := range s.system["prompt"] {
+		f.add(major.Decision, "passphrase:"+volume, "the boot waits until somebody enters the passphrase of the encrypted volume "+volume,
+			"unlock the volume with a key file, a TPM or clevis; or accept this problem, and enter the passphrase at each reboot")
+	}
 	now, _, _ := strings.Cut(s.system.last("hostname"), ".")
 	if next, _, _ := strings.Cut(s.system.last("nextname"), "."); next != "" && next != now {
 		f.add(major.Decision, "hostname", "/etc/hostname would rename "+now+" to "+next+" at the reboot",

@@ -4,6 +4,7 @@ package boot
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,7 +64,10 @@ for f in /boot/initrd.img-*; do [ -s "$f" ] || echo "empty ${f#/boot/initrd.img-
 for m in $(awk '$NF ~ /^\(.*O/ && $1 !~ /^(zfs|spl)$/ { print $1 }' /proc/modules 2>/dev/null); do
 	case $(modinfo -n "$m" 2>/dev/null) in ''|*/dkms/*|*/zfs/*) ;; *) echo "unmanaged $m" ;; esac
 done
-if [ -f /etc/crypttab ]; then awk 'NF && $1 !~ /^#/ { print "encrypted", $1 }' /etc/crypttab; fi`
+`
+
+//go:embed prompts.sh
+var promptsScript string
 
 func script(name, text string) frame.Read {
 	return frame.Read{Name: name, Seconds: 60, Command: "sh -c " + shellescape.Quote(text)}
@@ -78,7 +82,7 @@ dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
 	script("boot_hooks", hooksScript),
 	script("boot_cards", cardsScript),
 	script("boot_dkms", dkmsScript),
-	script("boot_system", systemScript),
+	script("boot_system", systemScript+promptsScript),
 	sharedRead,
 }
 

@@ -19,7 +19,7 @@ lock() {
 
 load() {
 	[ -e $note ] || exit 0
-	old=$(get old) new=$(get new) before=$(get before) way=$(get way)
+	old=$(get old) new=$(get new) before=$(get before) way=$(get way) uuids=$(get partitions)
 }
 
 @parts@
@@ -56,6 +56,10 @@ arm() {
 	found=$(survey)
 	way=${found%% *} uuids=${found#* }
 	[ "$way" != pin ] || uuids=
+	usable=
+	on_partitions note_usable
+	uuids=$usable
+	[ "$way" = pin ] || [ -n "$uuids" ] || die "no EFI system partition can record the attempt: see proxmox-boot-tool status"
 	systemctl stop pxrun-fallback-rest.timer 2>/dev/null || :
 	(umask 077; mkdir -p "${note%/*}")
 	sync -f / /usr /boot
@@ -82,9 +86,10 @@ arm() {
 }
 
 # Notes whether the boot loader has made the attempt, and withdraws it from the other partitions.
+# A skipped partition may have made it.
 count() {
 	on_partitions count_attempt
-	if [ "$way" != pin ] && [ "$(get tried)" = maybe ]; then add tried no; fi
+	if [ "$way" != pin ] && [ -z "$skipped" ] && [ "$(get tried)" = maybe ]; then add tried no; fi
 }
 
 # Leaves only the note, this script and a pin on $1. What a person has pinned meanwhile stays.
@@ -94,6 +99,8 @@ disarm() {
 	[ -e "/boot/vmlinuz-$now" ] || now=
 	set_pin "$now"
 	on_partitions remove_entries
+	# This GRUB has its entries in /boot, and only its flag on the partition.
+	if [ "$way" = grub ]; then grub=/boot/grub; remove_entries; fi
 	if is_marked && [ "$(cat /proc/sys/kernel/panic)" = 30 ]; then
 		sysctl -q -w "kernel.panic=$(get panic)"
 	fi
@@ -128,6 +135,8 @@ end() {
 		echo "@caveat@kernel $new has failed and is rejected, so the pin on $old stays until a newer kernel comes." \
 			"To take the rest of the upgrade back: pxrun apply rollback"
 	fi
+	[ -z "$skipped" ] || echo "@caveat@the EFI system partition$skipped cannot be mounted, and may still select kernel $old." \
+		"Set it up again with proxmox-boot-tool format and init"
 	rm -f $note $self
 	sync -f "${note%/*}"
 }

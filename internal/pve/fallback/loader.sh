@@ -6,18 +6,30 @@ flag=$esp/pxrun.env
 # Unless it is masked, systemd-bless-boot ends the counting also on a node without a network.
 trial_arguments='@mark@ panic=30 systemd.mask=systemd-bless-boot.service'
 
+# As proxmox-boot-tool does, it skips a partition that cannot be mounted. $skipped has those.
 on_partitions() {
-	for uuid in $(get partitions); do
-		[ -e "/dev/disk/by-uuid/$uuid" ] || continue
+	skipped=
+	for uuid in $uuids; do
 		mkdir -p $esp
 		if mountpoint -q $esp; then umount $esp; fi
-		mount -t vfat "/dev/disk/by-uuid/$uuid" $esp || return
+		if ! mount -t vfat "/dev/disk/by-uuid/$uuid" $esp; then
+			skipped="$skipped $uuid"
+			rmdir $esp
+			continue
+		fi
 		grub=/boot/grub
 		[ "$way" != grub-esp ] || grub=$esp/grub
 		result=0
 		"$1" || result=1
 		umount $esp && rmdir $esp && [ $result = 0 ] || return
 	done
+}
+
+# Adds the partition to $usable if the boot loader in use has its menu there.
+note_usable() {
+	menu=$grub/grub.cfg
+	[ "$way" != systemd-boot ] || menu=$entries
+	[ ! -e "$menu" ] || usable="$usable $uuid"
 }
 
 # Prints the commands of the menu's first entry for kernel $1, with the further arguments $2.

@@ -111,6 +111,8 @@ func (s State) refusePin(version string) *checks.Diagnosis {
 	switch {
 	case s.loader() == unknownLoader:
 		return &otherLoader
+	case s.has("empty-list"):
+		return &checks.Diagnosis{Saw: EmptyList + " keeps proxmox-boot-tool from writing pins to GRUB", Fix: EmptyListFix}
 	case s.has("once"):
 		return &checks.Diagnosis{
 			Saw: "a kernel is pinned for one boot, or a reboot with fallback_kernel has not finished",

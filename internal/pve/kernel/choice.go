@@ -19,6 +19,13 @@ for f in /etc/default/grub.d/*.cfg; do
 done
 `
 
+// proxmox-boot-tool gives its pins to the GRUB in /boot only if it has no list of partitions. Its command clean can leave an
+// empty list.
+const (
+	EmptyList    = "the empty file /etc/kernel/proxmox-boot-uuids"
+	EmptyListFix = "rm /etc/kernel/proxmox-boot-uuids"
+)
+
 // ChoiceRead asks the boot loader which kernel it will start. It mounts nothing.
 var ChoiceRead = frame.Read{Name: "boot_choice", Seconds: 10, Command: "sh -c " + shellescape.Quote(choiceFacts+loaderScript)}
 
@@ -46,6 +53,9 @@ func ParseChoices(a frame.Answer) (all []Choice) {
 		if file := s.grubSets(pinFile, "GRUB_DEFAULT="); file != "" && c.Override == "" {
 			c.Override = "GRUB_DEFAULT in " + file
 			c.Fix = "remove GRUB_DEFAULT from " + file + ", then: update-grub && proxmox-boot-tool refresh"
+		}
+		if s.has("empty-list") && c.Override == "" {
+			c.Override, c.Fix = EmptyList, EmptyListFix
 		}
 		if c.Fix != "" && s.loader() == grub && s.has("esp") && st.chooser != "" {
 			c.Fix = "mount " + st.where + " on /boot, then: " + c.Fix + "; umount /boot"

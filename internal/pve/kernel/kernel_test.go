@@ -141,6 +141,7 @@ func TestPlanRefuses(t *testing.T) {
 		"memory of 65536":            {byGrub, nil, Want{Values: Values{ARCMax: "68719476736"}}},
 		"below 32 MiB":               {byGrub, nil, Want{Values: Values{ARCMin: "16"}}},
 		"6.8-pve is not":             {byGrub, nil, one(Pin, "", "6.8-pve")},
+		EmptyList:                    {byGrub + "empty-list", nil, one(Pin, "", "6.9-pve")},
 		"with fallback_kernel":       {byGrub + "once\npin 6.9-pve", nil, one(Pin, "", "")},
 	} {
 		_, refusal := stateOf(t, c.facts, c.files).Plan(c.want)

@@ -9,6 +9,8 @@ on_esp() {
 # A menu that cannot be read must not look like an empty one. Other checks report a missing menu or file system.
 report_failure() {
 	case $2 in */grub.cfg | */loader.conf) ;; *) return ;; esac
+	# A dead disk is reported as a whole.
+	fsck.fat -n -l "/dev/disk/by-uuid/$u" | grep -q '^Checking file' || return
 	why=$(grub-fstest "/dev/disk/by-uuid/$u" "$@" 2>&1 >/dev/null)
 	case $why in *"not found"* | *"No such file"* | *"unknown filesystem"*) ;; *) echo "error: cannot read $2 $why" ;; esac
 }
@@ -25,6 +27,7 @@ uuids=
 if [ -s /etc/kernel/proxmox-boot-uuids ]; then
 	uuids=$(cat /etc/kernel/proxmox-boot-uuids)
 else
+	if [ -e /etc/kernel/proxmox-boot-uuids ]; then echo empty-list; fi
 	echo "file @loader /boot/grub/grub.cfg"
 	grub_files on_boot '|'
 fi

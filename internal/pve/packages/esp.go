@@ -102,5 +102,8 @@ func (s State) espWarnings() []string {
 			out = append(out, "the free space of the EFI system partition "+e.UUID+" is unknown; check it with proxmox-boot-tool status")
 		}
 	}
+	if uuid := s.ESPTooFullToPin(s.Boot.WayBack); uuid != "" && s.Boot.WayBack != "" {
+		out = append(out, "the EFI system partition "+uuid+" is too full for a rollback to kernel "+s.Boot.WayBack+"; free up space on it")
+	}
 	return out
 }

@@ -72,8 +72,18 @@ func (s State) OldKernels() OldKernels {
 	unused := s.unusedKernels()
 	old := maps.Clone(unused)
 	delete(old, s.Boot.previousKernel())
-	if s.Without(old).lacksSpaceForKernel() {
-		return unused
+	if old = s.withoutOverfill(old); s.Without(old).lacksSpaceForKernel() {
+		return s.withoutOverfill(unused)
+	}
+	return old
+}
+
+// withoutOverfill spares the kernels on the EFI system partitions if those that would replace them do not fit.
+func (s State) withoutOverfill(old OldKernels) OldKernels {
+	if s.ESPTooFullToRemove(old.Names()...) != "" {
+		for _, kernel := range s.selectedKernels() {
+			delete(old, kernel)
+		}
 	}
 	return old
 }
@@ -110,7 +120,8 @@ func (s State) Without(old OldKernels) State {
 	if len(old) == 0 {
 		return s
 	}
-	s.Boot.Kernels = lists.Filter(s.Boot.Kernels, func(kernel string) bool { return old[kernel] == nil })
+	before := s
+	s.Boot.Kernels = lists.Without(s.Boot.Kernels, old.Names()...)
 	s.Boot = s.Boot.WithCorrectedPin()
 	freed := int64(len(old)) * s.KernelSize
 	s.Free = maps.Clone(s.Free)
@@ -122,7 +133,7 @@ func (s State) Without(old OldKernels) State {
 	}
 	s.ESPs = lists.Map(s.ESPs, func(e ESP) ESP {
 		if e.Free >= 0 {
-			e.Free += freed
+			_, e.Free = before.refresh(e, s)
 		}
 		return e
 	})
@@ -136,7 +147,8 @@ func (s State) makeRoom(o Objection, l Limits, free int64) Objection {
 		o.Override = permit.Attribute("min_free_boot").After("a lower ")
 	}
 	old := s.OldKernels().Names()
-	if len(old) > 0 && !l.RemovesKernels {
+	freesSpace := o.ESP == "" || !s.Without(s.OldKernels()).lacksSpaceForKernel()
+	if len(old) > 0 && freesSpace && !l.RemovesKernels {
 		o.Fix = "remove the old kernels (" + strings.Join(old, ", ") + "): " + HowToRemoveKernels
 		return o
 	}

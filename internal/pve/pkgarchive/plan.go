@@ -216,6 +216,7 @@ func (w *planner) against(s step) obstacle {
 	now := w.installed[s.Name]
 	needsArchive := s.Old.Version != "" && (now.Version != s.Old.Version || now.torn)
 	damaged := func(path string) bool { return strings.HasPrefix(path, s.archive) }
+	kernel, isImage := imageOf(s.Name)
 	switch {
 	case w.isCeph(s.Entry):
 		return obstacle{why: cephReason}
@@ -232,6 +233,8 @@ func (w *planner) against(s step) obstacle {
 		}
 	case now.held:
 		return obstacle{"on hold", "apt-mark showhold", "apt-mark unhold " + s.Name}
+	case isImage && s.Old.Version == "" && w.state.ESPTooFullToRemove(kernel) != "":
+		return obstacle{why: "an EFI system partition is too full for the kernel that would take its place"}
 	case kernelName.MatchString(s.Name):
 		return w.againstKernel()
 	case cmp.Or(s.Old.Source, now.Source) == "zfs-linux":
@@ -243,6 +246,7 @@ func (w *planner) against(s step) obstacle {
 func (w *planner) againstKernel() obstacle {
 	boot, old := w.state.Boot, w.oldKernel()
 	choice, overridden := boot.Overriding(w.newestToBoot())
+	fullESP := w.state.ESPTooFullToPin(old)
 	switch {
 	case pve.CompareKernels(boot.Next(), w.brought) > 0:
 		return obstacle{why: "kernel " + boot.Next() + " was installed since the upgrade"}
@@ -255,6 +259,11 @@ func (w *planner) againstKernel() obstacle {
 		return obstacle{}
 	case !w.state.IsNode():
 		return obstacle{why: "boot kernel " + old + " first: pxrun chooses the kernel only on Proxmox VE"}
+	case fullESP != "": // the copy would be cut off, and each later refresh would fail
+		return obstacle{
+			"kernel " + old + " does not fit on the EFI system partition " + fullESP, "proxmox-boot-tool status",
+			"free up space on that partition, then run: proxmox-boot-tool refresh",
+		}
 	case overridden && w.bootsNewer():
 		return obstacle{choice.Override + " selects kernel " + choice.Kernel, "proxmox-boot-tool status", choice.Fix}
 	}

@@ -50,6 +50,14 @@ func (s *scene) newKernel() {
 	s.state.Boot.Running, s.state.Boot.Kernels = newKernel, []string{oldKernel, newKernel}
 }
 
+// fullESP is newKernel on a node that has a third kernel, and a full EFI system partition with some of them.
+func (s *scene) fullESP(held ...string) {
+	s.newKernel()
+	s.state.Boot.Kernels = []string{oldKernel, "6.17.3-1-pve", newKernel}
+	s.state.Boot.Choices = []kernel.Choice{{Where: "the EFI system partition A", Kernel: newKernel, Menu: held}}
+	s.state.ESPs, s.state.KernelSize = []packages.ESP{{UUID: "A"}}, 100
+}
+
 func (s *scene) newCeph() {
 	s.upgraded("ceph-osd", Package{Version: "1", Source: "ceph"}, Package{Version: "2", Depends: "lib (>= 2)"})
 	s.upgraded("lib", Package{Version: "1"}, Package{Version: "2"})
@@ -100,6 +108,19 @@ func TestPlan(t *testing.T) {
 		"the old kernel is gone": {refuses: "no longer in /boot", given: func(s *scene) {
 			s.newKernel()
 			s.state.Boot.Initramfs = nil
+		}},
+		"the old kernel does not fit": {refuses: "does not fit", given: func(s *scene) { s.fullESP("6.17.3-1-pve", newKernel) }},
+		"the old kernel is still on the full ESP": {does: meta + "=1 tool=9 " + oldKernel, given: func(s *scene) {
+			s.fullESP(oldKernel, "6.17.3-1-pve", newKernel)
+		}},
+		"a dead disk lacks the old kernel": {does: meta + "=1 tool=9 " + oldKernel, given: func(s *scene) {
+			s.fullESP("6.17.3-1-pve", newKernel)
+			s.state.ESPs[0].Free = -1
+		}},
+		"the removal would overfill the ESP": {does: meta + "=1 tool=9", stays: "too full", given: func(s *scene) {
+			s.fullESP(oldKernel, newKernel)
+			s.state.Boot.Kernels = []string{"6.17.1-1-pve", oldKernel, newKernel}
+			s.state.Boot.Running, s.state.Boot.Pin, s.state.Boot.Choices[0].Kernel = oldKernel, oldKernel, oldKernel
 		}},
 		"a kernel by hand": {does: "tool=9", stays: "was installed since", given: func(s *scene) {
 			s.state.Boot.Kernels = []string{oldKernel, "7.0.2-1-pve"}
