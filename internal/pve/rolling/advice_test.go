@@ -19,6 +19,10 @@ func TestEveryRefusalOfAMoveNamesAPolicyThatWorks(t *testing.T) {
 			device(g)
 			g.Status, w.s.Site.Nodes["a"].Running[100] = "paused", guest.VM
 		},
+		"a VM that an error has paused": func(w *world, g *guest.Guest) {
+			device(g)
+			g.Status, w.s.Site.Nodes["a"].Running[100] = "io-error", guest.VM
+		},
 		"a bridge":        func(_ *world, g *guest.Guest) { g.Bridges = []string{"vmbr7"} },
 		"a local disk":    func(_ *world, g *guest.Guest) { local(g) },
 		"and a device":    func(_ *world, g *guest.Guest) { local(g); device(g) },
@@ -64,6 +68,15 @@ func TestEveryRefusalOfAMoveNamesAPolicyThatWorks(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestAVMThatAnErrorHasPausedIsNotAskedToShutDown(t *testing.T) {
+	for status, blocks := range map[string]int{"running": 0, "io-error": 1, "internal-error": 1} {
+		w := newWorld("a", "b")
+		w.guest(100, "a", 2*gib, func(g *guest.Guest) { g.Status, w.s.Site.Nodes["a"].Running[100] = status, guest.VM })
+		w.s.Policies.Guests = map[int]Policy{100: Shutdown}
+		require.Len(t, BlocksOf(Targets(w.s, "a", nil)), blocks, status)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -169,17 +170,24 @@ func (l *leaving) block(b Block) {
 	}
 }
 
+// ignoresShutdown reports whether a VM is paused, by a person or by an error.
+func (r *resident) ignoresShutdown() bool { return r.Paused() || pve.PausedByError(r.Status) }
+
 // stop has a guest shut down and started again on the same node.
 func (m *sim) stop(l *leaving, why string) {
 	if m.blockPinned(l) || m.keep(l, Shutdown) {
 		return
 	}
 	r := &m.guests[l.i]
-	if r.Paused() {
+	if r.ignoresShutdown() {
+		state, fix := r.Status, "qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1"
+		if !r.Paused() { // not every error allows a resume
+			state, fix = "paused ("+r.Status+")", "fix the cause, and restart the VM: qm stop %[1]d && qm start %[1]d"
+		}
 		l.fixed = true
 		l.block(Block{
-			Gate: GuestGate, Saw: "it is " + r.Status + ", and cannot be shut down", Want: "a VM that is running or stopped",
-			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf("qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1", r.ID),
+			Gate: GuestGate, Saw: "it is " + state + ", and cannot be shut down", Want: "a VM that is running or stopped",
+			Look: fmt.Sprintf("qm status %d", r.ID), Fix: fmt.Sprintf(fix, r.ID),
 			stayBy: Leave,
 		})
 		return

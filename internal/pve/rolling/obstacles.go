@@ -71,7 +71,7 @@ func (r *resident) withOffers(b Block, all []Block) Block {
 	case !offered, bound && b.weight() != needsStop:
 		b.offerOnlyShutdown()
 	}
-	if r.Paused() && b.stayBy == Shutdown { // it cannot be shut down
+	if r.ignoresShutdown() && b.stayBy == Shutdown {
 		b.stayBy = Leave
 	}
 	return b
