@@ -50,6 +50,8 @@ func drawBusy(r *rand.Rand) shape {
 type symptom struct {
 	kind, value string
 	phase       string // "" if it may come at any moment
+	match       string // the program that fails
+	feature     string // "" if it is an incident
 	fits        func(shape) bool
 	// latency is how long the node takes to show it to anybody.
 	latency time.Duration
@@ -96,16 +98,23 @@ var symptoms = []symptom{
 	{kind: "fail", value: "command 'zfs send' failed: exit code 1", phase: "replication:sync", fits: hasZFS},
 }
 
-// drawUpdate makes two of three updates bad, most of them on every node.
+// drawUpdate arms the setting's failure. Without one, it makes two of three updates bad.
 func (n *night) drawUpdate(r *rand.Rand) symptom {
+	if s := n.setting.failure; s.kind != "" {
+		n.fault(n.failureOf(s, oneOf(r, n.suspects()...)))
+		return s
+	}
 	if r.IntN(3) == 0 {
 		return symptom{}
 	}
 	s := oneOf(r, lists.Filter(symptoms, func(s symptom) bool { return s.fits == nil || s.fits(n.shape) })...)
 	f := lab.Fault{
-		Kind: s.kind, Value: s.value, Target: oneOf(r, "", "", "", anyNode(r, n.shape)),
-		Package: oneOf(r, "pve-manager="+n.shape.next(), "qemu-server"),
+		Kind: s.kind, Value: s.value, Target: cmp.Or(n.setting.target, oneOf(r, "", "", "", anyNode(r, n.shape))),
+		Package: oneOf(r, n.suspects()...),
 		Phase:   cmp.Or(s.phase, oneOf(r, "", "boot:done", "guest:arrived")),
+	}
+	if f.Phase == "boot:done" && !n.setting.has(newKernel) { // no node reboots
+		f.Phase = ""
 	}
 	f.Every = s.persists()
 	if !f.Every {
@@ -120,10 +129,18 @@ func (n *night) drawUpdate(r *rand.Rand) symptom {
 	return s
 }
 
+func (n *night) failureOf(s symptom, suspect string) lab.Fault {
+	f := lab.Fault{Kind: s.kind, Value: s.value, Target: n.setting.target, Package: suspect, Match: s.match, Every: true}
+	if s.phase != "" {
+		name, _, _ := strings.Cut(suspect, "=")
+		f.Phase = s.phase + ":" + name
+	}
+	return f
+}
+
 // drawPast gives the cluster its jobs, and what was broken before the night.
 func (n *night) drawPast(r *rand.Rand) {
-	if n.shape.zfs {
-		from := n.w.lab.Guests().Where(replicated)[0]
+	for _, from := range n.w.lab.Guests().Where(replicated) {
 		to := oneOf(r, lists.Filter(n.shape.names(), func(node string) bool { return node != from })...)
 		n.w.must(from, fmt.Sprintf("pvesr create-local-job %d-0 %s --schedule '*/2'", replicated, to))
 	}
@@ -159,7 +176,7 @@ func (n *night) drawLife(r *rand.Rand) {
 
 // sometimes plans a deed with some guest.
 func (n *night) sometimes(r *rand.Rand, text string) {
-	g := oneOf(r, lists.Filter(n.shape.guests, func(g placed) bool { return !g.Template })...)
+	g := oneOf(r, lists.Filter(n.shape.guests, func(g placed) bool { return !g.Template && !slices.Contains(g.Tags, "db") })...)
 	tool, live := "qm", "--online"
 	if g.Type == "lxc" {
 		tool, live = "pct", "--restart"

@@ -7,19 +7,25 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/pxrun/pxrun/lab/guest"
 )
 
 // exception suspends one check of a night, for one guest or for one occurrence of the symptom. No exception covers
 // maintenance mode, noout or pending undos. Add one only for a limit that docs/reference/upgrade-failure-rules.md names.
 type exception struct {
 	name string
-	// Each row has one of these conditions.
+	// Each row has one or two of these conditions.
 	hidesHit    func(o *oracle, id int) bool           // the hit leaves no trace; id is the guest that was hit, or 0
 	endsTrace   func(o *oracle, d deed) bool           // the deed removes the symptom from its guest
 	restarts    func(d deed) bool                      // the deed's guest may be down for a while
 	leavesDown  func(d deed) bool                      // the deed's guest may stay down
 	stopsRun    func(s shape, d deed, out string) bool // the deed's guest may stop a good update
 	hidesGuests func(s symptom, out string) bool       // the failure need not name a guest that is down
+	refuses     func(n *night, out string) bool        // the setting may stop a good update
+	needsAdvice func(n *night, out string) bool        // the admin may have to follow the advice of this output too
+	staysDown   func(n *night, g guest.State) bool     // the guest may be down in the end
+	staysMuted  func(n *night, node string) bool       // a hook's change for the node may stay
 
 	nights atomic.Int64 // in which it was used
 }
@@ -90,6 +96,27 @@ var exceptions = []*exception{
 		costsVote := s.kind == "reset" || s.value == "corosync" || s.value == "pve-cluster"
 		return costsVote && strings.Contains(out, "no reachable node is quorate")
 	}},
+
+	{name: "replica-of-disabled-job-ages", refuses: refusesDisabledJob, needsAdvice: refusesDisabledJob},
+	{name: "failed-node-has-left-the-cluster", needsAdvice: func(n *night, out string) bool {
+		return slices.Contains([]string{"corosync", "pve-cluster"}, n.oracle.symptom.value) && rejoins.MatchString(out)
+	}},
+	{name: "paused-vm-cannot-be-shut-down", needsAdvice: func(n *night, out string) bool {
+		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
+	}},
+	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
+	{name: "update-has-paused-vm", staysDown: func(n *night, g guest.State) bool {
+		return n.oracle.symptom.pauses() && n.oracle.isPaused(g.Node, g.ID)
+	}},
+	{name: "matching-hook-waits-after-revert", staysMuted: func(n *night, node string) bool {
+		return !n.setting.undo && !n.oracle.hasBegun(node)
+	}},
+}
+
+// refusesDisabledJob reports whether a drain, and not a return, was refused for a job that the site has not accepted.
+func refusesDisabledJob(n *night, out string) bool {
+	inService := len(n.nodesOutOfService()) == 0
+	return n.setting.job.disabled && !n.hasFeature(acceptedJob) && inService && enablesJob.MatchString(out)
 }
 
 // except uses the first exception that applies to a guest, or with 0 to the symptom. It reports whether there is one.

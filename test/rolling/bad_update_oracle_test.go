@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 )
 
@@ -121,7 +120,7 @@ func (o *oracle) isPaused(node string, id int) bool {
 
 // struckAgain notes where the guests run, and reports a new hit of the symptom.
 func (o *oracle) struckAgain() bool {
-	hits := lists.First(o.n.w.lab.Faults(), func(f lab.Fault) bool { return f.Package != "" }).Hits
+	hits := o.n.badFault().Hits
 	places := o.n.w.lab.Guests().Places()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -182,15 +181,36 @@ func (o *oracle) isSilent(node string, id int) bool {
 
 func (o *oracle) lookAtNodes() {
 	for _, node := range o.n.shape.names() {
-		if o.begun[node] || !o.n.w.has(node, "/var/log/dpkg.log")() {
+		if o.hasBegun(node) || !o.n.w.has(node, "/var/log/dpkg.log")() {
 			continue
 		}
+		o.mu.Lock()
 		o.begun[node] = true
+		o.mu.Unlock()
 		o.n.log("%s begins to install", node)
 		if o.shownBy(o.n.now()) {
 			o.n.fail("%s begins to install after a symptom", node)
 		}
 	}
+}
+
+func (o *oracle) hasBegun(node string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.begun[node]
+}
+
+func (o *oracle) wasStopped(id int) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.stopped[id]
+}
+
+// forgetTraces lets the update go on, since its fault is repaired.
+func (o *oracle) forgetTraces() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.traces = nil
 }
 
 func (o *oracle) hasShown() bool {

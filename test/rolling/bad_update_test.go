@@ -5,29 +5,64 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/stretchr/testify/require"
 )
 
-// TestScenarioBadUpdates plays each symptom once without an exception. Then it draws nights: a cluster, an update that
-// may be bad, ordinary life and a cut. To repeat a drawn night:
+// TestScenarioBadUpdates plays each symptom once without an exception. Then it draws nights: a cluster, a setting,
+// an update that may be bad, ordinary life and a cut. Each must end with all nodes in service. To repeat a drawn night:
 //
 //	go test ./test/rolling -run TestScenarioBadUpdates -seed N
 func TestScenarioBadUpdates(t *testing.T) {
 	if *seedFlag == 0 && !raceDetector() {
 		t.Run("symptoms", playEachSymptom)
 	}
-	var nights atomic.Int64
-	t.Cleanup(func() { printExceptions(os.Stdout, nights.Load()) })
-	eachSeed(t, 8, func(t *testing.T, seed uint64) {
-		nights.Add(1)
-		r := rand.New(rand.NewPCG(seed, 3))
-		playNight(t, drawBusy(r), seed, func(n *night) { n.play(r) })
+	counts := &tally{with: map[string]int{}}
+	t.Cleanup(func() { counts.print(os.Stdout) })
+	eachSeed(t, 8, func(t *testing.T, seed uint64) { counts.add(playDrawnNight(t, seed)) })
+	if *seedFlag > 0 {
+		return
+	}
+	for seed, wanted := range keptNights {
+		t.Run(fmt.Sprint("kept ", seed), func(t *testing.T) {
+			t.Parallel()
+			require.Subset(t, playDrawnNight(t, seed), wanted, "the draws have changed: keep another seed that has these features")
+		})
+	}
+}
+
+// keptNights are seeds whose features have once kept a node out of service.
+var keptNights = map[uint64][]string{
+	192: {disabledJob, haContainer, slowNode, longAbsence},
+	379: {failsLast, sameQEMU, haVM, automaticRollback},
+}
+
+// playDrawnNight returns the features of the night.
+func playDrawnNight(t *testing.T, seed uint64) (had []string) {
+	r := rand.New(rand.NewPCG(seed, 3))
+	forSetting := rand.New(rand.NewPCG(seed, 4))
+	s := drawBusy(r)
+	e := drawSetting(forSetting, &s)
+	playNight(t, s, seed, func(n *night) {
+		n.setting = e
+		n.oldSoftware = n.software("pve1")
+		n.oldBoots = map[int]int{}
+		for _, g := range n.w.lab.Guests().List() {
+			n.oldBoots[g.ID] = g.Boots
+		}
+		n.prepare(forSetting)
+		n.play(r)
+		had = lists.Filter(features, n.hasFeature)
+		n.log("features: %s", strings.Join(had, "; "))
 	})
+	return had
 }
 
 // night is one upgrade of a cluster that people go on using.
@@ -37,6 +72,12 @@ type night struct {
 	events []string // guarded by mu
 	used   sync.Map // exceptions
 	strict bool     // no exception may be used
+
+	setting     setting
+	features    sync.Map
+	oldSoftware map[string]string
+	oldBoots    map[int]int
+	wantsOld    bool // a rollback has been started
 }
 
 func playNight(t *testing.T, s shape, seed uint64, play func(*night)) {
@@ -78,18 +119,34 @@ func (n *night) play(r *rand.Rand) {
 	n.log("the run ends with %d", code)
 	morning()
 	n.acts.Wait()
+	n.countSetting()
 	if code == done {
+		n.count(upgradeSucceeds)
 		n.afterSuccess(shown)
 		return
 	}
 	bad := n.oracle.hasShown()
-	if !bad && !n.oracle.excusesStop(out) {
+	if !bad && !n.oracle.excusesStop(out) && !n.except(0, func(e *exception) bool { return e.refuses != nil && e.refuses(n, out) }) {
 		n.fail("the run ends with %d, although no symptom has shown", code)
 	}
-	n.afterTheStop(out, down)
-	if bad {
-		n.tryAgain(r)
+	last := failureReport{by: n.next, out: out}
+	switch {
+	case n.setting.ending == adviceAfterRelease:
+		n.count(adviceAfterRelease)
+		n.afterTheStop(out, down)
+		if bad {
+			last = n.tryAgain(r, last)
+		}
+	case n.setting.ending == automaticRollback && n.rollsBack(out):
+		n.count(automaticRollback)
+		n.wantsOld = true
+	default:
+		n.count(adviceAtOnce)
+		n.w.pass(takesBack)
+		n.requireRecorded(n.next)
+		n.oracle.requireRunningOrNamed(down, out)
 	}
+	n.finish(last)
 }
 
 func (n *night) afterSuccess(shown bool) {
@@ -102,6 +159,9 @@ func (n *night) afterSuccess(shown bool) {
 	}
 	if left := n.clean(); left != "" {
 		n.fail("the run ends as done, but: %s", left)
+	}
+	if left := slices.Concat(n.missingUpdates(), n.leftOnWitness()); len(left) > 0 {
+		n.fail("the run ends as done, but: %s", strings.Join(left, "; "))
 	}
 }
 
@@ -137,6 +197,7 @@ func (n *night) upgradeWithCut(r *rand.Rand) (int, string) {
 		return code, out
 	}
 	n.w.pass(gap)
+	n.awaitSlowNode()
 	return n.goOn(n.next)
 }
 
@@ -188,19 +249,27 @@ func (n *night) requireRecorded(by ...*controller) {
 	}
 }
 
-// tryAgain must not carry the update further, which the oracle would see.
-func (n *night) tryAgain(r *rand.Rand) {
+// tryAgain must not carry the update further, which the oracle would see. It returns the newest report of a failure.
+func (n *night) tryAgain(r *rand.Rand, last failureReport) failureReport {
 	other := n.w.controller()
+	again := failureReport{by: other}
+	var code int
 	switch r.IntN(3) {
 	case 0:
-		n.goOn(n.next)
+		again.by = n.next
+		code, again.out = n.goOn(n.next)
 	case 1:
-		n.goOn(other)
+		code, again.out = n.goOn(other)
 	default:
-		n.said("the next night", other)
+		code, again.out = other.upgrade()
+		n.keep("the next night", code, again.out)
 	}
 	if n.state() != "" {
 		n.w.pass(settles)
 		n.requireRecorded(n.next, other)
 	}
+	if code == done {
+		return last
+	}
+	return again
 }

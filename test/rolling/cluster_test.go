@@ -30,6 +30,7 @@ type shape struct {
 	guests  []placed
 	hosts   []lab.HostSpec
 	args    []string // of the runbook: NAME=VALUE
+	updates []string // in the repositories, instead of the next release
 	out     int      // how many nodes may be out at once
 	current int      // how many nodes, the last ones, have nothing to do
 	rtt     time.Duration
@@ -84,6 +85,14 @@ func (s shape) next() string {
 	if s.major() {
 		return firstNine
 	}
+	for _, update := range s.updates {
+		if version, ok := strings.CutPrefix(update, "pve-manager="); ok {
+			return version
+		}
+	}
+	if s.updates != nil {
+		return s.pve
+	}
 	if s.pve == eight {
 		return eightNext
 	}
@@ -111,8 +120,8 @@ func (s shape) spec(seed uint64) lab.Spec {
 			Name: nodeName(i), Address: fmt.Sprintf("192.0.2.%d", 10+i), PVE: s.pve, Subscription: subscription, Updates: []string{"release"},
 			Links: []string{fmt.Sprintf("10.0.1.%d", i), fmt.Sprintf("10.0.2.%d", i), fmt.Sprintf("10.0.3.%d", i)}, MemoryMiB: 32 << 10,
 		}
-		if s.major() {
-			h.Updates = nil
+		if s.major() || s.updates != nil {
+			h.Updates = s.updates
 		}
 		if i > s.behind() {
 			h.PVE, h.Updates = s.next(), nil

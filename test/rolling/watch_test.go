@@ -2,6 +2,7 @@ package rolling_test
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -156,6 +157,13 @@ func (v *watch) faults() {
 			v.fault, v.faultAt = true, v.w.lab.Clock().Elapsed()
 		}
 	}
+}
+
+// ignoreFault keeps a fault that takes nothing down from excusing anything.
+func (v *watch) ignoreFault(id int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.hits[id] = math.MaxInt
 }
 
 // nodes looks at which nodes are up and why not, and gives those that are out by pxrun's doing.

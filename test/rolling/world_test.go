@@ -201,7 +201,10 @@ func (c *controller) runbook(verb string, more ...string) (int, string) {
 	if c.w.shape.major() {
 		name = "major_upgrade"
 	}
-	args := []string{verb, name, "-i", c.w.path("site.hcl"), "--arg", "return_within=8m"}
+	args := []string{verb, name, "-i", c.w.path("site.hcl")}
+	if !slices.ContainsFunc(c.w.shape.args, func(a string) bool { return strings.HasPrefix(a, "return_within=") }) {
+		args = append(args, "--arg", "return_within=8m")
+	}
 	for _, a := range c.w.shape.args {
 		args = append(args, "--arg", a)
 	}

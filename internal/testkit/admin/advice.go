@@ -32,6 +32,8 @@ type Advice struct {
 	OnNodes []NodeCommand
 	// Command has the arguments of the first pxrun command. It is nil if the first step has no such command.
 	Command []string
+	// Choices are all commands of the first step, such as a resume and, for a cause in the update, a rollback.
+	Choices [][]string
 	// Alternatives are the commands of the later steps, for a cause that cannot be fixed.
 	Alternatives [][]string
 }
@@ -57,7 +59,8 @@ func FirstAdvice(t testing.TB, text string) (a Advice) {
 		}
 	}
 	if at := pxrunCommand.FindStringIndex(text); at != nil {
-		a.Command = Commands(t, text)[0]
+		a.Choices = Commands(t, text)
+		a.Command = a.Choices[0]
 		text = text[:at[1]]
 	}
 	a.Repair = repairLabel.MatchString(text)
