@@ -196,13 +196,25 @@ func (e *Engine) switchToRollback() *Runbook {
 		e.rollbacks.userLimit = new(e.cfg.Limit)
 	}
 	// The upgrade's selection, saved plan and window do not apply to its rollback.
-	e.cfg.Limit = last.Hosts
+	e.cfg.Limit = slices.Concat(last.Hosts, e.hostsOnlyDrained())
 	e.cfg.Tags, e.cfg.SkipTags = nil, nil
 	e.saved = nil
 	e.cfg.BeginBy = time.Time{}
 	return &Runbook{
 		Name: runbook.Name, Cluster: runbook.Cluster, Site: runbook.Site, Range: runbook.Range, Steps: block.Rollback, rescue: true,
 	}
+}
+
+// hostsOnlyDrained are those that an earlier process of the run has left with temporary changes, but without the update.
+// The rollback must return them to service first, or else it could not drain another host.
+func (e *Engine) hostsOnlyDrained() (hosts []string) {
+	for _, p := range e.inherited() {
+		host, _, _ := strings.Cut(p.ID, "/")
+		if _, upgraded := e.rollbacks.read().Installs[host]; p.Run == e.cfg.RunID && p.isBuiltIn() && !upgraded {
+			hosts = lists.AppendNew(hosts, host)
+		}
+	}
+	return hosts
 }
 
 // planSecondRun plans the rollback. If the plan is blocked, it returns both the run and an error, so that the refusals can be read.

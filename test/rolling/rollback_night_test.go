@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab"
+	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
@@ -124,5 +125,34 @@ func TestScenarioAColleagueTypesTheAdvisedRollback(t *testing.T) {
 		if strings.HasSuffix(t.Name(), "/crashed") { // this rollback has never seen it run
 			w.on("pve1", "qm start 100")
 		}
+	})
+}
+
+func TestScenarioARollbackFirstReturnsTheNodeThatAKilledRunHasDrained(t *testing.T) {
+	s := three()
+	s.guests, s.updates = s.guests[3:], []string{"pve-manager=9.1.9"}
+	s.args = []string{"soak=5m", "on_node_failure=rollback", `canary_nodes=["pve1"]`}
+	s.nodes, s.current, s.arbiter = 2, 0, true
+	inWorld(t, s, func(t *testing.T, w *world) {
+		w.watch.addExcuse(103, "it crashes")
+		old := w.must("pve1", "dpkg-query -W pve-manager")
+		first := w.controller()
+		var running conc.WaitGroup
+		running.Go(func() { first.upgrade() })
+		w.until(w.has("pve1", "/var/log/dpkg.log"))
+		w.until(w.has("pve2", "/var/lib/pxrun/rolling.json"))
+		w.until(func() bool { return !w.runs("pve2", 103)() })
+		w.pass(10 * time.Second)
+		next := first.kill()
+		running.Wait()
+		(&mix{t: t, w: w}).fault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "103"})
+		w.pass(settles)
+
+		code, out := next.resume()
+		require.Equal(t, partly, code, out)
+		require.Equal(t, old, w.must("pve1", "dpkg-query -W pve-manager"), out)
+		require.Empty(t, (&mix{t: t, w: w, shape: s}).state(), out)
+		require.Len(t, w.lab.Guests().Where(103), 1)
+		require.Empty(t, next.pending())
 	})
 }
