@@ -182,7 +182,8 @@ func (m *sim) stop(l *leaving, why string) {
 	if r.ignoresShutdown() {
 		state, fix := r.Status, "qm resume %[1]d, or hibernate it: qm suspend %[1]d --todisk 1"
 		if !r.Paused() { // not every error allows a resume
-			state, fix = "paused ("+r.Status+")", "fix the cause, and restart the VM: qm stop %[1]d && qm start %[1]d"
+			state = "paused (" + r.Status + ")"
+			fix = "fix the cause, and try qm resume %[1]d. If that fails, restart the VM: qm stop %[1]d && qm start %[1]d"
 		}
 		l.fixed = true
 		l.block(Block{
