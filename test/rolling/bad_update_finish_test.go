@@ -221,7 +221,7 @@ func (n *night) wrongSoftware() []string {
 		return nil
 	}
 	suspects := lists.Filter(n.shape.names(), n.oracle.hasBegun)
-	if target := n.faults[0].Target; target != "" {
+	if target := n.badFault().Target; target != "" {
 		suspects = []string{target}
 	}
 	if !slices.ContainsFunc(suspects, func(node string) bool { return maps.Equal(n.software(node), n.oldSoftware) }) {

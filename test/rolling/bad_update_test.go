@@ -40,8 +40,8 @@ func TestScenarioBadUpdates(t *testing.T) {
 
 // keptNights are seeds whose features have once kept a node out of service.
 var keptNights = map[uint64][]string{
-	192: {disabledJob, haContainer, slowNode, longAbsence},
-	379: {failsLast, sameQEMU, haVM, automaticRollback},
+	192:   {disabledJob, haContainer, slowNode, longAbsence},
+	20578: {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
 // playDrawnNight returns the features of the night.
