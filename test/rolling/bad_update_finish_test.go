@@ -59,11 +59,15 @@ func (n *night) followFirstAdvice(last failureReport) failureReport {
 	}
 	n.applyFixes(last)
 	choices := advice.Choices
-	if newer := n.restartedOnNewerQEMU(last.out); len(newer) > 0 && len(advice.Alternatives) > 0 { // the fix would leave them stopped
-		for _, id := range newer {
-			n.w.watch.allowStop(id)
+	for _, id := range n.restartedOnNewerQEMU(last.out) {
+		n.w.watch.allowStop(id)
+		if len(advice.Alternatives) > 0 { // the guide's way: the policy shutdown
+			choices = advice.Alternatives[:1]
+			continue
 		}
-		choices = advice.Alternatives[:1]
+		n.command(n.guest(id).Node, fmt.Sprint("qm stop ", id)) // a resume takes no policy, so only the fix remains
+		n.w.pass(statusRound)
+		defer func() { n.command(n.guest(id).Node, fmt.Sprint("qm start ", id)) }()
 	}
 	if at := strings.LastIndex(last.out, "\nNodes:\n"); choices == nil && at >= 0 { // a refused plan has only fixes in its remedy
 		choices = admin.FirstAdvice(n.t, last.out[at:]).Choices
@@ -96,7 +100,7 @@ func (n *night) restartedOnNewerQEMU(out string) (ids []int) {
 	for _, refusal := range needsNewerQEMU.FindAllStringSubmatch(out, -1) {
 		id, _ := strconv.Atoi(refusal[1]) // digits
 		if n.setting.has(newQEMU) && n.guest(id).Boots > n.oldBoots[id] {
-			ids = append(ids, id)
+			ids = lists.AppendNew(ids, id)
 		}
 	}
 	return ids
