@@ -1,3 +1,12 @@
+# Drops the lines of containers that stay stopped: they do not run, and neither the boot, HA nor a drain record starts them.
+without_idle_guests() {
+	while read -r word user rest; do
+		id=${user#guest:}
+		[ "$id" = "$user" ] || grep -qsE "/lxc/$id/command|^onboot: 1|^ct: $id\$|\"ct:$id\"" \
+			/proc/net/unix "/etc/pve/local/lxc/$id.conf" /etc/pve/ha/resources.cfg /var/lib/pxrun/rolling.json || continue
+		printf '%s\n' "$word $user $rest"
+	done
+}
 # The folders of the node that its containers bind, and those of directory mappings: bound USER PATH [NODE].
 host_paths=$(grep -s '' /dev/null /etc/pve/mapping/directory.cfg /etc/pve/local/lxc/*.conf | awk '
 	function option(name, text) {
@@ -26,4 +35,4 @@ host_paths=$(grep -s '' /dev/null /etc/pve/mapping/directory.cfg /etc/pve/local/
 	/^\[/ { snapshot[guest] = $1 != "[pve:pending]" }
 	snapshot[guest] { next }
 	sub(/^(rootfs|mp[0-9]+): */, "volume=") { bind(guest, option("volume")) }
-	sub(/^lxc\.mount\.entry *[:=]/, "") { bind(guest, $1) }')
+	sub(/^lxc\.mount\.entry *[:=]/, "") { bind(guest, $1) }' | without_idle_guests)

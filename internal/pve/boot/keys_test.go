@@ -43,7 +43,7 @@ unit() { echo "ExecStart=$*" >$wants/key.service; }
 		"mounted=9000000":  "",
 		"system=tank/safe": "",
 		"status=-":         "",
-		"mkdir -p /etc/pve/local/lxc; echo mp0: /safe/a,mp=/a >/etc/pve/local/lxc/200.conf; : >/etc/pve/storage.cfg": "guest:200",
+		"mkdir -p /etc/pve/local/lxc; printf 'onboot: 1\\nmp0: /safe/a,mp=/a\\n' >/etc/pve/local/lxc/200.conf; : >/etc/pve/storage.cfg": "guest:200",
 	} {
 		dir := t.TempDir()
 		relocate := strings.NewReplacer(`^\/`, `^.*\/`, "/etc/", dir+"/etc/", "/proc/", dir+"/proc/", "/sys/", dir+"/sys/", "/run/", dir+"/run/",

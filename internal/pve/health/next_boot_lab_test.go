@@ -77,6 +77,8 @@ chmod 755 /usr/local/sbin/ifquery; `
 		{bind("[old]\\nmp0: /mnt/a,mp=/data"), "", false, false},
 		{bind("mp0: /mnt/ab,mp=/mnt/a\\nlxc.mount.entry: /dev/dri dev/dri none bind 0 0"), "", false, false},
 		{bind("mp0: /mnt/a,mp=/data") + "; echo 'none /mnt/a tmpfs nofail' >>/etc/fstab", "", false, false},
+		{bind("mp0: /mnt/a,mp=/data") + noOnboot, "", false, false},
+		{bind("mp0: /mnt/a,mp=/data") + noOnboot + "; mkdir -p /etc/pve/ha; echo 'ct: 200' >/etc/pve/ha/resources.cfg", "guest:200", true, false},
 		{mapping("pve1"), "mapping:photos", true, false},
 		{mapping("pve2"), "", false, false},
 		{"qm create 100 --net0 virtio,bridge=vmbr0; qm start 100", "", false, false},
@@ -130,11 +132,14 @@ chmod 755 /usr/local/sbin/ifquery; `
 	}
 }
 
-const mountByHand = "sleep 180; mkdir /mnt/a; mount -t tmpfs none /mnt/a; "
+const (
+	mountByHand = "sleep 180; mkdir /mnt/a; mount -t tmpfs none /mnt/a; "
+	noOnboot    = "; sed -i /onboot/d /etc/pve/lxc/200.conf"
+)
 
-// bind gives a container some lines, on a node where somebody has mounted /mnt/a.
+// bind gives a container that starts at boot some lines, on a node where somebody has mounted /mnt/a.
 func bind(lines string) string {
-	return mountByHand + `printf 'hostname: album\n` + lines + `\n' >/etc/pve/lxc/200.conf`
+	return mountByHand + `printf 'onboot: 1\n` + lines + `\n' >/etc/pve/lxc/200.conf`
 }
 
 // mapping is bind for a directory mapping with an entry for a node.
