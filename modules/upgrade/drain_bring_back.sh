@@ -26,10 +26,11 @@ elif older_major "$to" "$from" true; then
 fi
 since=$(date +%s) log=/run/pxrun-back-$id.log
 systemd-run --quiet --collect --wait --unit="pxrun-back-$id" /bin/sh -c 'log=$1; shift; exec "$@" >"$log" 2>&1' sh "$log" pvesh create "/nodes/$from/$kind/$id/migrate" --target "$to" "$@"
+cause=$(grep -iE "can't|cannot|error" "$log" | head -n 1)
 cat "$log"; rm -f "$log"
 if ! lost=$(revive "$sid" "$to" "$from" 2>&1); then
 	revive "$sid" "$from" "$to" >/dev/null 2>&1 || { failure=$?; echo "$lost" >&2; exit "$failure"; }
 	echo "@caveat@$lost; it runs on $from again"
 	exit 0
 fi
-present "/etc/pve/nodes/$to/$conf/$id.conf" || { echo "$id did not come back to $to" >&2; exit 1; }
+present "/etc/pve/nodes/$to/$conf/$id.conf" || echo "@caveat@$id stays on $from, because its migration to $to has failed: $cause"

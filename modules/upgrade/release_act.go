@@ -313,8 +313,8 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 // heldBack says why a guest stays where it is: its migration was refused, not begun or cancelled, another task has locked it
 // just before, or it is a VM that has ended during it. The proof of the release deals with that VM.
 func heldBack(ctx context.Context, t module.Target, j *moves.Move, failure error) string {
-	if !j.Can() {
-		return fmt.Sprintf("%s stays on %s: %s", j.Guest, j.Guest.Node, j.Reasons[0])
+	if refusals, refused := errors.AsType[module.Refusals](failure); refused {
+		return fmt.Sprintf("%s stays on %s: %s", j.Guest, j.Guest.Node, refusals[0].Saw)
 	}
 	_, stalled := errors.AsType[*moves.StallError](failure)
 	if notBegun := j.Way == guest.Nowhere; notBegun || stalled {

@@ -2,16 +2,19 @@ package upgrade
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	labguest "github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/stretchr/testify/require"
 )
 
@@ -138,23 +141,50 @@ func TestAGuestThatCannotReturnStaysWhereItRuns(t *testing.T) {
 	}
 }
 
-func TestARevertLeavesALockedGuestWhereItRuns(t *testing.T) {
+func TestARevertLeavesAGuestThatCannotReturn(t *testing.T) {
+	t.Parallel()
+	for name, hinder := range map[string]string{
+		"a lock":     "qm set 100 --lock snapshot",
+		"a local CD": "echo 'ide2: local:iso/tools.iso,media=cdrom' >>/etc/pve/qemu-server/100.conf",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				tgt := drainLab(t, nil)
+				addGuest(t, tgt, "pve2", onSAN(100))
+				changes, err := tgt.Plan(drainModule(), everyGuestReturns)
+				require.NoError(t, err)
+				require.NoError(t, tgt.Apply(changes))
+				away := tgt.Lab.Guests().Where(100)
+				tgt.Must(away[0], hinder)
+				for _, change := range slices.Backward(changes) {
+					if undo := change.Undo; undo != nil {
+						require.NoError(t, runOn(t.Context(), tgt, undo.Host, "revert", undo.Command))
+					}
+				}
+				requireInService(t, tgt)
+				require.Equal(t, away, tgt.Lab.Guests().Where(100))
+			})
+		})
+	}
+}
+
+func TestARunningContainerKeepsItsHostPath(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tgt := drainLab(t, nil)
-		addGuest(t, tgt, "pve2", onSAN(100))
-		changes, err := tgt.Plan(drainModule(), everyGuestReturns)
-		require.NoError(t, err)
-		require.NoError(t, tgt.Apply(changes))
-		away := tgt.Lab.Guests().Where(100)
-		tgt.Must(away[0], "qm set 100 --lock snapshot")
-		for i := len(changes) - 1; i >= 0; i-- {
-			if undo := changes[i].Undo; undo != nil {
-				require.NoError(t, runOn(t.Context(), tgt, undo.Host, "revert", undo.Command))
-			}
-		}
-		requireInService(t, tgt)
-		require.Equal(t, away, tgt.Lab.Guests().Where(100))
+		tgt.Must("pve2", "sleep 180; mkdir /mnt/a; mount -t tmpfs none /mnt/a")
+		container := onSAN(200)
+		container.Type = "lxc"
+		container.Options = map[string]string{"mp0": "/mnt/a,mp=/data"}
+		addGuest(t, tgt, "pve2", container)
+		refusals := func() module.Refusals { return gates.NextBoot(t.Context(), tgt, "pve2", nil, boot.Ahead{}) }
+		require.Len(t, refusals(), 1)
+		tgt.Converge(drainModule(), `containers = "shutdown"`)
+		require.Len(t, refusals(), 1, "the return would start it")
+		tgt.Converge(release(), "")
+		tgt.Must("pve2", "pct stop 200")
+		require.Empty(t, refusals())
 	})
 }
 

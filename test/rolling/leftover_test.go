@@ -31,13 +31,9 @@ func TestAGuestIsLeftOver(t *testing.T) {
 		require.NotContains(t, out, "noout is set")
 
 		code, out = c.run("release", "--all", "-i", w.path("site.hcl"))
-		require.Equal(t, partly, code, "it still cannot\n%s", out)
-		require.Contains(t, out, "100 did not come back to pve1")
-
-		require.NoError(t, w.lab.ClearFault(0))
-		code, out = c.run("release", "--all", "-i", w.path("site.hcl"))
-		require.Zero(t, code, out)
-		require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(100))
+		require.Zero(t, code, "one guest does not keep its node out of service\n%s", out)
+		require.Contains(t, out, "100 stays on pve3")
+		require.Equal(t, []string{"pve3"}, w.lab.Guests().Where(100))
 		require.Empty(t, c.pending())
 		w.must("pve1", "[ ! -e /var/lib/pxrun/rolling.json ]")
 	})
