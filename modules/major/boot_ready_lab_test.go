@@ -31,7 +31,7 @@ func withFlaw(t *testing.T, name, fault string, test func(*testing.T, flawedNode
 }
 
 func (n flawedNode) survey(t *testing.T) []major.Finding {
-	found, err := boot.Survey.Judge([]byte(n.Must("pve1", boot.Survey.Command.Script)))
+	found, err := boot.Survey().Judge([]byte(n.Must("pve1", boot.Survey().Command.Script)))
 	require.NoError(t, err)
 	return found
 }

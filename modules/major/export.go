@@ -1,10 +1,8 @@
 package major
 
 import (
-	"slices"
-
 	"github.com/pxrun/pxrun/internal/pve/major"
 )
 
 // Surveys are those that major_check runs on a node of Proxmox VE 8. A snapshot records their findings.
-func Surveys() []major.Survey { return slices.Clone(surveys) }
+func Surveys() []major.Survey { return surveys() }

@@ -15,14 +15,8 @@ import (
 )
 
 // surveys examine the nodes that still have the packages of Proxmox VE 8. Repairs are made in this order.
-var surveys = []major.Survey{
-	major.Checklist,
-	major.Settings,
-	major.Guests,
-	major.Incompatible,
-	major.BackupJobs,
-	major.Packages,
-	boot.Survey,
+func surveys() []major.Survey {
+	return []major.Survey{major.Checklist, major.Settings, major.Guests, major.Incompatible, major.BackupJobs, major.Packages, boot.Survey()}
 }
 
 const upgradeGate = "upgrade to Proxmox VE 9"
@@ -43,7 +37,7 @@ type surveyedNode struct {
 // surveyCommands are the same for major_check and major_prepare, so that a plan runs them once for both.
 func surveyCommands() []transport.Command {
 	commands := []transport.Command{major.StageProbe, major.BackupProbe}
-	for _, s := range surveys {
+	for _, s := range surveys() {
 		commands = append(commands, s.Command)
 	}
 	return commands
@@ -126,7 +120,7 @@ func judgeSurveys(host string, results []transport.Result) surveyedNode {
 	if n.stage = stage; stage != major.Old && stage != major.Switched {
 		return n
 	}
-	for i, s := range surveys {
+	for i, s := range surveys() {
 		r := results[2+i]
 		findings, err := s.Judge(r.Stdout)
 		if err == nil && s.Subject == major.Guests.Subject {

@@ -102,7 +102,7 @@ func reboot(ownBootID func() string) module.Module {
 			if args.Mode == rebootMajor {
 				probes = append(probes, module.Probe{Host: host, Command: major.StageProbe})
 			} else if args.Mode != packages.RebootNever && t.Block() != nil && t.Block().Planning {
-				probes = append(probes, module.Probe{Host: host, Command: boot.Probe}) // read while apt simulates
+				probes = append(probes, module.Probe{Host: host, Command: boot.Probe()}) // read while apt simulates
 			}
 			return probes
 		},

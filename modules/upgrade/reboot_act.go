@@ -26,7 +26,7 @@ import (
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
 func restart(ctx context.Context, t module.Target, host string, args rebootArgs, d decision) error {
-	s, err := readStart(ctx, t, host, boot.ProbeBeforeReboot)
+	s, err := readStart(ctx, t, host, boot.ProbeBeforeReboot())
 	if err != nil {
 		return module.Untouched(err)
 	}

@@ -123,7 +123,7 @@ func TestFRRHooks(t *testing.T) {
 
 func TestIncompleteOutputIsAnError(t *testing.T) {
 	for _, out := range []string{"", "@@n begin\n@@n end\n"} {
-		_, err := Survey.Judge([]byte(out))
+		_, err := judgeSurvey([]byte(out))
 		require.Error(t, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -86,8 +87,11 @@ dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'`),
 	sharedRead,
 }
 
-// Probe and ProbeBeforeReboot are the commands whose output Read takes. Only the second reads whole kernels.
-var Probe, ProbeBeforeReboot = probe(false), probe(true)
+// Probe is the command whose output Read takes.
+var Probe = sync.OnceValue(func() transport.Command { return probe(false) })
+
+// ProbeBeforeReboot is Probe, but reads whole kernels.
+var ProbeBeforeReboot = sync.OnceValue(func() transport.Command { return probe(true) })
 
 func probe(inFull bool) transport.Command {
 	reads := []frame.Read{loaderRead(inFull), cephRead, bridgesRead}
@@ -95,7 +99,7 @@ func probe(inFull bool) transport.Command {
 }
 
 // Ask runs Probe and reads its output.
-func Ask(ctx context.Context, conn transport.Conn) (State, error) { return AskWith(ctx, conn, Probe) }
+func Ask(ctx context.Context, conn transport.Conn) (State, error) { return AskWith(ctx, conn, Probe()) }
 
 // AskWith is Ask for either probe.
 func AskWith(ctx context.Context, conn transport.Conn, probe transport.Command) (State, error) {
@@ -108,7 +112,7 @@ func AskWith(ctx context.Context, conn transport.Conn, probe transport.Command) 
 
 // Read parses the output of Probe.
 func Read(result transport.Result) (State, error) {
-	frames, err := frame.Split(result, Probe)
+	frames, err := frame.Split(result, Probe())
 	if err != nil {
 		return State{}, fmt.Errorf("inspect the boot setup: %w", err)
 	}

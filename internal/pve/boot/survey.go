@@ -12,7 +12,11 @@ import (
 
 // Survey finds what would keep a node from coming back after the upgrade, as far as that shows beforehand. Its repairs are in the
 // order in which they must be made.
-var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(stdout []byte) ([]major.Finding, error) {
+func Survey() major.Survey {
+	return major.Survey{Subject: "boot setup", Command: Probe(), Judge: judgeSurvey}
+}
+
+func judgeSurvey(stdout []byte) ([]major.Finding, error) {
 	s, err := Read(transport.Result{Stdout: stdout})
 	if err != nil {
 		return nil, err
@@ -22,7 +26,7 @@ var Survey = major.Survey{Subject: "boot setup", Command: Probe, Judge: func(std
 		found[i].OfBoot = true
 	}
 	return found, nil
-}}
+}
 
 func (s State) survey() []major.Finding {
 	return slices.Concat(s.surveyLoader(), s.surveyKernel(), s.surveyDrivers(), s.cardFindings(true), s.network.findings(), s.network.frr(),

@@ -80,9 +80,9 @@ func (v BootVerdict) Report(t module.Target) error {
 // BootProbe compares whole kernels only in a run, which asks before a reboot. A plan, such as that of status, compares sizes.
 func BootProbe(t module.Target) transport.Command {
 	if module.Performing(t) {
-		return boot.ProbeBeforeReboot
+		return boot.ProbeBeforeReboot()
 	}
-	return boot.Probe
+	return boot.Probe()
 }
 
 // NextBoot reads what will change at a host's next boot, and refuses what nobody has decided.
