@@ -283,14 +283,14 @@ func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest
 		t.Record(last.node, stillDown)
 	case last.lostWithNode: // The node has rebooted, and the guest has not run since.
 		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since); !onPurpose {
-			t.Warn(last.node, fmt.Sprintf("%s went down with %s and is not running (check: %s status %d on %s)",
-				g, last.node, g.Kind.Tool(), g.ID, g.Node))
+			t.Warn(last.node, fmt.Sprintf("%s went down with %s and is not running. To start it, run on %s: %s start %d",
+				g, last.node, g.Node, g.Kind.Tool(), g.ID))
 			t.Record(last.node, stillDown)
 		}
 	case last.running: // There is no sign of a stop.
 	case g.Lock == "": // The guest has stopped while its node stayed up. The stop may be logged on g.Node or on last.node.
 		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since, last.node); !onPurpose {
-			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before (check: %s status %d)",
+			t.Warn(g.Node, fmt.Sprintf("%s is not running on %s, but was running before. To start it, run on %[2]s: %s start %d",
 				g, g.Node, g.Kind.Tool(), g.ID))
 			t.Record(g.Node, stillDown)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
@@ -113,8 +114,17 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if r.Planning {
 		c.Refusals = slices.Concat(c.Refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
 	}
+	if resumesReturn := slices.ContainsFunc(clean, func(node string) bool { return w.ledgers[node].DrainedBy(t.Run()) }); resumesReturn {
+		c.Refusals = slices.DeleteFunc(c.Refusals, mayFollowFromAbsence)
+	}
 	c.Refusals = oncePerProblem(c.Refusals)
 	return withReason(c, r, p), nil
+}
+
+// mayFollowFromAbsence selects what must not keep a resume from returning its node: Ceph may still be recovering from that node's
+// absence, and a replica may have aged. Each later drain asks again.
+func mayFollowFromAbsence(r *module.Refusal) bool {
+	return checks.OfCeph(r.Problem) || checks.CheckOf(r.Problem) == "replication"
 }
 
 // simulateBlock simulates the rest of a block, and takes the guests into account that could not start again.

@@ -26,6 +26,8 @@ type exception struct {
 	needsAdvice func(n *night, out string) bool        // the admin may have to follow the advice of this output too
 	staysDown   func(n *night, g guest.State) bool     // the guest may be down in the end
 	staysMuted  func(n *night, node string) bool       // a hook's change for the node may stay
+	keepsUpdate func(n *night) bool                    // the rollback's own drain may fail
+	installs    func(n *night) bool                    // the node may begin to install after the symptom
 
 	nights atomic.Int64 // in which it was used
 }
@@ -105,6 +107,15 @@ var exceptions = []*exception{
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},
 	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
+	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
+		return n.oracle.symptom.kind == "reset" && unlocks.MatchString(out)
+	}},
+	{name: "update-breaks-replication", keepsUpdate: func(n *night) bool {
+		return n.oracle.symptom.phase == "replication:sync" && strings.Contains(n.outputs[len(n.outputs)-1], "because its replication job")
+	}},
+	{name: "parallel-node-finishes-its-work", installs: func(n *night) bool {
+		return n.shape.out > 1 && n.setting.failure.kind != ""
+	}},
 	{name: "update-has-paused-vm", staysDown: func(n *night, g guest.State) bool {
 		return n.oracle.symptom.pauses() && n.oracle.isPaused(g.Node, g.ID)
 	}},

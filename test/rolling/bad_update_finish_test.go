@@ -28,6 +28,9 @@ type failureReport struct {
 
 // finish wants the automatic rollback, or else the first advice, to put each node in service and to leave each guest running.
 func (n *night) finish(last failureReport) {
+	if n.w.watch.hasDoubled() && n.except(0, func(e *exception) bool { return e == unfencedCopy }) { // only a person can choose the copy to stop
+		return
+	}
 	if !n.hasFeature(automaticRollback) {
 		last = n.followFirstAdvice(last)
 	}
@@ -53,6 +56,7 @@ func (n *night) followFirstAdvice(last failureReport) failureReport {
 		n.countAbsence()
 		n.w.pass(n.setting.away)
 	}
+	defer n.startNamedGuests()
 	advice := admin.FirstAdvice(n.t, last.out)
 	for _, c := range advice.OnNodes {
 		n.command(c.Node, c.Line)
@@ -90,6 +94,9 @@ func (n *night) followFirstAdvice(last failureReport) failureReport {
 var (
 	enablesJob = regexp.MustCompile(`fix: enable the job: (pvesr enable \S+)`)
 	restartsVM = regexp.MustCompile(`restart the VM: (qm stop (\d+) && qm start \d+)`)
+	unlocks    = regexp.MustCompile(`remove the lock \((?:qm|pct) unlock \d+\)`)
+	lockedHere = regexp.MustCompile(`(vm|ct) (\d+) \S+ is not running on (\w+), and is locked \(migrate\)`)
+	startsLost = regexp.MustCompile(`To start it, run on (\w+): ((?:qm|pct) start (\d+))`)
 	rejoins    = regexp.MustCompile(`refused: drain (\w+)\n(?:.*\n){1,4}? *fix: run on the node: (systemctl start [\w -]+)`)
 )
 
@@ -106,7 +113,21 @@ func (n *night) restartedOnNewerQEMU(out string) (ids []int) {
 	return ids
 }
 
+// startNamedGuests runs the commands that pxrun has printed for guests that went down with their node.
+func (n *night) startNamedGuests() {
+	for _, fix := range startsLost.FindAllStringSubmatch(strings.Join(n.outputs, "\n"), -1) {
+		if id, _ := strconv.Atoi(fix[3]); len(n.w.lab.Guests().Where(id)) == 0 { // digits
+			n.command(fix[1], fix[2])
+		}
+	}
+}
+
 func (n *night) applyFixes(last failureReport) {
+	if unlocks.MatchString(last.out) {
+		for _, locked := range lockedHere.FindAllStringSubmatch(last.out, -1) {
+			n.command(locked[3], map[string]string{"vm": "qm", "ct": "pct"}[locked[1]]+" unlock "+locked[2])
+		}
+	}
 	if fix := enablesJob.FindStringSubmatch(last.out); fix != nil {
 		n.command("pve1", fix[1])
 	}
@@ -229,7 +250,9 @@ func (n *night) wrongSoftware() []string {
 		suspects = []string{target}
 	}
 	if !slices.ContainsFunc(suspects, func(node string) bool { return maps.Equal(n.software(node), n.oldSoftware) }) {
-		return []string{"the update is still on " + strings.Join(suspects, ", ")}
+		if !n.except(0, func(e *exception) bool { return e.keepsUpdate != nil && e.keepsUpdate(n) }) {
+			return []string{"the update is still on " + strings.Join(suspects, ", ")}
+		}
 	}
 	return nil
 }

@@ -188,7 +188,7 @@ func (o *oracle) lookAtNodes() {
 		o.begun[node] = true
 		o.mu.Unlock()
 		o.n.log("%s begins to install", node)
-		if o.shownBy(o.n.now()) {
+		if o.shownBy(o.n.now()) && !o.n.except(0, func(e *exception) bool { return e.installs != nil && e.installs(o.n) }) {
 			o.n.fail("%s begins to install after a symptom", node)
 		}
 	}

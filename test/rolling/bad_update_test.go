@@ -40,6 +40,9 @@ func TestScenarioBadUpdates(t *testing.T) {
 
 // keptNights are seeds whose features have once kept a node out of service.
 var keptNights = map[uint64][]string{
+	35:    {disabledJob, acceptedJob, haContainer},
+	44:    {slowNode, longAbsence},
+	50:    {automaticRollback},
 	192:   {disabledJob, haContainer, slowNode, longAbsence},
 	20578: {failsLast, sameQEMU, haVM, automaticRollback},
 }

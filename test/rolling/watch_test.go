@@ -159,6 +159,13 @@ func (v *watch) faults() {
 	}
 }
 
+// hasDoubled reports whether a guest has run twice, because its node was not fenced.
+func (v *watch) hasDoubled() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.doubled) > 0
+}
+
 // ignoreFault keeps a fault that takes nothing down from excusing anything.
 func (v *watch) ignoreFault(id int) {
 	v.mu.Lock()

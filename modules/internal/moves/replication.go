@@ -71,17 +71,22 @@ func FindStaleReplica(ctx context.Context, t module.Target, site *guest.Site, g 
 		r.State, r.Why = guest.Old, "the container would be down while all changes since the last sync are copied"
 	}
 	if job.Disabled {
-		r.Problem = disabledJobProblem(job, r.Problem, to)
+		r.Problem = disabledJobProblem(g, r, to)
 	}
 	return r, r.State != guest.Current
 }
 
 // disabledJobProblem is named after the job, because each migration reverses a job's direction. The replica's name on either
-// node accepts it too. It does not stop a rollback, whose upgrade has met the same job.
-func disabledJobProblem(job guest.Job, onSource checks.Problem, target string) checks.Problem {
-	onTarget := onSource
+// node accepts it too, and so do the guest's other jobs, since HA may choose another target. It does not stop a rollback,
+// whose upgrade has met the same job.
+func disabledJobProblem(g guest.Guest, r guest.Replica, target string) checks.Problem {
+	onTarget := r.Problem
 	onTarget.Node = target
-	return checks.Problem{Check: onSource.Check, Subject: job.ID, Causes: []checks.Problem{onSource, onTarget}, Repairable: true}
+	causes := []checks.Problem{r.Problem, onTarget}
+	for _, job := range g.Jobs {
+		causes = append(causes, checks.Problem{Check: "replication", Subject: job.ID})
+	}
+	return checks.Problem{Check: "replication", Subject: r.Job.ID, Causes: causes, Repairable: true}
 }
 
 // RefuseReplica refuses to migrate a guest because of its replica.
@@ -127,7 +132,8 @@ func SyncReplica(ctx context.Context, t module.Target, site *guest.Site, g guest
 	if err != nil || failed == nil {
 		return err
 	}
-	return fmt.Errorf("%s keeps running on %s, because its replication job %s failed: %w\n  check: %s\n  next: %s",
+	return fmt.Errorf("%s keeps running on %s, because its replication job %s failed: %w\n  check: %s\n"+
+		"  next: %s. A guest with the policy \"shutdown\" needs no migration",
 		g, g.Node, r.Job.ID, failed, refusal.Look, refusal.Fix)
 }
 
