@@ -124,7 +124,7 @@ var guestFaults = []single{
 	{
 		name: "a guest dies that the run has nothing to do with", shape: three(mayStop(103)),
 		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve2", Value: "103"}) }), func(m *mix) { m.w.must("pve2", "qm start 103") }),
-		says: []string{"vm 103 (guest103) is not running on pve2, but was running before (check: qm status 103)"},
+		says: []string{"vm 103 (guest103) is not running on pve2, but was running before. To start it, run on pve2: qm start 103"},
 		code: partly, stands: "100 on pve3, 103 stopped",
 	},
 	{
