@@ -13,7 +13,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -28,8 +27,6 @@ type evacuation struct {
 	drain       emptying
 	enter       bool
 	expected    []rolling.Plan
-	// disconnected says that a rollback drains a node that has left the cluster. Its maintenance begins only when it has rejoined.
-	disconnected bool
 
 	poll    ha.Follower
 	begun   time.Time            // by the acting node's clock
@@ -72,7 +69,6 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 	// A cluster whose HA manager has not run yet has nothing here.
 	if err == nil {
 		f.begun = s.Now
-		f.disconnected = rollbacks.IsRollback(t) && slices.Contains([]string{"unknown", "gone"}, s.Manager.Nodes[f.node])
 		for sid, svc := range s.Manager.Services {
 			f.here[sid] = svc.Node == f.node
 		}
@@ -92,9 +88,6 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 	}})
 	if err != nil {
 		return f.explain(ctx, t, since, err)
-	}
-	if f.disconnected {
-		return nil
 	}
 	err = members.WhileSeen(ctx, t, []string{f.actor}, f.node, func(ctx context.Context) error { return f.awaitEmpty(ctx, t) })
 	if errors.As(err, new(*moves.StallError)) || errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -266,7 +259,7 @@ func (f *evacuation) entered(s *ha.State) error {
 		return errors.New("the HA master has not processed the command yet (check: ha-manager status)")
 	case !slices.Contains(s.Manager.Maintenance, f.node) && s.Manager.Nodes[f.node] != "maintenance":
 		return fmt.Errorf("the HA master accepted the command but has not acted: it reports %s as %s (check: ha-manager status; journalctl -u pve-ha-crm on %s)", f.node, s.Manager.Nodes[f.node], s.Manager.Master)
-	case s.Manager.Nodes[f.node] == "maintenance", f.disconnected:
+	case s.Manager.Nodes[f.node] == "maintenance":
 		return nil
 	case len(s.Manager.Services) > 0 || lrm.Mode != "maintenance":
 		// That its agent has the mode already is not enough: before the manager has it, no guest is taken away.

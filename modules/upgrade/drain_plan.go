@@ -239,7 +239,12 @@ func (e emptying) wantsMaintenance() (used, enter bool) {
 		return false, false
 	}
 	m := e.w.HA.Manager
-	return true, m == nil || !slices.Contains(m.Maintenance, e.node)
+	if m == nil {
+		return true, true
+	}
+	// Only a rollback drains a node that has left the cluster. The HA manager ignores requests for it, and sends it no guests.
+	hasLeft := slices.Contains([]string{"unknown", "gone"}, m.Nodes[e.node])
+	return true, !hasLeft && !slices.Contains(m.Maintenance, e.node)
 }
 
 // taken refuses a node that somebody else has in maintenance: whoever works on it would find it emptied and restarted.

@@ -107,6 +107,9 @@ var exceptions = []*exception{
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},
 	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
+	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
+		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")
+	}},
 	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.kind == "reset" && unlocks.MatchString(out)
 	}},

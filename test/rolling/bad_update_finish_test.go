@@ -31,7 +31,11 @@ func (n *night) finish(last failureReport) {
 	if n.w.watch.hasDoubled() && n.except(0, func(e *exception) bool { return e == unfencedCopy }) { // only a person can choose the copy to stop
 		return
 	}
+	wasGood := !n.oracle.hasShown()
 	if !n.hasFeature(automaticRollback) {
+		last = n.followFirstAdvice(last)
+	}
+	if wasGood && n.oracle.hasShown() && len(n.unfinished()) > 0 { // the update has failed only now, with a first advice of its own
 		last = n.followFirstAdvice(last)
 	}
 	for range mostAdvice {

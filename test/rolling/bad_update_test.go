@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/stretchr/testify/require"
 )
 
@@ -41,7 +42,7 @@ func TestScenarioBadUpdates(t *testing.T) {
 // keptNights are seeds whose features have once kept a node out of service.
 var keptNights = map[uint64][]string{
 	35:    {disabledJob, acceptedJob, haContainer},
-	44:    {slowNode, longAbsence},
+	34:    {slowNode, longAbsence},
 	50:    {automaticRollback},
 	192:   {disabledJob, haContainer, slowNode, longAbsence},
 	20578: {failsLast, sameQEMU, haVM, automaticRollback},
@@ -252,7 +253,7 @@ func (n *night) requireRecorded(by ...*controller) {
 	}
 }
 
-// tryAgain must not carry the update further, which the oracle would see. It returns the newest report of a failure.
+// tryAgain must not carry the update further, which the oracle would see. It returns the newest report that advises a command.
 func (n *night) tryAgain(r *rand.Rand, last failureReport) failureReport {
 	other := n.w.controller()
 	again := failureReport{by: other}
@@ -271,7 +272,7 @@ func (n *night) tryAgain(r *rand.Rand, last failureReport) failureReport {
 		n.w.pass(settles)
 		n.requireRecorded(n.next, other)
 	}
-	if code == done {
+	if code == done || admin.FirstAdvice(n.t, again.out).Choices == nil {
 		return last
 	}
 	return again
