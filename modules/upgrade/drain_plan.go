@@ -235,16 +235,12 @@ func listed(what string, guests []string) string {
 // wantsMaintenance reports whether the HA manager has anything to do with the node, and whether maintenance is still to be asked
 // for. Without resources there is nothing to move, and before 8.3 no CRM would take the command (reference §5.6).
 func (e emptying) wantsMaintenance() (used, enter bool) {
-	if e.w.HA == nil || len(e.w.HA.Resources) == 0 {
+	// The HA manager ignores requests for a node that has left the cluster, and sends it no guests.
+	if e.w.HA == nil || len(e.w.HA.Resources) == 0 || slices.Contains(e.w.disconnected, e.node) {
 		return false, false
 	}
 	m := e.w.HA.Manager
-	if m == nil {
-		return true, true
-	}
-	// Only a rollback drains a node that has left the cluster. The HA manager ignores requests for it, and sends it no guests.
-	hasLeft := slices.Contains([]string{"unknown", "gone"}, m.Nodes[e.node])
-	return true, !hasLeft && !slices.Contains(m.Maintenance, e.node)
+	return true, m == nil || !slices.Contains(m.Maintenance, e.node)
 }
 
 // taken refuses a node that somebody else has in maintenance: whoever works on it would find it emptied and restarted.

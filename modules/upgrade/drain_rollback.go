@@ -35,6 +35,9 @@ func (w *world) assumeRejoined(nodes []string) {
 		reachable := n != nil && n.Err == nil
 		drained := w.ledgers[member.Name] != nil
 		if reachable && drained && slices.Contains(nodes, member.Name) {
+			if !member.Online {
+				w.disconnected = append(w.disconnected, member.Name)
+			}
 			w.Members.Nodes[i].Online = true
 			w.Nodes[member.Name] = n
 		}

@@ -50,6 +50,8 @@ type world struct {
 
 	successors reusedGuestIDs
 	servers    infra.Servers
+	// disconnected are the nodes that only assumeRejoined counts as online.
+	disconnected []string
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is

@@ -44,6 +44,7 @@ var keptNights = map[uint64][]string{
 	35:    {disabledJob, acceptedJob, haContainer},
 	34:    {slowNode, longAbsence},
 	50:    {automaticRollback},
+	118:   {advisedRollback},
 	192:   {disabledJob, haContainer, slowNode, longAbsence},
 	20578: {failsLast, sameQEMU, haVM, automaticRollback},
 }
