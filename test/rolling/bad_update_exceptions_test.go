@@ -110,6 +110,9 @@ var exceptions = []*exception{
 	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
 		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")
 	}},
+	{name: "update-resets-node-as-rollback-starts", needsAdvice: func(n *night, out string) bool {
+		return n.oracle.symptom.kind == "reset" && strings.Contains(out, "problem: offline:")
+	}},
 	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.kind == "reset" && unlocks.MatchString(out)
 	}},

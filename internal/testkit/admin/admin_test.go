@@ -53,5 +53,6 @@ func TestTheFirstAdviceIsTheFirstStepOfTheRemedy(t *testing.T) {
 	assert.Equal(t, []string{"       a = 1\n\n"}, admin.SiteTexts(remedy))
 
 	const overrideFirst = "Remedy: run:\n  pxrun resume --accept x\nOr fix the cause."
-	assert.Equal(t, admin.Advice{Command: []string{"resume", "--accept", "x"}}, admin.FirstAdvice(t, overrideFirst))
+	resume := []string{"resume", "--accept", "x"}
+	assert.Equal(t, admin.Advice{Command: resume, Choices: [][]string{resume}}, admin.FirstAdvice(t, overrideFirst))
 }
