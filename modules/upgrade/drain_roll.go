@@ -113,18 +113,22 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	}
 	if r.Planning {
 		c.Refusals = slices.Concat(c.Refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
-	}
-	if resumesReturn := slices.ContainsFunc(clean, func(node string) bool { return w.ledgers[node].DrainedBy(t.Run()) }); resumesReturn {
-		c.Refusals = slices.DeleteFunc(c.Refusals, mayFollowFromAbsence)
+		c.Refusals = w.withoutEffectsOfAbsence(c.Refusals, t.Run(), clean)
 	}
 	c.Refusals = oncePerProblem(c.Refusals)
 	return withReason(c, r, p), nil
 }
 
-// mayFollowFromAbsence selects what must not keep a resume from returning its node: Ceph may still be recovering from that node's
-// absence, and a replica may have aged. Each later drain asks again.
-func mayFollowFromAbsence(r *module.Refusal) bool {
-	return checks.OfCeph(r.Problem) || checks.CheckOf(r.Problem) == "replication"
+// withoutEffectsOfAbsence lets a resume finish the node that its run has drained. A replica may have aged meanwhile, and Ceph may
+// still be recovering from the absence of a node that only has to return. Each later drain asks again.
+func (w *world) withoutEffectsOfAbsence(refusals module.Refusals, run string, returning []string) module.Refusals {
+	drainedByRun := func(node string) bool { return w.ledgers[node].DrainedBy(run) }
+	return slices.DeleteFunc(refusals, func(r *module.Refusal) bool {
+		if checks.OfCeph(r.Problem) {
+			return slices.ContainsFunc(returning, drainedByRun)
+		}
+		return checks.CheckOf(r.Problem) == "replication" && slices.ContainsFunc(w.Names(), drainedByRun)
+	})
 }
 
 // simulateBlock simulates the rest of a block, and takes the guests into account that could not start again.

@@ -46,6 +46,7 @@ var keptNights = map[uint64][]string{
 	50:    {automaticRollback},
 	118:   {advisedRollback},
 	192:   {disabledJob, haContainer, slowNode, longAbsence},
+	193:   {disabledJob, slowNode},
 	20578: {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
