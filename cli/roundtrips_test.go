@@ -107,7 +107,7 @@ func countTripsOfFailures(t *testing.T, f *faraway) {
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.
-// One of them is made once: whether an update is unfinished.
+// Two are made once: whether an update is unfinished, and the logins between nodes, which depend on the planned migrations.
 func countExchangesOfUpgradePlan(t *testing.T, f *faraway) {
 	t.Helper()
 	_, out, done := f.pxrun(0, 0, "plan", "rolling_upgrade", "-i", f.path("site.hcl"), "--arg", "containers=restart_container")
@@ -115,5 +115,5 @@ func countExchangesOfUpgradePlan(t *testing.T, f *faraway) {
 	for _, h := range f.lab.Spec().Hosts {
 		got[h.Name] = len(done.took("exchange", h.Name))
 	}
-	require.Equal(t, map[string]int{"pve1": 12, "pve2": 8, "pve3": 8}, got, out)
+	require.Equal(t, map[string]int{"pve1": 13, "pve2": 9, "pve3": 9}, got, out)
 }
