@@ -23,10 +23,10 @@ import (
 // Loader is the boot loader of a Proxmox node with proxmox-boot-tool, which configures it.
 type Loader struct {
 	m *machine.Machine
+	// partitions is a pointer so that the type stays comparable, as it was released.
+	partitions *partitionSet
 
 	mu sync.Mutex
-	// partitions are the EFI system partitions, by UUID.
-	partitions map[string]*fat
 	// pinned is the kernel that the loader's own configuration names, as of the last refresh. Without ESPs, pin and unpin set it.
 	pinned string
 	// stale: the loader was never told of newer kernels. hang is the kernel that hangs; any but sound does if it is "*". late
@@ -52,7 +52,7 @@ const (
 // InstallLoader gives a node its boot loader: GRUB on the root file system, or with esp on an EFI system partition, where
 // nothing counts before a refresh.
 func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
-	l := &Loader{m: m, arguments: defaultArguments, partitions: map[string]*fat{}}
+	l := &Loader{m: m, arguments: defaultArguments, partitions: &partitionSet{byUUID: map[string]*fat{}}}
 	err := m.FS.MkdirAll("/etc/kernel", 0o755)
 	if esp {
 		err = errors.Join(err, m.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644))

@@ -40,6 +40,12 @@ type fat struct {
 	reserved int64
 }
 
+// partitionSet holds the EFI system partitions of a node.
+type partitionSet struct {
+	mu     sync.Mutex
+	byUUID map[string]*fat
+}
+
 // MountInfo says what it is in lists of mounts.
 func (*fat) MountInfo() (source, kind, options string) { return "/dev/sda2", "vfat", "rw,relatime" }
 
@@ -83,14 +89,14 @@ func (l *Loader) uuids() []string { return strings.Fields(l.text(espList)) }
 
 // filesystem returns the partition with a UUID, whether or not its device exists.
 func (l *Loader) filesystem(uuid string) *fat {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.partitions[uuid] == nil {
+	l.partitions.mu.Lock()
+	defer l.partitions.mu.Unlock()
+	if l.partitions.byUUID[uuid] == nil {
 		f := &fat{Mem: vfs.NewMem(l.m.Now), uuid: uuid, taken: map[string]int64{}}
 		f.disk = vfs.NewTree(f)
-		l.partitions[uuid] = f
+		l.partitions.byUUID[uuid] = f
 	}
-	return l.partitions[uuid]
+	return l.partitions.byUUID[uuid]
 }
 
 // open returns the partition on a device; nil if the device is missing, or if its superblock was overwritten.
