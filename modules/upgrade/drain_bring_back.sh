@@ -2,7 +2,7 @@ kind=qemu; [ "$1" = pct ] && kind=lxc
 conf=$([ "$kind" = lxc ] && echo lxc || echo qemu-server)
 case $kind in lxc) sid="ct:$2";; *) sid="vm:$2";; esac
 ended "pxrun-back-$2" || exit 1
-grep -qs '^lock: migrate' "/etc/pve/nodes/$4/$conf/$2.conf" && { echo "$2 is on its way from $4 to $3 still, or locked by a migration that has died" >&2; exit 1; }
+grep -qs '^lock: migrate' "/etc/pve/nodes/$4/$conf/$2.conf" "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "$2 is on its way from $4 to $3 still, or locked by a migration that has died" >&2; exit 1; }
 if present "/etc/pve/nodes/$4/$conf/$2.conf"; then
 	lost=$(revive "$sid" "$4" "$3" 2>&1) || echo "@caveat@$lost" # the ledger's undo fails for it
 	exit 0
