@@ -31,13 +31,13 @@ func withUnknownAnswer(report doctor.Report, index int) doctor.Report {
 // unframed identifies the commands of status and of a plan that have no form, because they are not part of a frame.
 // The parser of such a command must handle unknown output itself.
 var unframed = regexp.MustCompile(`^(GET /nodes/\w+/(storage|qemu|qemu/\d+/migrate) |# (locate the servers|take, claim|the record of|list the records))|` +
-	`^ date \+|/var/lib/pxrun/(runs|reboot|rolling.json)|# ask Ceph|/etc/pve/ceph.conf`)
+	`^# probe the network|^ date \+|/var/lib/pxrun/(runs|reboot|rolling.json)|# ask Ceph|/etc/pve/ceph.conf`)
 
 // replayedReads has one read for each way in which unread output reaches the user. A replay of all reads would be slow.
 var replayedReads = strings.Fields("boot_packages users ha_manager joining subscription h_update records ceph")
 
 // replayedCommands finds the replayed reads that are not part of a frame.
-var replayedCommands = regexp.MustCompile(`^GET /nodes/pve1/qemu(/100/migrate)? |^# (locate the servers|the record of)|` +
+var replayedCommands = regexp.MustCompile(`^GET /nodes/pve1/qemu(/100/migrate)? |^# (locate the servers|the record of|probe the network)|` +
 	`(?s:^ .*(/var/lib/pxrun/(reboot|rolling.json)|ok-to-stop))`)
 
 func recordReport(t *testing.T) doctor.Report {

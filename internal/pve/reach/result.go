@@ -37,6 +37,8 @@ type Result struct {
 	TCP          map[int]Port
 	// LoginError is why the login failed.
 	LoginError string
+	// Unread is the whole output, if a login was tried and the output does not say how it ended.
+	Unread string
 
 	pinged     bool   // pings left the node
 	pingOutput string // its end
@@ -130,6 +132,9 @@ func Parse(probes []Probe, out string) []Result {
 	corosync := ParseCorosync(out)
 	for i := range results {
 		results[i].read(said[i], corosync)
+		if probes[i].Login != "" && said[i]["login"] == "" {
+			results[i].Unread = strings.TrimSpace(out)
+		}
 	}
 	return results
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -61,7 +62,10 @@ func TryRoutes(
 	}
 	for _, from := range site.Names() {
 		for _, r := range results[from] {
-			if refusal := judgeRoute(from, r); refusal != nil {
+			if refusal := judgeRoute(from, r); r.Unread != "" {
+				refusal.Saw = "unread output: " + r.Unread
+				refuse(forms.Problem(from, "ssh"), refusal)
+			} else if refusal != nil {
 				refuse(routeProblem(from, r.Login), refusal)
 			}
 		}
