@@ -41,6 +41,7 @@ type abilities interface {
 	sitegate.Informed   // when and why a gate is asked
 	module.WallClock    // the time of day
 	watch.Continuation  // the run's time limits, and whether the task has an approval
+	watch.Timed         // how long the work on the host may be delayed
 	accept.Informed     // the problems that the site and the command accept
 	offline.Informed    // the nodes that the run skips because they are off
 	ability.Conditional // whether the task has a "when"

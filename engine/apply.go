@@ -118,6 +118,8 @@ type run struct {
 
 	watches sync.Map // *blockWatch by *Rolling
 	passed  sync.Map // by *Rolling: when the work of a block that is over began
+	// latestStarts has, by host, the last time at which its work could begin and still end within the time limits of its block.
+	latestStarts sync.Map
 
 	undos    undos
 	rollback rollback

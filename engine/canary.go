@@ -186,15 +186,7 @@ func (p rollingSnapshot) canaryCoversSoak(host string) bool {
 // spareTimeForCanary returns how much of the test fits between the end of the next host's work and the earliest time limit.
 func (p rollingSnapshot) spareTimeForCanary() time.Duration {
 	workEnds := p.now.Add(p.estimate)
-	testEnds := WithinWindow(workEnds.Add(p.canaryTest.Wait), p.scheduleEnds)
-	if window := p.block.Hours; window != nil {
-		_, closes := window.At(p.now)
-		testEnds = WithinWindow(testEnds, closes)
-	}
-	if p.block.StopAfter > 0 {
-		testEnds = WithinWindow(testEnds, p.began.Add(p.block.StopAfter))
-	}
-	return testEnds.Sub(workEnds)
+	return WithinWindow(workEnds.Add(p.canaryTest.Wait), p.earliestLimit()).Sub(workEnds)
 }
 
 // shortCanaryWait gives a shortened test only half of the spare time, because the work may take longer than estimated.

@@ -67,13 +67,17 @@ func (g *rolling) currentTerms() event.Terms {
 
 // decide says what is due before a host may begin; with "", what is due before one is chosen.
 func (g *rolling) decide(host string, takes time.Duration) rollingDecision {
+	return g.snapshot(host, takes).decide()
+}
+
+func (g *rolling) snapshot(host string, takes time.Duration) rollingSnapshot {
 	cfg := g.r.e.cfg
 	return rollingSnapshot{
 		block: g.b, progress: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, scheduleEnds: cfg.BeginBy, isTakeover: cfg.FinishBegun,
 		notStarted: g.w.left, idle: g.unclosed, inProgress: g.w.away, candidate: host, estimate: takes,
 		canaryTest:           canaryTestBefore(g.trials, host),
 		soaksEndedByIncident: g.monitor.incident() != nil,
-	}.decide()
+	}
 }
 
 // obey carries out a verdict other than proceed. Afterwards the cluster may have changed, and the block may have ended.

@@ -347,6 +347,7 @@ func (g *rolling) next(ctx context.Context) (string, bool) {
 		g.count++
 		g.startCanaryTest(ctx, host, v.canaryLimit)
 		takes += cmp.Or(v.canaryLimit, canaryTestBefore(g.trials, host).Wait)
+		g.r.latestStarts.Store(host, g.snapshot(host, takes).earliestLimit().Add(-takes))
 		g.record(ctx, host, event.NodeStarted{
 			Block: g.b.Name, Index: g.count, Of: g.total, Takes: takes, First: v.first, Limit: limitOf(g.r.courses, g.b.Name),
 			Remaining: g.remaining, Phases: g.phases(),

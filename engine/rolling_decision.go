@@ -203,6 +203,19 @@ func (p rollingSnapshot) checkTimeLimits() rollingDecision {
 	return rollingDecision{action: proceed}
 }
 
+// earliestLimit returns when the first time limit expires, or the zero time if there is none. The block's hours must be open.
+func (p rollingSnapshot) earliestLimit() time.Time {
+	end := p.scheduleEnds
+	if hours := p.block.Hours; hours != nil {
+		_, closes := hours.At(p.now)
+		end = WithinWindow(closes, end)
+	}
+	if began, _ := p.firstStart(); p.block.StopAfter > 0 {
+		end = WithinWindow(began.Add(p.block.StopAfter), end)
+	}
+	return end
+}
+
 func (p rollingSnapshot) postponef(format string, args ...any) rollingDecision {
 	return rollingDecision{action: postponeRest, reason: p.candidate + " was not started: " + fmt.Sprintf(format, args...)}
 }
@@ -326,6 +339,16 @@ func (t *target) OutOfTime() string {
 		}
 	}
 	return ""
+}
+
+// SpareTime implements watch.Timed.
+func (t *target) SpareTime() time.Duration {
+	if t.isPlanning() || t.block == nil {
+		return 0
+	}
+	value, _ := t.run.latestStarts.Load(t.Host().Name)
+	latest, _ := value.(time.Time)
+	return latest.Sub(t.e.cfg.Clock.Now())
 }
 
 func (r *run) startOfFinishedBlock(block *Rolling) (began time.Time, isOver bool) {

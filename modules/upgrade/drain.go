@@ -54,7 +54,7 @@ type drainArgs struct {
 
 	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a shutdown, unless the guest's startup option sets down=. After that, the guest keeps running."`
 	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"Time limit for one migration."`
-	Lock     time.Duration      `hcl:"lock_timeout,optional" default:"30m" min:"0s" doc:"How long to wait for locked guests."`
+	Lock     *time.Duration     `hcl:"lock_timeout,optional" min:"0s" doc:"How long to wait for locked guests. By default, as long as the window allows, and at least 30m."`
 	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"pxrun cancels a VM's migration after move_timeout. With \"block\", the VM keeps running. With \"shutdown\", pxrun shuts it down."`
 	Attempts int                `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"Number of attempts per migration."`
 	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
@@ -258,7 +258,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	}
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
 		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, args.decideDrain(t, old)),
-		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(module.Performing(t)),
+		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, module.Performing(t)),
 	})
 	if err != nil {
 		return nil, false, err
@@ -327,7 +327,7 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 
 // gateWait is how long closed gates are read again. The task that has locked a guest closes a gate too, and gets as long as the lock,
 // except in a plan.
-func (e emptying) gateWait(performing bool) time.Duration {
+func (e emptying) gateWait(t module.Target, performing bool) time.Duration {
 	holdsBackups := e.w.servers.ServesBackups(e.node) || slices.ContainsFunc(e.w.servers.Guests(), func(g guest.Guest) bool {
 		return g.Node == e.node && e.w.servers.HoldsBackups(g.ID)
 	})
@@ -338,7 +338,7 @@ func (e emptying) gateWait(performing bool) time.Duration {
 		return g.Lock != "" && g.Lock != hibernated
 	}
 	if performing && slices.ContainsFunc(e.w.Guests, locked) && e.args.Wait > 0 {
-		return max(e.args.Wait, e.args.Lock)
+		return max(e.args.Wait, e.args.lockWait(t))
 	}
 	return e.args.Wait
 }

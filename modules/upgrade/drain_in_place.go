@@ -66,7 +66,7 @@ func (e emptying) planInPlace(ctx context.Context, t module.Target) (_ []module.
 	if alreadyRecorded := e.old != nil && e.old.Run == t.Run(); alreadyRecorded {
 		return nil, false, nil
 	}
-	timeoutDuringRun := e.gateWait(true) // unlike a plan, a run may wait longer for locked guests
+	timeoutDuringRun := e.gateWait(t, true) // unlike a plan, a run may wait longer for locked guests
 	// These are the gates of a drain, except that StaysUp lets them count on the node's vote and Ceph daemons.
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
 		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: timeoutDuringRun, Policy: e.args.gatePolicy(t),

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -32,6 +33,15 @@ import (
 
 // orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
 const orphanedLockChecks = 3
+
+// lockWait returns how long to wait for a lock. Without lock_timeout, a run that has no window, or is close to the end of
+// its window, waits for 30 minutes.
+func (a drainArgs) lockWait(t module.Target) time.Duration {
+	if a.Lock != nil {
+		return *a.Lock
+	}
+	return max(blockwatch.SpareTime(t).Round(time.Minute), 30*time.Minute)
+}
 
 // awaitUnlocked waits until the guest is no longer locked, for example by a backup or a snapshot. It never removes the
 // lock.
@@ -64,7 +74,8 @@ func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which gues
 	// WaitFor repeats the check until it returns nil or a Fatal error. WhileSeen gives up if the cluster loses the node.
 	return members.WhileSeen(ctx, t, nil, e.node, func(ctx context.Context) error {
 		return t.WaitFor(ctx, module.Condition{
-			Name: fmt.Sprintf("%s is unlocked", which), Check: checkUnlocked, Timeout: max(e.args.Lock, time.Second), Every: 10 * time.Second,
+			Name: fmt.Sprintf("%s is unlocked", which), Check: checkUnlocked,
+			Timeout: max(e.args.lockWait(t), time.Second), Every: 10 * time.Second,
 		})
 	})
 }

@@ -23,10 +23,10 @@ func TestALockTakenAfterTheConfigsWereReadIsWaitedFor(t *testing.T) {
 		require.Empty(t, plan.Blocks)
 		require.Equal(t, "backup", plan.Locked)
 
-		args := drainArgs{Wait: time.Minute, Lock: time.Hour}
-		require.Equal(t, time.Hour, emptying{node: "pve2", w: w, args: args}.gateWait(true), "the backup's task closes a gate")
-		require.Equal(t, time.Minute, emptying{node: "pve2", w: w, args: args}.gateWait(false))
-		require.Equal(t, time.Minute, emptying{node: "pve1", w: w, args: args}.gateWait(true))
+		args := drainArgs{Wait: time.Minute, Lock: new(time.Hour)}
+		require.Equal(t, time.Hour, emptying{node: "pve2", w: w, args: args}.gateWait(tgt, true), "the backup's task closes a gate")
+		require.Equal(t, time.Minute, emptying{node: "pve2", w: w, args: args}.gateWait(tgt, false))
+		require.Equal(t, time.Minute, emptying{node: "pve1", w: w, args: args}.gateWait(tgt, true))
 	})
 }
 

@@ -487,8 +487,8 @@ runbook "rolling_upgrade" {
   }
   argument "unlocked_within" {
     type        = string
-    default     = "30m"
-    description = "How long to wait for a locked guest, for example during a backup"
+    default     = null
+    description = "How long to wait for a locked guest; by default as long as the window allows, and at least 30m"
     group       = "Time limits"
   }
   argument "upgrade_within" {

@@ -51,6 +51,14 @@ func isShuttingDown(node string, id int) func(*mix) bool {
 	}
 }
 
+// backupOf locks a guest of pve1 for some time, once the drain has begun.
+func backupOf(id int, takes time.Duration) trouble {
+	return when(isOut("pve1"), func(m *mix) {
+		m.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: fmt.Sprintf("%d:backup", id)})
+		m.later(takes, func() { m.w.must("pve1", fmt.Sprintf("qm unlock %d", id)) })
+	})
+}
+
 // guestFaults are those of guests and of their ways.
 var guestFaults = []single{
 	{name: "nothing goes wrong", shape: three(both), stands: bothNew, never: []string{"failed"}},
@@ -246,6 +254,18 @@ var guestFaults = []single{
 		name: "a backup begins on the node, and does not end", shape: three(with("unlocked_within=5m")),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-lock", Target: "pve1", Value: "100:backup"}) }),
 		code: partly, says: []string{"vm 100 (guest100) is locked (backup)", "check: qm config 100", "pve1 failed", "pxrun resume"}, stands: asBefore,
+	},
+	{
+		name: "a long backup ends within the time limit", shape: three(with("stop_after=4h")),
+		what: backupOf(100, 50*time.Minute), stands: upgraded,
+	},
+	{
+		name: "a long backup leaves no time for the work", shape: three(with("stop_after=50m")),
+		what: backupOf(100, 49*time.Minute), code: partly, says: []string{"vm 100 (guest100) is locked (backup)"}, stands: asBefore,
+	},
+	{
+		name: "a long backup outlasts unlocked_within", shape: three(with("stop_after=4h", "unlocked_within=30m")),
+		what: backupOf(100, 50*time.Minute), code: partly, says: []string{"timed out after 30m"}, stands: asBefore,
 	},
 	{
 		name: "an HA guest is to be shut down", shape: three(with(`guests={"101"="shutdown"}`), mayStop(101)),

@@ -53,9 +53,9 @@ type Record struct {
 
 // Deferral holds the arguments of a drain that has left the shutdown of guests to the reboot.
 type Deferral struct {
-	Shutdown time.Duration `json:"shutdown_ns"`
-	Lock     time.Duration `json:"lock_ns"`
-	Workers  int           `json:"workers"`
+	Shutdown time.Duration  `json:"shutdown_ns"`
+	Lock     *time.Duration `json:"lock_ns,omitempty"` // nil without lock_timeout
+	Workers  int            `json:"workers"`
 }
 
 // Parse decodes the content of File.
