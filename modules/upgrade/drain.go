@@ -34,13 +34,13 @@ var drainDoc string
 type drainArgs struct {
 	Mode string `hcl:"mode,optional" default:"always" oneof:"always auto" doc:"With \"auto\", a rolling block drains a node only if its update requires it."`
 
-	Policy        string            `hcl:"policy,optional" default:"block" oneof:"migrate_with_disks shutdown leave block" doc:"The policy for VMs that cannot migrate live."`
-	Containers    string            `hcl:"containers,optional" default:"block" oneof:"restart_container shutdown leave block" doc:"The policy for running containers."`
+	Policy        string            `hcl:"policy,optional" default:"block" oneof:"auto migrate_with_disks shutdown leave block" doc:"The policy for VMs that cannot migrate live."`
+	Containers    string            `hcl:"containers,optional" default:"block" oneof:"auto restart_container shutdown leave block" doc:"The policy for running containers."`
 	Tags          map[string]string `hcl:"tagged,optional" doc:"Policies by tag." example:"{ \"k8s\" = \"shutdown\" }"`
 	Guests        map[string]string `hcl:"guests,optional" doc:"Policies by guest ID. They override tags." example:"{ \"104\" = \"shutdown\" }"`
 	IgnoreOptions []string          `hcl:"ignore_options,optional" doc:"Guest options not to check, as NAME or ID:NAME." example:"[\"args\", \"104:dev0\"]"`
 	BringHome     string            `hcl:"bring_home,optional" default:"never" oneof:"never moved balanced" doc:"Which guests migrate back: none, all, or with \"balanced\" those on nodes with a higher memory load. HA guests return automatically."`
-	Permanent     bool              `hcl:"permanent,optional" doc:"The node will not return, so messages advise no policy that keeps guests there."`
+	Permanent     bool              `hcl:"permanent,optional" doc:"The node will not return, so \"auto\" stops no guest, and messages advise no policy that keeps guests there."`
 
 	Reserve    string             `hcl:"reserve,optional" default:"2GiB" doc:"Memory to keep free per node, as a size or percentage." example:"\"10%\""`
 	Overcommit bool               `hcl:"overcommit,optional" doc:"Allow overcommitting a target's memory."`
@@ -309,7 +309,7 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	if s.Unstartable = w.findUnstartable(ctx, t, rolling.OfferedStops(rolling.BlocksOf(plans))); len(s.Unstartable) > 0 {
 		plans = rolling.Targets(s, node, away)
 	}
-	if refusals := w.successors.refuse(rolling.BlocksOf(plans)); len(refusals) > 0 {
+	if refusals := w.successors.refuse(rolling.OfferAuto(s, rolling.BlocksOf(plans))); len(refusals) > 0 {
 		return nil, refusals
 	}
 	if b == nil {

@@ -102,7 +102,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if provesAll && len(w.Unread) > 0 { // each unread file is an obstacle, and those of the guests may only follow from it
 		blocks = lists.Filter(blocks, func(b rolling.Block) bool { return b.Guest == "" })
 	}
-	c.Refusals = w.successors.refuse(blocks)
+	c.Refusals = w.successors.refuse(rolling.OfferAuto(s, blocks))
 	if provesAll {
 		p = withoutOptionalDrains(p, s.Nodes)
 		refusals, err := w.checkAllNodes(ctx, t, r, p)

@@ -265,7 +265,7 @@ const oneStream = 8 * guest.GigabitSpeed
 
 // speeds are what the times of moves are reckoned from: the slowest link over which guests go, and what is allowed to each.
 func (w *world) speeds(args drainArgs) rolling.Speeds {
-	s := rolling.Speeds{Workers: args.Parallel}
+	s := rolling.Speeds{Workers: args.Parallel, Limit: args.Move}
 	network, _ := netip.ParsePrefix(w.MigrationNetwork)
 	var slowest int64
 	for _, member := range w.Members.Nodes {

@@ -36,7 +36,7 @@ runbook "replace_node" {
       node             = arg.node
       again            = arg.again
       abandon          = arg.abandon
-      with_local_disks = arg.policy == "migrate_with_disks"
+      with_local_disks = arg.policy != "block"
       reused_addresses = arg.reused_addresses
     }
   }
@@ -123,14 +123,14 @@ runbook "replace_node" {
   argument "policy" {
     type        = string
     default     = "block"
-    description = "Policy for guests with local disks on a working node: migrate_with_disks or block"
-    choices     = ["migrate_with_disks", "block"]
+    description = "Policy for guests with local disks on a working node: auto, migrate_with_disks or block"
+    choices     = ["auto", "migrate_with_disks", "block"]
   }
   argument "containers" {
     type        = string
     default     = "block"
-    description = "Policy for running containers: restart_container or block"
-    choices     = ["restart_container", "block"]
+    description = "Policy for running containers: auto, restart_container or block"
+    choices     = ["auto", "restart_container", "block"]
   }
   argument "abandon" {
     type        = list(number)

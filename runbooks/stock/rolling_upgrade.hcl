@@ -180,14 +180,14 @@ runbook "rolling_upgrade" {
   argument "policy" { # @drain @inherited @advised @remedy @policy
     type        = string
     default     = "block"
-    description = "For VMs that cannot migrate live: migrate_with_disks (copy local disks), shutdown (start again later), leave (stay on the node) or block (refuse)"
-    choices     = ["migrate_with_disks", "shutdown", "leave", "block"]
+    description = "For VMs that cannot migrate live: auto (the least downtime), migrate_with_disks (copy local disks), shutdown (start again later), leave (stay on the node) or block (refuse)"
+    choices     = ["auto", "migrate_with_disks", "shutdown", "leave", "block"]
   }
   argument "containers" { # @drain @inherited @advised @remedy @policy
     type        = string
     default     = "block"
-    description = "Policy for containers: restart_container, shutdown, leave or block"
-    choices     = ["restart_container", "shutdown", "leave", "block"]
+    description = "Policy for containers: auto (the least downtime), restart_container, shutdown, leave or block"
+    choices     = ["auto", "restart_container", "shutdown", "leave", "block"]
   }
   argument "tagged" { # @drain @inherited @advised
     type        = map(string)

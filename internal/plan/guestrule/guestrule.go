@@ -3,7 +3,7 @@
 package guestrule
 
 // Names are the policies that a guest can have.
-var Names = []string{"migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
+var Names = []string{"auto", "migrate", "migrate_with_disks", "shutdown", "restart_container", "leave", "block"}
 
 // Entry is a policy for one guest ID in a site.
 type Entry struct {

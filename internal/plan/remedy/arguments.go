@@ -21,7 +21,7 @@ import (
 // the policies of two guests that cannot migrate. This file merges those values, and formats them as flags and as HCL.
 
 // guestPolicies are ordered so that a later one works for guests for which an earlier one does not.
-var guestPolicies = []string{"restart_container", "migrate_with_disks", "shutdown", "leave"}
+var guestPolicies = []string{"auto", "restart_container", "migrate_with_disks", "shutdown", "leave"}
 
 // IsGuestPolicy reports whether a word is a policy that a refusal can offer for a guest.
 func IsGuestPolicy(word string) bool { return slices.Contains(guestPolicies, word) }

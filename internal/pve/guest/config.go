@@ -29,6 +29,9 @@ func Parse(kind Kind, id int, node, text string) Guest {
 	} else {
 		g.hardware(c.current)
 	}
+	if kind == CT && g.Lock != "" {
+		delete(c.snapshots, "vzdump") // a running backup's own snapshot ends with its lock
+	}
 	g.volumes(c.current, c.snapshots)
 	g.Cards = cardsOf(c.current)
 	g.ties(c)

@@ -52,6 +52,7 @@ const (
 	OlderTarget       Code = "version"      // the target runs an older Proxmox VE
 	MemoryShort       Code = "memory"       // the target has not enough left
 	TargetLacks       Code = "target-lacks" // CPUs, a file, or something else that an option needs
+	TooSlow           Code = "time-limit"   // copying its disks would outlast the migration's time limit
 	UnknownOption     Code = "unknown-option"
 	PrivateBridge     Code = "private-bridge"
 	NeedsRestart      Code = "needs-restart"

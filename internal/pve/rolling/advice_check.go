@@ -214,17 +214,21 @@ func (p Proof) blockedGuests() map[int]Plan {
 }
 
 func (s Situation) withGuestPolicies(more map[int]Policy) Situation {
-	extended := func(p Policies) Policies {
+	return s.withPolicies(func(p Policies) Policies {
 		all := map[int]Policy{}
 		maps.Copy(all, p.Guests)
 		maps.Copy(all, more)
 		p.Guests = all
 		return p
-	}
-	s.Policies = extended(s.Policies)
+	})
+}
+
+// withPolicies edits the policies of all nodes.
+func (s Situation) withPolicies(edit func(Policies) Policies) Situation {
+	s.Policies = edit(s.Policies)
 	s.Settings = maps.Clone(s.Settings)
 	for node, own := range s.Settings {
-		own.Policies = extended(own.Policies)
+		own.Policies = edit(own.Policies)
 		s.Settings[node] = own
 	}
 	return s

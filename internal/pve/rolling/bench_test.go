@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/pve/rolling/synthetic"
 	"github.com/stretchr/testify/require"
@@ -55,4 +56,30 @@ func TestThirtyTwoNodesWithAThousandGuests(t *testing.T) {
 	require.Len(t, p.Rounds, 12, "the first alone, ten of three, the master alone")
 	require.Zero(t, p.Again, "all have come home before")
 	require.Equal(t, rolling.Votes{Left: 29, Needed: 17}, p.Rounds[1].Votes)
+}
+
+// BenchmarkAuto plans the same fates twice: by the policy auto, and by policies that are listed by ID. Every tenth guest has a device.
+func BenchmarkAuto(b *testing.B) {
+	listed := synthetic.Cluster(32, 1000)
+	listed.Policies = rolling.Policies{Guests: map[int]rolling.Policy{}}
+	for i := range listed.Site.Guests {
+		switch g := &listed.Site.Guests[i]; {
+		case i%10 == 0 && !g.ByHA():
+			g.Devices = []string{"hostpci0"}
+			listed.Policies.Guests[g.ID] = rolling.Shutdown
+		case g.Kind == guest.CT:
+			listed.Policies.Guests[g.ID] = rolling.RestartContainer
+		}
+	}
+	auto := listed
+	auto.Policies = rolling.Policies{Default: rolling.Auto, Containers: rolling.Auto}
+	for name, s := range map[string]rolling.Situation{"listed": listed, "auto": auto} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				p := rolling.Prove(s)
+				p.ReviewPolicies(s)
+				require.Empty(b, p.Blocks)
+			}
+		})
+	}
 }

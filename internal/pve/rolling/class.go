@@ -112,9 +112,25 @@ func (m *sim) pair(r *resident, to int) processors {
 	return processors{r.CPU, m.places[r.at].hardware, m.places[to].hardware}
 }
 
-// ask decides whether a guest can go to a node, memory aside. What speaks against it for all guests with its processor is
-// remembered.
+// ask decides whether a guest can go to a node, memory aside.
 func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
+	move := m.findObstacles(r, to, o)
+	if short, storage := m.full(to, move); short > 0 {
+		move.Reasons = append(move.Reasons, guest.Reason{
+			Code: guest.StorageMissing, Saw: "storage " + storage + " of " + m.places[to].name + " needs " + guest.FormatBytes(short) + " more free space for the disks",
+			Want: "space for the guest's disks", Look: "pvesm status --storage " + storage, Fix: "free up space",
+		})
+		move.Way = guest.Nowhere
+	}
+	if why, slow := m.tooSlow(r, move); slow && move.Can() {
+		move.Reasons, move.Way = []guest.Reason{why}, guest.Nowhere
+	}
+	return move
+}
+
+// findObstacles is ask without the limits of disk space and time. What speaks against a node for all guests with the same processor is
+// remembered.
+func (m *sim) findObstacles(r *resident, to int, o guest.Options) guest.Move {
 	g := r.Guest
 	if g.Lock != "" {
 		g.Lock = "" // it is waited for
@@ -140,13 +156,6 @@ func (m *sim) ask(r *resident, to int, o guest.Options) guest.Move {
 		move.Reasons = append(move.Reasons, guest.Reason{
 			Code: guest.NotReplicated, Saw: "it is not replicated to " + m.places[to].name, Want: "a node to which the guest is replicated",
 			Look: "cat /etc/pve/replication.cfg",
-		})
-		move.Way = guest.Nowhere
-	}
-	if short, storage := m.full(to, move); short > 0 {
-		move.Reasons = append(move.Reasons, guest.Reason{
-			Code: guest.StorageMissing, Saw: "storage " + storage + " of " + m.places[to].name + " needs " + guest.FormatBytes(short) + " more free space for the disks",
-			Want: "space for the guest's disks", Look: "pvesm status --storage " + storage, Fix: "free up space",
 		})
 		move.Way = guest.Nowhere
 	}

@@ -259,7 +259,14 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 	short := slices.ContainsFunc(blocks, func(b Block) bool { return b.Gate == MemoryGate })
 	// The same holds for a guest that may well be able to move.
 	short = short || !slices.ContainsFunc(blocks, Block.isCertain)
+	r := &m.guests[l.i]
+	held := r.policy == Auto && m.isHeld(r)
+	if held && r.ByHA() {
+		blocks[len(blocks)-1].Saw += "; the policy \"auto\" does not shut down a guest that is under HA"
+	}
 	switch {
+	case held && m.autoMayStop(r):
+		m.stop(l, "cannot migrate: "+blocks[0].Saw)
 	case !short && m.blockPinned(l):
 	case l.otherwise == Shutdown && !short:
 		m.stop(l, "cannot migrate: "+blocks[0].Saw)
@@ -268,13 +275,13 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 	case !short && m.keep(l, Refuse):
 	default:
 		for _, b := range blocks {
-			if b.Code == guest.OlderTarget && m.places[m.guests[l.i].at].drained {
+			if b.Code == guest.OlderTarget && m.places[r.at].drained {
 				// No other node can be upgraded first while this one is out.
 				b.Fix = "stop the VM until " + l.plan.From + " is finished"
 				b.offerOnlyShutdown()
 			}
 			b.temporary = !l.fixed && (len(m.foreign) > 0 || blocks[0].Code == guest.OlderTarget)
-			l.block(m.guests[l.i].withOffers(b, blocks))
+			l.block(r.withOffers(b, blocks))
 		}
 	}
 }
@@ -376,6 +383,9 @@ func blockOf(r guest.Reason) Block {
 		b.moveBy = MigrateWithDisks
 	case guest.NeedsRestart:
 		b.moveBy = RestartContainer
+	case guest.TooSlow:
+		b.Advice = r.Override.After("allow more time: ")
+		b.Fix = b.Advice.String()
 	case guest.StateUnknown:
 		b.Gate = UnknownGate
 	case guest.InHAError, guest.HADisarmed:

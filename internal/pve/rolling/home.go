@@ -58,7 +58,7 @@ func (m *sim) comeBack(i, at int) (p Plan, told bool) {
 	l := leaving{i: i, to: -1, policy: r.policy, ha: r.ByHA(), named: m.named, plan: Plan{
 		ID: r.ID, Kind: r.Kind, Name: r.Name, Guest: r.String(), From: m.places[r.at].name, ByHA: r.ByHA(), MemoryBytes: r.Memory,
 	}, unstartable: m.s.Unstartable}
-	if l.policy != RestartContainer && l.policy != MigrateWithDisks {
+	if l.policy != RestartContainer && l.policy != MigrateWithDisks && l.policy != Auto {
 		l.policy = Migrate
 	}
 	why := "returns to its original node"

@@ -25,7 +25,7 @@ func (b Block) weight() weight {
 	switch b.Code {
 	case guest.LocalDisk, guest.NeedsRestart:
 		return needsPermission
-	case guest.StateUnknown, guest.MoveRefused, guest.JobRemoved:
+	case guest.StateUnknown, guest.MoveRefused, guest.JobRemoved, guest.TooSlow:
 		return needsFix
 	default:
 		if b.unreadTarget {

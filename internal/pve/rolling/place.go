@@ -30,7 +30,7 @@ type mover struct {
 var anywhere = []guest.Code{
 	guest.IsTemplate, guest.IsLocked, guest.InHAError, guest.HADisarmed, guest.LocalDevice, guest.LocalDisk, guest.LocalMedium, guest.LocalPath,
 	guest.HasClones, guest.ForeignVolume, guest.StorageKind, guest.StorageContent, guest.NeedsRestart,
-	guest.StateUnknown, guest.MoveRefused, guest.UnknownOption,
+	guest.StateUnknown, guest.MoveRefused, guest.UnknownOption, guest.TooSlow,
 }
 
 // everywhere reports whether a reason is the same for every target. A snapshot travels to where a volume is replicated.

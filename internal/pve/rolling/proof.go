@@ -156,7 +156,7 @@ type Plan struct {
 
 // Options are what a move by a policy may do. Memory is not in them.
 func (p Policy) Options() guest.Options {
-	return guest.Options{LocalDisks: p == MigrateWithDisks, Restart: p == RestartContainer}
+	return guest.Options{LocalDisks: p == MigrateWithDisks || p == Auto, Restart: p == RestartContainer || p == Auto}
 }
 
 // Options are what the guest's move may do.
@@ -203,6 +203,8 @@ type Block struct {
 	moveBy, stayBy Policy
 	// stay is the part of Override that keeps the guest on its node.
 	stay permit.Permission
+	// auto is the setting of Auto that lifts it. ByGuest puts it before the other overrides.
+	auto permit.Permission
 	// id is the ID of Guest.
 	id int
 	// stops are the guests that Override stops, in a block that concerns several guests.

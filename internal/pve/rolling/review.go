@@ -118,7 +118,7 @@ func (m *sim) describeNeedlessStop(r *resident, better Policy, drives []string) 
 	switch {
 	case len(drives) == 0:
 		return guestpolicy.NeedlessDowntime(r.ID, saw, fix)
-	case better == Migrate && !r.named:
+	case better == Migrate && !r.named, r.policy == Auto:
 		fix = r.EjectAdvice(drives...)
 	default:
 		fix += ", and " + r.EjectAdvice(drives...)

@@ -157,7 +157,7 @@ func (m *sim) mayStop(r *resident, node string) bool {
 	if own, differs := m.s.Settings[node]; differs {
 		policy, _ = own.Policies.of(&r.Guest)
 	}
-	return !slices.Contains(m.foreign, node) && slices.Contains([]Policy{Shutdown, Leave, RestartContainer}, policy)
+	return !slices.Contains(m.foreign, node) && slices.Contains([]Policy{Auto, Shutdown, Leave, RestartContainer}, policy)
 }
 
 // lostArbiter names the guest that provides the QDevice, if it goes down in this round or is on a node that is out.
@@ -176,7 +176,7 @@ func (m *sim) lostArbiter() string {
 }
 
 // ArbiterRemedy is for a QDevice that is a guest, and would go down with a node.
-const ArbiterRemedy = `let that guest migrate (policy "restart_container" or "migrate_with_disks"), ` +
+const ArbiterRemedy = `let that guest migrate (policy "auto", "restart_container" or "migrate_with_disks"), ` +
 	"or move the QDevice to a machine outside the cluster"
 
 // restartArbiter brings the QDevice back if an earlier drain of a node has stopped it.

@@ -1,6 +1,8 @@
 package rolling
 
 import (
+	"time"
+
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -179,6 +181,7 @@ type Policy string
 
 // The policies.
 const (
+	Auto             Policy = "auto"               // the way with the least downtime; see auto.go
 	Migrate          Policy = "migrate"            // to another node while it runs, or not at all
 	MigrateWithDisks Policy = "migrate_with_disks" // the same, local disks may be copied over the network
 	Shutdown         Policy = "shutdown"           // it is shut down and started when the node is back
@@ -196,7 +199,7 @@ type Policies struct {
 	Guests              map[int]Policy
 	// IgnoreOptions is guest.Options.Ignore.
 	IgnoreOptions []string
-	// Permanent says that the node does not come back. It changes only the advice.
+	// Permanent says that the node does not come back. Auto then stops no guest, and no advice does.
 	Permanent bool
 	// NoSuccessor says that no other machine takes the node's place either, so no guest returns.
 	NoSuccessor bool
@@ -245,6 +248,8 @@ type Speeds struct {
 	Network, Each guest.Speed
 	// Download is what comes from package mirrors; 0 with packages that are fetched already.
 	Download guest.Speed
+	// Limit is the time after which a migration is cancelled; 0 is no limit.
+	Limit time.Duration
 	// Workers is how many guests move at once from a node; 0 is max_workers of the datacenter, 4 if that is not set.
 	Workers int
 	// PackageSeconds is what a package takes to be installed, BootSeconds what a node needs to come back, ShutdownSeconds what

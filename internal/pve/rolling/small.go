@@ -37,7 +37,7 @@ func (m *sim) restartsAlone() bool {
 func (m *sim) alone(l *leaving) {
 	const why = "there is no other node"
 	switch r := &m.guests[l.i]; {
-	case r.policy == Shutdown:
+	case r.policy == Shutdown, m.autoMayStop(r):
 		m.stop(l, why)
 	case r.policy == Leave:
 		m.leave(l, why)
@@ -63,7 +63,7 @@ func (m *sim) lackingStopPolicy(at int) (ids []int) {
 	for _, i := range m.places[at].here {
 		r := &m.guests[i]
 		_, fails := m.s.Unstartable[r.ID]
-		mayStop := r.policy == Shutdown || r.policy == Leave
+		mayStop := r.policy == Shutdown || r.policy == Leave || m.autoMayStop(r)
 		mustStop := r.running && !m.spared(r)
 		if mustStop && !mayStop && !fails {
 			ids = append(ids, r.ID)
