@@ -115,5 +115,6 @@ func (s *Startup) brokenDriver(ctx context.Context) (func() error, error) {
 
 func (s *Startup) encrypt(context.Context) (func() error, error) {
 	s.m.Publish(machine.Package{Name: "systemd-cryptsetup", Version: "257.8-1~deb13u2", Repo: "debian", Suite: "trixie"})
-	return func() error { return s.m.FS.RemoveAll(crypttab) }, s.write(crypttab, "data /dev/sdb1 /etc/keys/data luks\n")
+	err := errors.Join(s.write("/etc/keys/data", "key"), s.write(crypttab, "data /dev/sdb1 /etc/keys/data luks\n"))
+	return func() error { return s.m.FS.RemoveAll(crypttab) }, err
 }

@@ -1,10 +1,23 @@
-# Drops the lines of containers that stay stopped: they do not run, and neither the boot, HA nor a drain record starts them.
-without_idle_guests() {
-	while read -r word user rest; do
-		id=${user#guest:}
-		[ "$id" = "$user" ] || grep -qsE "/lxc/$id/command|^onboot: 1|^ct: $id\$|\"ct:$id\"" \
-			/proc/net/unix "/etc/pve/local/lxc/$id.conf" /etc/pve/ha/resources.cfg /var/lib/pxrun/rolling.json || continue
-		printf '%s\n' "$word $user $rest"
+# A container stays stopped if it does not run, and neither the boot, HA nor a drain record starts it.
+stays_stopped() {
+	id=${1#guest:}
+	[ "$id" != "$1" ] && ! grep -qsE "/lxc/$id/command|^onboot: 1|^ct: $id\$|\"ct:$id\"" \
+		/proc/net/unix "/etc/pve/local/lxc/$id.conf" /etc/pve/ha/resources.cfg /var/lib/pxrun/rolling.json
+}
+# Prints $path, the target of its symbolic links, and the mounts below it if $options has rbind. A dead share can block realpath.
+reached_folders() {
+	# shellcheck disable=SC2059 # the format turns \040 into a blank
+	target=$(timeout -s KILL 1 realpath -m "$(printf "$path")" 2>/dev/null | sed 's/ /\\040/g')
+	printf '%s\n' "$path" "${target:=$path}"
+	case $options in *rbind*) grep -F " $target/" /proc/mounts | cut -d ' ' -f 2 ;; esac
+}
+print_bound() {
+	while read -r options user path node; do
+		stays_stopped "$user" && continue
+		# The system mounts its own folders.
+		reached_folders | uniq | grep -vE '^/(dev|proc|sys|run|tmp|etc.pve|var.lib.lxcfs)(/|$)' | while read -r at; do
+			printf '%s\n' "bound $user $at $node"
+		done
 	done
 }
 # The folders of the node that its containers bind, and those of directory mappings: bound USER PATH [NODE].
@@ -15,10 +28,10 @@ host_paths=$(grep -s '' /dev/null /etc/pve/mapping/directory.cfg /etc/pve/local/
 		sub(/,.*/, "", text)
 		return text
 	}
-	# Blanks are written as in /proc/mounts. The system mounts its own folders.
-	function bind(user, path, node) {
+	# Blanks are written as in /proc/mounts.
+	function bind(user, path, node, options) {
 		gsub(/ /, "\\040", path)
-		if (path ~ /^\// && path !~ /^\/(dev|proc|sys|run|tmp|etc.pve|var.lib.lxcfs)(\/|$)/) print "bound", user, path, node
+		if (path ~ /^\//) print "bind," options, user, path, node
 	}
 	sub(/^[^:]*\.cfg:/, "") {
 		if ($1 == "map") bind(mapping, option("path"), option("node"))
@@ -35,4 +48,4 @@ host_paths=$(grep -s '' /dev/null /etc/pve/mapping/directory.cfg /etc/pve/local/
 	/^\[/ { snapshot[guest] = $1 != "[pve:pending]" }
 	snapshot[guest] { next }
 	sub(/^(rootfs|mp[0-9]+): */, "volume=") { bind(guest, option("volume")) }
-	sub(/^lxc\.mount\.entry *[:=]/, "") { bind(guest, $1) }' | without_idle_guests)
+	sub(/^lxc\.mount\.entry *[:=]/, "") { bind(guest, $1, "", $4) }' | print_bound)

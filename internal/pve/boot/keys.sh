@@ -30,8 +30,7 @@ loads_key() {
 		grep -qE " -[a-zA-Z]*a|[\$%]|xargs|[ \"']($1|${1%%/*})([ \"';]|\$)"
 }
 datasets=
-# zfs can hang on a suspended pool.
-if [ -e /sys/module/zfs ] && ! grep -qs SUSPENDED /proc/spl/kstat/zfs/*/state; then datasets=$(storage_datasets); fi
+if zfs_answers; then datasets=$(storage_datasets); fi
 # shellcheck disable=SC2086 # one word for each dataset
 [ -z "$datasets" ] || timeout -s KILL 4 zfs list -H -o name,encryptionroot,keystatus,mountpoint $datasets 2>/dev/null |
 	while read -r name root key at; do

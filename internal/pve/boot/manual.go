@@ -95,7 +95,7 @@ func (s State) proveMount(f *findings, kind major.Kind, name, subject string, en
 			"set keylocation to a file or URL, and enable a unit that runs zfs load-key "+root+" before zfs-mount.service")
 	case at != "":
 		f.add(kind, name, subject+" is on "+at+", which is not mounted at boot",
-			"add "+at+" to /etc/fstab, with the option nofail and without noauto")
+			"add "+at+" to /etc/fstab, with the option nofail and without noauto; for a ZFS dataset with canmount=noauto, set canmount=on")
 	}
 }
 

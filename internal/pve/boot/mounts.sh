@@ -3,6 +3,13 @@ mounted_early() {
 	micros=$(systemctl show -p ActiveEnterTimestampMonotonic --value "$1" 2>/dev/null)
 	[ "${micros:-0}" -gt 0 ] && [ "$micros" -lt 120000000 ]
 }
+# zfs can hang on a suspended pool.
+zfs_answers() {
+	[ -e /sys/module/zfs ] && ! grep -qs SUSPENDED /proc/spl/kstat/zfs/*/state
+}
+zfs_skips_at_boot() {
+	zfs_answers && timeout -s KILL 2 zfs list -H -o canmount,mountpoint "$1" 2>/dev/null | grep -qE '^noauto|[[:space:]]legacy$'
+}
 with_host_paths() {
 	printf '%s\n' "${host_paths:-}"
 	grep -s '' "$@"
@@ -11,7 +18,7 @@ print_users() {
 	printf '%s\n' "$host_paths"
 	grep -E '^[a-z]|^[[:space:]]+(path|pool|content|nodes|disable|is_mountpoint)' /etc/pve/storage.cfg | sed 's/^/storage |/'
 }
-# Prints the mounts under storages and host paths that nothing is known to repeat at boot. ZFS, autofs and Proxmox VE mount their own.
+# Prints the mounts under storages and host paths that nothing is known to repeat at boot. autofs and Proxmox VE mount their own.
 with_host_paths /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
 	function under(path, at) { return index(path "/", at "/") == 1 }
 	BEGIN { paths["/var/lib/vz"] = 1 }
@@ -28,12 +35,14 @@ with_host_paths /etc/pve/storage.cfg /etc/fstab /proc/mounts | awk '
 		if ($1 !~ /^#/ && ($4 !~ /(^|,)noauto(,|$)/ || $4 ~ /x-systemd\.(automount|wanted-by|required-by)/)) known[$2] = 1
 		next
 	}
+	{ sub(/^[^:]*:/, "") }
 	$3 == "autofs" { automatic[$2] = 1 }
-	$3 != "zfs" && !($2 in known) {
+	!($2 in known) {
 		for (at in automatic) if (under($2, at)) next
-		for (path in paths) if (under(path, $2)) { print $2; next }
-	}' | while read -r at; do
-	word="$at/?([^-[:alnum:]_./]|\$)"
+		for (path in paths) if (under(path, $2)) { print $2, $3 == "zfs" ? $1 : ""; next }
+	}' | while read -r at dataset; do
+	[ -z "$dataset" ] || zfs_skips_at_boot "$dataset" || continue
+	word="($at${dataset:+|mount.* $dataset})/?([^-[:alnum:]_./]|\$)"
 	units=$(grep -lsE "$word" /etc/systemd/system/*mount /etc/systemd/system/*.service)
 	for unit in $units; do
 		if [ "$(systemctl is-enabled "${unit##*/}" 2>/dev/null)" = enabled ]; then at=; fi

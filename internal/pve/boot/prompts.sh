@@ -14,8 +14,12 @@ asks_a_person() {
 	*,tpm2-pin=[1ty]* | *decrypt_keyctl* | *decrypt_gnupg*) return 0 ;;
 	*,tpm2-device=* | *,keyscript=* | *,try-empty-password*) return 1 ;;
 	esac
-	case ${key:-none} in none | -) ;; *) return 1 ;; esac
-	[ ! -e "/etc/cryptsetup-keys.d/$name.key" ] || return
+	# systemd-cryptsetup asks if the key file is missing. A file on another device (FILE:DEVICE) is taken to exist.
+	case ${key:-none} in
+	none | -) key=/etc/cryptsetup-keys.d/$name.key ;;
+	*:*) return 1 ;;
+	esac
+	[ ! -e "$key" ] || return
 	# Only the header of LUKS2 lists its tokens. Without that list, an installed clevis is taken to be in use.
 	clevis='clevis*'
 	case $(cryptsetup luksDump "$(findfs "$source" || echo "$source")" --disable-locks) in

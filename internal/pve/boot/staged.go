@@ -63,7 +63,7 @@ func (s State) proveSystem() (f findings) {
 	}
 	for _, volume := range s.system["prompt"] {
 		f.add(major.Decision, "passphrase:"+volume, "the boot waits until somebody enters the passphrase of the encrypted volume "+volume,
-			"unlock the volume with a key file, a TPM or clevis; or accept this problem, and enter the passphrase at each reboot")
+			"unlock the volume with an existing key file, a TPM or clevis; or accept this problem, and enter the passphrase at each reboot")
 	}
 	now, _, _ := strings.Cut(s.system.last("hostname"), ".")
 	if next, _, _ := strings.Cut(s.system.last("nextname"), "."); next != "" && next != now {

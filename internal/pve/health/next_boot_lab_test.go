@@ -79,6 +79,13 @@ chmod 755 /usr/local/sbin/ifquery; `
 		{bind("mp0: /mnt/a,mp=/data") + "; echo 'none /mnt/a tmpfs nofail' >>/etc/fstab", "", false, false},
 		{bind("mp0: /mnt/a,mp=/data") + noOnboot, "", false, false},
 		{bind("mp0: /mnt/a,mp=/data") + noOnboot + "; mkdir -p /etc/pve/ha; echo 'ct: 200' >/etc/pve/ha/resources.cfg", "guest:200", true, false},
+		{bind("lxc.mount.entry: /mnt data none rbind,create=dir 0 0"), "guest:200", true, false},
+		{bind("lxc.mount.entry: /mnt data none bind,create=dir 0 0"), "", false, false},
+		{bind("lxc.mount.entry: /mnt/ data none rbind 0 0") + "; echo 'none /mnt/a tmpfs nofail' >>/etc/fstab", "", false, false},
+		{bind("lxc.mount.entry: /srv/l/b data none bind 0 0") + link("/mnt/a"), "guest:200", true, false},
+		{bind("lxc.mount.entry: /srv/l data none rbind 0 0") + link("../mnt"), "guest:200", true, false},
+		{bind("lxc.mount.entry: /srv/l data none bind 0 0") + link("/root"), "", false, false},
+		{bind("lxc.mount.entry: /srv/l data none bind 0 0") + link("/etc/pve/priv"), "", false, false},
 		{mapping("pve1"), "mapping:photos", true, false},
 		{mapping("pve2"), "", false, false},
 		{"qm create 100 --net0 virtio,bridge=vmbr0; qm start 100", "", false, false},
@@ -146,3 +153,6 @@ func bind(lines string) string {
 func mapping(node string) string {
 	return mountByHand + `mkdir -p /etc/pve/mapping; printf 'photos\n\tmap node=` + node + `,path=/mnt/a/b\n' >/etc/pve/mapping/directory.cfg`
 }
+
+// link makes /srv/l a symbolic link.
+func link(target string) string { return "; mkdir -p /srv; ln -s " + target + " /srv/l" }
