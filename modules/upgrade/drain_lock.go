@@ -53,7 +53,13 @@ func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which gues
 		if err != nil {
 			return err
 		}
+		isInBackup := func(g guest.Guest) bool {
+			return g.Node == e.node && g.Lock == "backup" && !e.w.hasStaleLock(ctx, t, g)
+		}
 		g, exists := site.Guest(which.ID)
+		if g.Lock == "" && e.awaitsBackups {
+			g, exists = lists.Find(site.Guests, isInBackup)
+		}
 		if !exists || g.Lock == "" {
 			return nil
 		}

@@ -42,6 +42,8 @@ type emptying struct {
 	// inTrial says that the node is yet to wait for the first one. No guest is shut down before that.
 	inTrial bool
 	doubts  *suspectMigrations
+	// awaitsBackups extends the wait for a guest's lock to the running backup of any guest on the node.
+	awaitsBackups bool
 }
 
 // changes are what is left to do until the node is empty: nothing if it is.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -59,6 +60,36 @@ func TestAShutdownOutlastsTheLocksOfOtherTasks(t *testing.T) {
 		require.NoError(t, e.shutDown(t.Context(), &earlierJobs{Target: tgt, failures: []string{busy, busy, "VM is locked (backup)"}}, g))
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 	})
+}
+
+func TestNoGuestIsDownWhileTheDrainWaitsForALateBackup(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		lock  func(*labkit.Target)
+		waits bool
+	}{
+		"a running backup":      {func(tgt *labkit.Target) { tgt.BeginBackup("pve2", 101, "3m") }, true},
+		"a lock without a task": {func(tgt *labkit.Target) { tgt.Must("pve2", "qm set 101 --lock backup") }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt := drainLab(t, nil)
+				addGuest(t, tgt, "pve2", onSAN(100))
+				addGuest(t, tgt, "pve2", onSAN(101))
+				tgt.Must("pve2", "pvesm status --storage local || pvesm add dir local --path /var/lib/vz --content backup")
+				w, err := look(t.Context(), tgt, "pve2", nil)
+				require.NoError(t, err)
+				g, _ := w.Guest(100)
+				stop := emptying{node: "pve2", w: w, args: drainArgs{Shutdown: time.Minute}}.stopAfterUnlocks(g, nil)
+				c.lock(tgt)
+				began := tgt.Lab.Clock().Elapsed()
+				require.NoError(t, stop.Apply(t.Context(), tgt))
+				outages := tgt.Lab.Guests().Outages()
+				require.Len(t, outages, 1)
+				require.Equal(t, c.waits, outages[0].Start-began > 3*time.Minute)
+			})
+		})
+	}
 }
 
 func TestOnlyAGuestThatWasBootingGetsASecondShutdown(t *testing.T) {

@@ -61,6 +61,7 @@ func (e emptying) planShutdowns(record *ledger, guests []guest.Guest) []module.C
 // stopAfterUnlocks returns the change that shuts g down. It first waits for all locked guests, so that no guest is down
 // while the drain waits for another one's backup.
 func (e emptying) stopAfterUnlocks(g guest.Guest, locked []guest.Guest) module.Change {
+	e.awaitsBackups = true // a job may have begun since the plan, and the reboot would wait for it
 	c := e.stop(g)
 	shutDown := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
