@@ -21,7 +21,7 @@ service. Continue with "pxrun resume".
 For guest policies and other arguments, see "pxrun runbooks args maintenance".
 
   pxrun maintenance pve2 -i .
-  pxrun maintenance pve2 --arg containers=restart_container --notify-after 1h`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+  pxrun maintenance pve2 --arg containers=auto --notify-after 1h`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		Args: checked(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args[1:]

@@ -22,7 +22,7 @@ func newRunbooksCommand(a *app) *cobra.Command {
 it as a task in your own runbook.
 
   pxrun runbooks args rolling_upgrade
-  pxrun apply rolling_upgrade --arg containers=restart_container`, exitOK),
+  pxrun apply rolling_upgrade --arg containers=auto`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}

@@ -50,7 +50,7 @@ schedule "upgrade" {
   cron      = "sun 04:00"
   timezone  = local.timezone
   window    = "2h"
-  arguments = { policy = "shutdown", containers = "shutdown" }
+  arguments = { policy = "auto", containers = "auto" }
 }
 
 # This schedule changes nothing. It reports differences between the node and these files.

@@ -92,6 +92,9 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if r.Planning && !auto && s.Only == nil {
 		c.Showing.Lead = append(c.Showing.Lead, w.describeAutoSavings(s, r, p)...)
 	}
+	if len(p.Rounds) > 0 {
+		c.Showing.Lead = append(c.Showing.Lead, s.Policies.DescribeAuto()...)
+	}
 	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.hasRunStartedNode(t.Run()))
 	if !provesAll {
 		blocks = standing(p, len(r.Away) > 0)

@@ -47,6 +47,7 @@ func (p *Proof) choosePolicies(s Situation) {
 			b.Override = b.stay
 		} else if times, isSlow := slow[b.id]; isSlow {
 			b.Saw, b.Want = times.String(), "permission to stop the container"
+			b.slowToMove = true
 			b.Override = permit.Join(", or ", b.stay, policyFor([]int{b.id}, RestartContainer, t.sim.named))
 		}
 		if failure, fails := s.Unstartable[b.id]; fails && b.offeredMove() != MigrateWithDisks {

@@ -65,9 +65,12 @@ func (m *sim) tooSlow(r *resident, move guest.Move) (why guest.Reason, slow bool
 	}, true
 }
 
-// usesAuto reports whether a guest that appears later can get the policy Auto.
-func (p Policies) usesAuto() bool {
-	return p.Default == Auto || p.Containers == Auto || slices.Contains(slices.Collect(maps.Values(p.Tags)), Auto)
+// DescribeAuto says what an approval covers, if a guest that appears later can get the policy Auto.
+func (p Policies) DescribeAuto() []string {
+	if !slices.Contains(append(slices.Collect(maps.Values(p.Tags)), p.Default, p.Containers), Auto) {
+		return nil
+	}
+	return []string{`With the policy "auto", an approval also covers the stops of guests that appear or change later.`}
 }
 
 // OfferAuto makes Auto the first override of each block that Auto lifts, unless Auto would cause a new block.
@@ -98,7 +101,7 @@ func (b Block) subject() string { return cmp.Or(b.Guest, b.Name()) }
 // kindsFor are the kinds of a block's guests that have a default policy other than Auto. A container is left out if its shutdown is
 // shorter than its migration.
 func (s Situation) kindsFor(b Block) (kinds []guest.Kind) {
-	if b.Gate == ServerGate || b.Code == guest.NeedsRestart && b.onlyStays() {
+	if b.Gate == ServerGate || b.slowToMove {
 		return nil
 	}
 	for _, id := range append([]int{b.id}, b.stops...) {

@@ -171,9 +171,12 @@ func TestAutoIsOfferedOnlyWhereItHelps(t *testing.T) {
 		guest(100, "pve1", gib, local).guest(101, "pve1", gib, container).guest(102, "pve1", gib, device).
 		guest(103, "pve1", gib, device).managed(103).
 		guest(104, "pve1", gib, device, tagged("critical")).
-		guest(105, "pve1", gib, container, local) // its shutdown is shorter than its migration
+		guest(105, "pve1", gib, container, local).managed(105).
+		guest(106, "pve1", gib, container, local) // its shutdown is shorter than its migration
 	w.s.Policies.Tags = map[string]Policy{"critical": Migrate}
-	assert.Equal(t, map[string][]string{"guest:vm100": {"policy"}, "guest:ct101": {"containers"}, "guest:vm102": {"policy"}}, autoOffers(w.s))
+	assert.Equal(t, map[string][]string{
+		"guest:vm100": {"policy"}, "guest:ct101": {"containers"}, "guest:vm102": {"policy"}, "guest:ct105": {"containers"},
+	}, autoOffers(w.s))
 
 	alone := newWorld("pve1").guest(100, "pve1", gib).guest(101, "pve1", gib, container)
 	assert.Equal(t, map[string][]string{"guest:vm100": {"containers", "policy"}}, autoOffers(alone.s))

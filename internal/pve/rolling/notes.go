@@ -68,8 +68,6 @@ func (m *sim) mayChange(p *Proof) []string {
 	drains := slices.ContainsFunc(steps, func(s Step) bool { return !s.InPlace })
 	note(drains && !m.single(), "Guest placement may change if guests start, stop, migrate or get more memory; "+
 		"pxrun recalculates it before each drain.")
-	note(drains && m.s.Policies.usesAuto(), "With the policy \"auto\", an approval also covers guests that appear or change later. "+
-		"They may restart, or be shut down.")
 	note(some(func(g Plan) bool { return g.ByHA && g.Fate == Moves }),
 		"The HA manager decides where HA guests go; the plan predicts this from the HA rules.")
 	note(m.s.Scheduler == dynamic,

@@ -213,6 +213,8 @@ type Block struct {
 	drive string
 	// temporary says that the block may end when all nodes are in service and have the same versions.
 	temporary bool
+	// slowToMove says that a shutdown of the container is shorter than its migration.
+	slowToMove bool
 	// unreadTarget says that a node that could not be read might take the guest.
 	unreadTarget bool
 }
