@@ -129,7 +129,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 			why.Fix = cmp.Or(why.Repair, why.Fix)
 			switch why.Code {
 			case guest.LocalDisk:
-				advice = permit.Set("policy", "migrate_with_disks").After("to copy its disks, use the argument ")
+				advice = permit.Set("policy", "auto").After("to copy its disks, use the argument ")
 				why.Fix = advice.String()
 			case guest.StorageMissing, guest.StorageContent:
 				why.Fix = "migrate the guest manually to a storage that the other node has"

@@ -170,7 +170,7 @@ func TestALivingNodeKeepsNothingThatAGuestNeeds(t *testing.T) {
 		"one that is": {Given: canned.All(claimed, seesDisk("pve1", "claimed")), Plans: migrated},
 		"a local disk under HA": {
 			Given:   canned.All(guestWith("thin"), managed),
-			Refused: "migrate_with_disks",
+			Refused: "policy = \"auto\"",
 		},
 		"which may be copied": {
 			Args:  "with_local_disks = true",

@@ -30,9 +30,9 @@ ha-manager add vm:302 --state stopped; ha-manager rules add node-affinity home -
 
 		out := s.expect(6, args...)
 		require.NotContains(t, out, "guests =")
-		require.Contains(t, out, "--arg policy=migrate_with_disks")
+		require.Contains(t, out, "--arg policy=auto")
 		require.Contains(t, out, "shut the guest down manually")
-		args = append(args, "--arg", "policy=migrate_with_disks")
+		args = append(args, "--arg", "policy=auto")
 		s.shell("pvesh create /nodes/pve2/qemu/300/status/shutdown")
 		<-time.After(time.Minute)
 
