@@ -105,7 +105,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	if provesAll && len(w.Unread) > 0 { // each unread file is an obstacle, and those of the guests may only follow from it
 		blocks = lists.Filter(blocks, func(b rolling.Block) bool { return b.Guest == "" })
 	}
-	c.Refusals = w.successors.refuse(rolling.OfferAuto(s, blocks))
+	c.Refusals = w.successors.refuse(blocks)
 	if provesAll {
 		p = withoutOptionalDrains(p, s.Nodes)
 		refusals, err := w.checkAllNodes(ctx, t, r, p)
@@ -141,6 +141,7 @@ func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Rol
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
+	p.Blocks = rolling.OfferAuto(s, p.Blocks)
 	if r.Planning && !rollbacks.Tolerates(t).CostlyPolicies {
 		p.ReviewPolicies(s)
 		args := blockArgsOf(r.Hosts)

@@ -95,18 +95,22 @@ func OfferAuto(s Situation, blocks []Block) []Block {
 	})
 }
 
+// overrides are the ways past a block, beginning with Auto if that is one.
+func (b Block) overrides() permit.Permission { return permit.Join(", or ", b.auto, b.Override) }
+
 // subject is the guest that a block concerns, or else its problem.
 func (b Block) subject() string { return cmp.Or(b.Guest, b.Name()) }
 
-// kindsFor are the kinds of a block's guests that have a default policy other than Auto. A container is left out if its shutdown is
-// shorter than its migration.
+// kindsFor are the kinds of a block's guests that have a default policy other than Auto. It leaves out a guest that would not start
+// again, and a container whose shutdown is shorter than its migration.
 func (s Situation) kindsFor(b Block) (kinds []guest.Kind) {
 	if b.Gate == ServerGate || b.slowToMove {
 		return nil
 	}
 	for _, id := range append([]int{b.id}, b.stops...) {
 		g, exists := s.Site.Guest(id)
-		if policy, named := s.Policies.of(&g); exists && !named && policy != Auto {
+		_, staysDown := s.Unstartable[id]
+		if policy, named := s.Policies.of(&g); exists && !named && policy != Auto && !staysDown {
 			kinds = append(kinds, g.Kind)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/stretchr/testify/assert"
@@ -177,6 +178,9 @@ func TestAutoIsOfferedOnlyWhereItHelps(t *testing.T) {
 	assert.Equal(t, map[string][]string{
 		"guest:vm100": {"policy"}, "guest:ct101": {"containers"}, "guest:vm102": {"policy"}, "guest:ct105": {"containers"},
 	}, autoOffers(w.s))
+
+	w.s.Unstartable = map[int]checks.Diagnosis{102: {Saw: "its ISO image is gone"}}
+	assert.NotContains(t, autoOffers(w.s), "guest:vm102")
 
 	alone := newWorld("pve1").guest(100, "pve1", gib).guest(101, "pve1", gib, container)
 	assert.Equal(t, map[string][]string{"guest:vm100": {"containers", "policy"}}, autoOffers(alone.s))

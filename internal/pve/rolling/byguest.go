@@ -41,7 +41,7 @@ func merged(group []Block) Block {
 	if len(each(func(b Block) string { return b.Override.String() })) > 1 {
 		one.Override = permit.Join(", or ", one.stay, ignoringAll(group))
 	}
-	one.Override = permit.Join(", or ", one.auto, one.Override)
+	one.Override = one.overrides()
 	return one
 }
 

@@ -203,7 +203,7 @@ type Block struct {
 	moveBy, stayBy Policy
 	// stay is the part of Override that keeps the guest on its node.
 	stay permit.Permission
-	// auto is the setting of Auto that lifts it. ByGuest puts it before the other overrides.
+	// auto is the setting of Auto that lifts it.
 	auto permit.Permission
 	// id is the ID of Guest.
 	id int

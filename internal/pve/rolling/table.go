@@ -300,7 +300,7 @@ func (p Proof) Obstacles() Table {
 	t := Table{Title: "Blocking problems", Columns: headings("node", "guest", "saw", "wanted", "check", "fix", "override")}
 	for _, b := range p.Blocks {
 		t.add("block", cmp.Or(b.Node, "-"), cmp.Or(b.Guest, "-"), b.Saw, b.Want,
-			cmp.Or(b.Look, "-"), cmp.Or(b.Fix, "-"), cmp.Or(b.Override.String(), "-"))
+			cmp.Or(b.Look, "-"), cmp.Or(b.Fix, "-"), cmp.Or(b.overrides().String(), "-"))
 	}
 	return t
 }
@@ -308,7 +308,7 @@ func (p Proof) Obstacles() Table {
 // AdviceInTables implements permit.Tabulated for the table of Obstacles.
 func (p Proof) AdviceInTables() (all []permit.Permission) {
 	for _, b := range p.Blocks {
-		all = append(all, b.Advice, b.Override)
+		all = append(all, b.Advice, b.overrides())
 	}
 	return all
 }

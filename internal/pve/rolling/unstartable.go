@@ -10,7 +10,7 @@ import (
 func OfferedStops(blocks []Block) (ids []int) {
 	for _, b := range blocks {
 		ids = append(ids, b.stops...)
-		if b.onlyStays() {
+		if b.onlyStays() || b.drive != "" { // Auto stops a VM for its CD
 			ids = append(ids, b.id)
 		}
 	}
