@@ -38,7 +38,7 @@ func (a *arguments) placeOf(d *hcl.Diagnostic) bodyPlace {
 	for _, name := range commonAttributes {
 		p.schema.Attributes = append(p.schema.Attributes, hcl.AttributeSchema{Name: name})
 	}
-	p.schema.Blocks = append(p.schema.Blocks, hcl.BlockHeaderSchema{Type: "retry"})
+	p.schema.Blocks = append(p.schema.Blocks, commonBlocks...)
 	syntax, ok := a.body.(*hclsyntax.Body)
 	for ok && d.Subject != nil {
 		inner := blockAround(syntax, *d.Subject)
