@@ -39,8 +39,8 @@ type policySource struct {
 
 func (d *Document) policyEntries(cluster string, sources []policySource) (entries []guestrule.Entry) {
 	for _, source := range sources {
-		for _, id := range policyIDs(source.value) {
-			entry := guestrule.Entry{ID: id, Place: source.place}
+		for _, entry := range entriesIn(source.value) {
+			entry.Place = source.place
 			// An entry without a cluster means that the guest may be in any of them.
 			if !source.shared || len(d.Site.Clusters) == 1 {
 				entry.Cluster = cluster
@@ -106,8 +106,8 @@ func (d *Document) drainPolicies(rb *engine.Runbook) (all []cty.Value) {
 	return all
 }
 
-// policyIDs returns the guest IDs in a value of `guests`. It ignores other elements, since any runbook may use that name.
-func policyIDs(v cty.Value) (ids []int) {
+// entriesIn returns the policies in a value of `guests`. It ignores other elements, since any runbook may use that name.
+func entriesIn(v cty.Value) (entries []guestrule.Entry) {
 	v, _ = v.UnmarkDeep()
 	if !v.IsWhollyKnown() || v.IsNull() || !v.CanIterateElements() {
 		return nil
@@ -118,10 +118,10 @@ func policyIDs(v cty.Value) (ids []int) {
 			continue
 		}
 		if id, err := guestIDOfPolicy(key, value.AsString()); err == nil {
-			ids = append(ids, id)
+			entries = append(entries, guestrule.Entry{ID: id, Stops: value.AsString() == "shutdown" || value.AsString() == "leave"})
 		}
 	}
-	return ids
+	return entries
 }
 
 func guestIDOfPolicy(key cty.Value, value string) (int, error) {

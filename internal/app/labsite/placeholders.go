@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	pveguest "github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -17,11 +18,15 @@ import (
 // addPlaceholders adds the guests that the nodes list and that no task can create.
 func (a *assumer) addPlaceholders(doc *runbooks.Document, c *inventory.Cluster) {
 	tasks := presentIn(doc, c, "vm", "container", "ha_resource", "replication", "storage")
+	policies := doc.GuestPolicies(c.Name)
 	for _, h := range a.nodes {
 		for _, id := range h.Node.Guests {
 			g, needed := placeholder(tasks, id)
 			if !needed {
 				continue
+			}
+			if slices.ContainsFunc(policies, func(e guestrule.Entry) bool { return e.ID == id && e.Stops }) {
+				g = tiedToNode(g)
 			}
 			g.Running = slices.Contains(h.Node.Running, id)
 			for _, d := range g.Disks {
@@ -37,6 +42,18 @@ func (a *assumer) addPlaceholders(doc *runbooks.Document, c *inventory.Cluster) 
 			a.spec.Assumed = append(a.spec.Assumed, "placeholders for the guests of "+c.Name)
 		}
 	}
+}
+
+// tiedToNode gives a placeholder the kind of obstacle for which the real guest has a policy that stops it. Without an obstacle,
+// pxrun would advise removing that policy. A declared container keeps the settings that its task expects.
+func tiedToNode(g guest.Spec) guest.Spec {
+	switch {
+	case g.Type == "":
+		g.Options = map[string]string{"usb0": "host=1234:5678"}
+	case g.Name == "":
+		g.Options = map[string]string{"mp0": "/mnt,mp=/mnt"}
+	}
+	return g
 }
 
 func findTask(tasks []declared, module, path, value string) declared {

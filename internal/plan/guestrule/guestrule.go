@@ -8,6 +8,8 @@ var Names = []string{"auto", "migrate", "migrate_with_disks", "shutdown", "resta
 // Entry is a policy for one guest ID in a site.
 type Entry struct {
 	ID int
+	// Stops says that the policy is shutdown or leave.
+	Stops bool
 	// Cluster is empty if the policy applies to several clusters, of which most will not have the guest.
 	Cluster string
 	// Place names the block that has the policy.
