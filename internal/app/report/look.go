@@ -102,10 +102,10 @@ func pad(text string, columns int) string {
 	return text + strings.Repeat(" ", max(columns-textWidth(text), 0))
 }
 
-// unbreakable matches a word, or a command: copied without its flags, that could reach other hosts.
-var unbreakable = lazy.Compile(`\(?` + suggest.WithFlags + `\S*|ssh-keygen -f \S+ -R \S+|\S+`)
+// unbreakable matches a command or a word. A line break would be copied with a command, and a shell would run its parts.
+var unbreakable = lazy.Compile(suggest.AnyCommand + `|\(?` + suggest.WithFlags + `\S*|\S+`)
 
-// wrap breaks a text at spaces. The first line may have its own room; words longer than a line stay whole.
+// wrap breaks a text at spaces. Words and commands that are longer than a line stay whole, and the terminal breaks them.
 func wrap(text string, columns int) []string {
 	var lines []string
 	for paragraph := range strings.SplitSeq(text, "\n") {
@@ -143,8 +143,9 @@ func (l Look) beside(label string, r role, text string) []string {
 	return lines
 }
 
-// toPaste matches an override with a flag or a map. A line break would be copied with it, so it is left to the terminal.
-var toPaste = lazy.Compile(`^ +(override: (--|\w+ = \{)|(or )?--arg )`)
+// toPaste matches a refusal's check, and an override with a flag or a map. A line break would be copied with it,
+// so it is left to the terminal.
+var toPaste = lazy.Compile(`^ +(check: |override: (--|\w+ = \{)|(or )?--arg )`)
 
 // Fold breaks a text at spaces where the terminal's lines end.
 func (l Look) Fold(text string) string { return strings.Join(wrap(text, l.Width), "\n") }

@@ -357,7 +357,7 @@ func (l Look) findings(findings []pve.Finding) []string {
 			}
 		}
 		if f.Look != "" {
-			lines = append(lines, "    "+l.paint(dim, "check:")+"   "+l.Advice(l.fit(Clean(f.Look), l.Width-13)))
+			lines = append(lines, "    "+l.paint(dim, "check:")+"   "+l.Advice(Clean(f.Look)))
 		}
 		if f.Remedy != "" {
 			lines = append(lines, l.beside("    "+l.paint(dim, "fix:")+"     ", plain, l.Advice(f.Remedy))...)

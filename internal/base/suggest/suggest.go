@@ -21,6 +21,26 @@ const (
 // WithFlags is a regular expression for a command that has flags. A report must not break such a command into lines.
 const WithFlags = `pxrun(?: [\w./-]+){1,3}?(?:` + flag + `)+`
 
+const (
+	ownCommands = `pxrun (?:` + verbs + `|completion|demo|docs|doctor|explain|fetch|fmt|gate|help|import|init|inventory|lab|lsp|lua|modules|` +
+		`notify|repl|report|run|runbooks|schema|serve|show|snapshot|test|validate|version)\b`
+	// programs are the others whose commands pxrun's messages suggest. Add a program here when a message first names it.
+	programs = `pve(?:am|ceph|cm|node|sh|sm|sr|subscription|um|version|\dto\d|-firewall)|pmxcfs|proxmox-[a-z-]+|qm|qmrestore|pct|vzdump|` +
+		`ha-manager|corosync-[a-z-]+|ceph(?:-volume|-mon)?|crushtool|rbd|rados|zfs|zpool|[lpv][vg]s|(?:lv|vg)(?:change|extend|reduce|remove)|` +
+		`apt-[a-z]+|dpkg-(?:query|deb|reconfigure)|(?:system|journal|login|timedate|hostname|smart|sys|boot)ctl|systemd-[a-z]+|update-[a-z-]+|` +
+		`chronyc|crontab|ssh(?:-keygen|-copy-id|-add)?|git|ip|bridge vlan|ss|if(?:query|reload)|ping|curl|wget|openssl|gpg|getent|usermod|chage|` +
+		`iscsiadm|multipath|findmnt|umount|lsblk|wipefs|sgdisk|swapoff|losetup|exportfs|efibootmgr|dkms|dmesg|uname|timeout \d+|` +
+		`cat|cd|chmod|chown|cp|df|du|echo|grep|ln|ls|mkdir|mv|pgrep|ps|rm|rmdir|sed|tail`
+	// alsoInProse are programs that sentences name too, with the start of their first argument.
+	alsoInProse = `(?:dpkg|sshd|sh|less|diff|stat|mount|kill) [-/]|apt (?:install|remove|purge|autoremove|update|list|[a-z]+-upgrade)`
+	quoted      = `(?:'[^']*'|"[^"]*")`
+)
+
+// AnyCommand is a regular expression for a shell command in a sentence. The command ends at a backquote, at a remark in parentheses,
+// or at punctuation that ends a word outside quotes. So it may include some words that follow the command.
+const AnyCommand = "[(\"'`]*(?:sudo (?:-u \\S+ )?)?(?:" + ownCommands + `|` + alsoInProse + `|(?:` + programs + `) (?:` + quoted + `|\.*))` +
+	`(?:[ =]` + quoted + `|; (?:` + programs + `) | \.+|\.\.\.|[,.:;]\S| +[^\s(]|[^ ,.:;` + "`" + `])*\S*`
+
 var (
 	start      = lazy.Compile(`\bpxrun (` + verbs + `)\b`)
 	oneFlag    = lazy.Compile(flag)
