@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/app/newsite/ansible"
 	"github.com/pxrun/pxrun/internal/app/newsite/scaffold"
@@ -35,6 +36,8 @@ type importOptions struct {
 	clusters []string
 	// keepAddress writes the first node with the address that was typed, under which its host key is known.
 	keepAddress bool
+	// wholeCluster makes it an error that a node cannot be read.
+	wholeCluster bool
 	// knownHosts names the file with a node's host key, or "" for the usual ones; may be nil.
 	knownHosts func(node string) string
 	// whileConnected gets the imported site before the network is closed; may be nil.
@@ -147,10 +150,12 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 	peers.HasAlias = func(ctx context.Context, name, address string) bool {
 		return !o.network.lab && net.dialer.HasAlias(ctx, inventory.Host{Name: name, Address: address, SSH: first.SSH})
 	}
+	keys := peerKeys{net: net, trusted: conn}
+	keys.agreed = sync.OnceValue(func() bool { return o.wholeCluster && a.confirmPeerKeys(ctx, first.Name) })
 	peers.Connect = func(ctx context.Context, name, address string) (transport.Conn, error) {
 		h := first
 		h.Name, h.Address, h.SSH.KnownHosts = name, address, login.KnownHostsOf(name)
-		conn, err := net.Open(ctx, h)
+		conn, err := keys.openNode(ctx, h)
 		if err == nil {
 			others.add(conn)
 		}
@@ -159,6 +164,11 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 	found, notes, err := siteimport.Read(ctx, first.Name, conn, peers, siteimport.Modules(a.Modules.All(), o.guests))
 	if err != nil {
 		return result, err
+	}
+	if o.wholeCluster {
+		if err := refuseUnreadNodes(found.Nodes); err != nil {
+			return result, err
+		}
 	}
 	if o.identity != "" && !strings.HasPrefix(o.identity, "~") { // a site's relative paths start at its own folder
 		if login.IdentityFile, err = filepath.Abs(o.identity); err != nil {

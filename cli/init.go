@@ -35,7 +35,8 @@ func newInitCommand(a *app) *cobra.Command {
 in a folder that already has a site.
 
 With HOST, pxrun reads that node and its cluster without changing them. The flags of "pxrun import" also work here. To
-read a simulated node, add --lab and specify the lab's site with -i.
+read a simulated node, add --lab and specify the lab's site with -i. Only the host key of HOST must be known: on a
+terminal, pxrun offers to take the other nodes' keys from HOST. If a node cannot be read, nothing is written.
 
 On a Proxmox VE node, you can omit HOST. pxrun then reads the local node, and the site uses root's SSH key and the host
 keys in /etc/pve. If you omit HOST on any other machine, pxrun writes a short template for you to fill in.
@@ -47,7 +48,7 @@ Examples for --example:
 `+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),
 		Example: "  pxrun init root@192.0.2.11\n  pxrun init --example three-nodes && pxrun apply --lab",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.host, o.keepAddress = optional(args), len(args) > 0
+			o.host, o.keepAddress, o.wholeCluster = optional(args), len(args) > 0, true
 			if err := o.check(a, cmd, args); err != nil {
 				return err
 			}
