@@ -10,6 +10,7 @@ import (
 
 func newNotifyCommand(a *app) *cobra.Command {
 	var o siteOptions
+	var hosts networkOptions
 	cmd := &cobra.Command{
 		Use: "notify", Short: "Test the site's notifications",
 		Long: long(`Commands for the site's "notify" blocks. A "notify" block defines who receives messages about runs and schedules. See
@@ -21,17 +22,18 @@ docs/guides/notifications.md.`, exitOK),
 		Use: "test [NAME...]", Short: "Send a test message to each notify block",
 		Long: long(`Sends a test message to the recipients of each "notify" block that you specify, whatever events the block subscribes to.
 Without NAME, all blocks are tested. The command shows the result for each block, and fails if any message was not
-accepted. It does not contact your hosts.
+accepted. It contacts your nodes only for a block with the URL proxmox://.
 
   pxrun notify test -i .
   pxrun notify test pager -i . --json`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()
-			return runNotifyTest(ctx, a, o, names)
+			return runNotifyTest(ctx, a, o, hosts, names)
 		},
 	}
 	o.flags(test.Flags())
+	hosts.flags(test.Flags())
 	cmd.AddCommand(test)
 	return cmd
 }
@@ -44,8 +46,10 @@ type notifyTestObject struct {
 	Error string `json:"error,omitempty"`
 }
 
-func runNotifyTest(ctx context.Context, a *app, o siteOptions, names []string) error {
-	deliveries, err := a.controller(networkOptions{}).NotifyTest(ctx, o.request(a), names)
+func runNotifyTest(ctx context.Context, a *app, o siteOptions, hosts networkOptions, names []string) error {
+	r := o.request(a)
+	r.Lab = hosts.lab
+	deliveries, err := a.controller(hosts).NotifyTest(ctx, r, names)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -41,4 +42,20 @@ notify "mail" { url = secret.mail }
 		require.Contains(t, run(exitOK, "chat", "--json"), `{"type":"notify_test","name":"chat","sent":true}`)
 		require.Contains(t, run(exitInvalid, "chta"), `Did you mean "chat"?`)
 	})
+}
+
+func TestNotifyTestInTheLabReachesNoRealNode(t *testing.T) {
+	site := filepath.Join(t.TempDir(), "site.hcl")
+	require.NoError(t, os.WriteFile(site, []byte(`
+cluster "c" {
+  node "a" { address = "192.0.2.11" }
+}
+notify "proxmox" { url = "proxmox://" }
+`), 0o600))
+	s, _, errs := quietStreams(t, labVariable+"=1")
+	s.Dial = func(_ context.Context, _, address string) (net.Conn, error) {
+		t.Errorf("dialed %s", address)
+		return nil, errors.ErrUnsupported
+	}
+	require.Equal(t, exitOK, Main([]string{"notify", "test", "-i", site}, s), errs.String())
 }

@@ -11,11 +11,15 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // This file loads the notify blocks. Their URLs usually come from secrets, and a machine may be able to read the secret
 // for mail, but not the one for chat. One usable destination is enough, so the problems of these secrets are held back
 // until all blocks are read. They are errors only if no block is usable.
+
+// proxmoxURL selects the notification targets of Proxmox VE. It is the only URL that needs no secret.
+const proxmoxURL = "proxmox://"
 
 // Notify is a notify block: a destination for notifications about runs.
 type Notify struct {
@@ -60,7 +64,11 @@ func (l *loader) readNotifyBlock(name string) (n Notify, secretProblems diag.Lis
 	defaultEvents := []string{"failed", "refused", "unreachable", event.MomentPaused, event.MomentLeftover}
 	n = Notify{Name: name, On: defaultEvents, Range: b.DefRange}
 	a := l.attributes(content, scope{})
-	secretProblems = l.readMessageURL(a, "url", &n.URL)
+	if url, given := content.Attributes["url"]; given && namesProxmox(url) {
+		n.URL = secret.New(proxmoxURL)
+	} else {
+		secretProblems = l.readMessageURL(a, "url", &n.URL)
+	}
 	if n.URL.Empty() {
 		n.Unreadable = l.describeUnread(b.Body, secretProblems)
 	}
@@ -68,6 +76,12 @@ func (l *loader) readNotifyBlock(name string) (n Notify, secretProblems diag.Lis
 		l.checkNotifyEvents(n.On, at)
 	}
 	return n, secretProblems
+}
+
+// namesProxmox reports whether an attribute is the literal proxmoxURL.
+func namesProxmox(url *hcl.Attribute) bool {
+	literal, _ := url.Expr.Value(nil) // any other expression gives an unknown value
+	return literal.RawEquals(cty.StringVal(proxmoxURL))
 }
 
 func (l *loader) checkNotifyEvents(names []string, at hcl.Range) {

@@ -27,6 +27,8 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 		return tryEach(p, func(paths []string) string { return s.tryRequests(ctx, p, paths) })
 	case strings.HasPrefix(script, "# try the tools"):
 		return tryEach(p, func(argv []string) string { return tryTool(ctx, p, argv) })
+	case strings.HasPrefix(script, "# send a notification"):
+		return perl.Tool(s.notify)(ctx, p)
 	case strings.Contains(script, "assemble_ticket"):
 		return s.printTicket(ctx, p)
 	case strings.Contains(script, "load_current_config") && strings.Contains(script, "vm_commandline"):

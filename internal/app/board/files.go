@@ -82,7 +82,7 @@ func (f File[T]) Update(ctx context.Context, change func(*T)) error {
 // Run runs a short command on the host that answered last, or else on the first where it succeeds.
 func (st *Store) Run(ctx context.Context, c transport.Command) (r transport.Result, err error) {
 	err = st.inTurn(ctx, func() error {
-		return st.anyHost(ctx, func() (err error) {
+		return st.anyHost(ctx, "run the command", func() (err error) {
 			r, err = st.ask(ctx, c)
 			return err
 		})

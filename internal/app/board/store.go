@@ -187,7 +187,7 @@ func encode(b *schedule.Board) []byte {
 
 func (st *Store) write(ctx context.Context, old, revision string, text []byte) (r transport.Result, err error) {
 	c := transport.Command{Script: boardScript, Argv: []string{st.place, old, revision, strconv.Itoa(len(text))}, Stdin: text, Mutates: true}
-	err = st.anyHost(ctx, func() (err error) {
+	err = st.anyHost(ctx, accessBoard, func() (err error) {
 		r, err = st.ask(ctx, c)
 		return err
 	})
@@ -197,7 +197,7 @@ func (st *Store) write(ctx context.Context, old, revision string, text []byte) (
 // read passes over a node whose clock is wrong: its time would decide what is due.
 func (st *Store) read(ctx context.Context) (b *schedule.Board, now time.Time, err error) {
 	var damaged error // on all nodes alike
-	err = st.anyHost(ctx, func() error {
+	err = st.anyHost(ctx, accessBoard, func() error {
 		r, err := st.ask(ctx, transport.Command{Script: boardScript, Argv: []string{st.place}})
 		if err != nil {
 			return err
@@ -235,8 +235,10 @@ func parseBoard(out []byte) (*schedule.Board, time.Time, error) {
 	return b, now, nil
 }
 
+const accessBoard = "access the schedule board"
+
 // anyHost calls try with one node after the other as hosts[0], until one can answer. The one that is being restarted cannot.
-func (st *Store) anyHost(ctx context.Context, try func() error) error {
+func (st *Store) anyHost(ctx context.Context, purpose string, try func() error) error {
 	var errs []error
 	for range st.hosts {
 		err := try()
@@ -250,7 +252,7 @@ func (st *Store) anyHost(ctx context.Context, try func() error) error {
 			return err
 		}
 	}
-	return fmt.Errorf("cannot access the schedule board on any host:\n%w", cmp.Or(errors.Join(errs...), errors.New("the site has no hosts")))
+	return fmt.Errorf("cannot %s on any host:\n%w", purpose, cmp.Or(errors.Join(errs...), errors.New("the site has no hosts")))
 }
 
 func (st *Store) ask(ctx context.Context, c transport.Command) (r transport.Result, err error) {

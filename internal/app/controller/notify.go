@@ -44,7 +44,7 @@ func (c *Controller) Notify(ctx context.Context, doc *runbooks.Document, r Reque
 	}
 	m.Body = c.readPages(doc, r).LinkedBody(m)
 	m.Subject, m.Body = c.Secrets.Redact(m.Subject), c.Secrets.Redact(m.Body)
-	return errors.Join(unknown, notify.Deliver(ctx, c.sender(), to, m))
+	return errors.Join(unknown, notify.Deliver(ctx, c.sender(doc, r, r.Cluster, nil), to, m))
 }
 
 // Ping sends a signal to a monitor.
@@ -57,13 +57,6 @@ func (c *Controller) Ping(ctx context.Context, url secret.String, signal, text s
 		send = notify.Ping
 	}
 	return notify.Target{URL: url}.Deliver(ctx, send, notify.Message{Subject: signal, Body: c.Secrets.Redact(text)})
-}
-
-func (c *Controller) sender() notify.Sender {
-	if c.Send != nil {
-		return c.Send
-	}
-	return notify.Send
 }
 
 // notifyTargets are the named notify blocks, or all. If a name is unknown, the others are returned with the error.
@@ -112,8 +105,23 @@ func (c *Controller) NotifyTest(ctx context.Context, r Request, names []string) 
 		body := fmt.Sprintf("This is a test of the \"notify\" block %q, sent by %s. No action needed.\nThis destination receives these messages: %s.",
 			t.Name, c.Owner, cmp.Or(strings.Join(notify.EventsFor(all, *t), ", "), "none"))
 		body = c.readPages(doc, r).LinkedBody(notify.Message{Body: body})
-		return Delivery{t.Name, t.Deliver(ctx, c.sender(), notify.Message{Subject: "pxrun: test message", Body: body})}
+		return Delivery{t.Name, c.sendTestMessage(ctx, doc, r, *t, body)}
 	}), nil
+}
+
+// sendTestMessage sends one message, or for the service "proxmox" one through each cluster, since each has its own targets.
+func (c *Controller) sendTestMessage(ctx context.Context, doc *runbooks.Document, r Request, t notify.Target, body string) error {
+	m := notify.Message{Subject: "pxrun: test message", Body: body}
+	if !t.UsesRelay() || len(doc.Site.Clusters) < 2 {
+		return t.Deliver(ctx, c.sender(doc, r, outsideClusters, nil), m)
+	}
+	var failures []error
+	for _, cluster := range clusterNames(doc.Site) {
+		if err := t.Deliver(ctx, c.sender(doc, r, cluster, nil), m); err != nil {
+			failures = append(failures, fmt.Errorf("cluster %s: %w", cluster, err))
+		}
+	}
+	return errors.Join(failures...)
 }
 
 // notifier returns the sink that turns a run's events into notifications; nil if the site has no notify block, or in a
@@ -208,10 +216,11 @@ func SchedulesOn(doc *runbooks.Document, cluster string) (all []schedule.Schedul
 }
 
 // Outbox returns the notification queue of a cluster; "" stands for hosts without a cluster. shared is the cluster's
-// board. Sending requires that doc was loaded with its secrets.
+// board, and may be nil. Sending requires that doc was loaded with its secrets.
 func (c *Controller) Outbox(doc *runbooks.Document, r Request, cluster string, shared *board.Store) *notify.Outbox {
 	box := &notify.Outbox{
-		Send: c.sender(), Owner: c.Owner, Now: c.Now, Redact: c.Secrets.Redact, Trouble: func(text string) { c.View.Warn(text) },
+		Send:  c.sender(doc, r, cluster, shared),
+		Owner: c.Owner, Now: c.Now, Redact: c.Secrets.Redact, Trouble: func(text string) { c.View.Warn(text) },
 	}
 	if c.InTest || len(doc.Notifies) == 0 {
 		return box
@@ -246,7 +255,7 @@ func (c *Controller) outboxFile(doc *runbooks.Document, r Request, cluster strin
 	return filepath.Join(state, "outbox", name)
 }
 
-// PostAboutSite sends a message that concerns no single cluster, through this machine's outbox. It connects to no host.
+// PostAboutSite sends a message that concerns no single cluster, through this machine's outbox. It reads no board.
 func (c *Controller) PostAboutSite(ctx context.Context, r Request, m notify.Message) error {
 	r.SecretsOf = NoRunbooks()
 	doc, problems, err := c.Read(ctx, r, WithSecrets)

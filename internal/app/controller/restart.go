@@ -330,6 +330,7 @@ func (c *Controller) reportFailedResume(ctx context.Context, store *journal.Stor
 		err = errors.Join(run.Update(func(m *journal.Meta) { m.HandedOver = nil }), run.Close())
 	}
 	if doc, problems, readErr := c.Read(ctx, r, WithSecrets); readErr == nil && !problems.HasErrors() {
+		r.Cluster = m.Cluster // its nodes send for the service "proxmox"
 		subject := fmt.Sprintf("pxrun: %s was not resumed after the boot", m.Runbook)
 		err = errors.Join(err, c.Notify(ctx, doc, r, notify.Message{Event: string(event.Failed), Subject: subject, Body: text}))
 	}

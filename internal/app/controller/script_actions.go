@@ -199,7 +199,8 @@ func (s *scriptRun) post(ctx context.Context, m notify.Message, to []notify.Targ
 	m.Run = s.run.ID()
 	if len(m.Body) > outbox.MaxBody {
 		// The outbox would shorten the text, so send it directly. Only the targets that fail are left for the outbox.
-		to = slices.DeleteFunc(to, func(t notify.Target) bool { return s.c.Notify(ctx, s.doc, s.req, m, t.Name) == nil })
+		// So is the service "proxmox", which must use the run's network: a second one would start another temporary lab.
+		to = slices.DeleteFunc(to, func(t notify.Target) bool { return !t.UsesRelay() && s.c.Notify(ctx, s.doc, s.req, m, t.Name) == nil })
 	}
 	m.ID = s.run.ID() + "/script/" + rand.Text()
 	sink.Send(ctx, m, to)

@@ -88,7 +88,11 @@ func (t Target) attempt(ctx context.Context, send Sender, m Message) error {
 	if t.URL.Empty() {
 		return t.missingURL()
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendWithin)
+	within := sendWithin
+	if t.UsesRelay() {
+		within = relayWithin
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for attempt, pause := 1, firstPause; ; attempt, pause = attempt+1, 4*pause {
 		err := send(ctx, t.URL, m.Subject, m.Body)

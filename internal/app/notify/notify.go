@@ -53,6 +53,9 @@ func (t Target) Validate() error {
 	if t.Unreadable != "" {
 		return t.missingURL()
 	}
+	if t.UsesRelay() {
+		return nil
+	}
 	_, err := resolve(t.URL.Reveal())
 	return err
 }

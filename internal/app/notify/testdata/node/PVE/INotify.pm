@@ -1,0 +1,5 @@
+package PVE::INotify;
+
+sub nodename { return 'pve1' }
+
+1;
