@@ -1,6 +1,7 @@
 package night_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestAChangeOfReadinessIsNotifiedOnce(t *testing.T) {
 		n.threeNodes()
 		n.schedule("yearly", "rolling_upgrade", "0 2 1 12 *", `arguments = { drain = "auto" }`)
 		ann, bob := n.laptop("ann"), n.laptop("bob")
-		ann.reviewAfter(0, `(?s)would be refused: guest:ct200.*"200" = "restart_container"`)
+		ann.reviewAfter(0, `(?s)would be refused: guest:ct200.*containers = "auto"`)
 		bob.reviewAfter(0)
 		require.Contains(t, ann.must("status", "--prometheus"), `pxrun_upgrade_ready{cluster="pve",schedule="yearly"} 0`)
 		require.Regexp(t, `warning +readiness of pve: .*guest:ct200`, ann.must("schedule", "check", "--here"))
@@ -99,5 +100,42 @@ func TestScheduleCheckDescribesARefusalOnce(t *testing.T) {
 		out := n.laptop("ann").must("schedule", "check", "--here")
 		require.Contains(t, out, "a run would be refused now: guest:ct200")
 		require.Equal(t, 1, strings.Count(out, "running container"), out)
+	})
+}
+
+func TestAFurtherShutdownIsNotifiedOnce(t *testing.T) {
+	const (
+		insertCD = "touch /var/lib/vz/template/iso/a.iso && qm set %d --ide2 local:iso/a.iso,media=cdrom"
+		news     = `(?s)would shut down vm 102.*a\.iso.*"migrate"`
+	)
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.container = true
+		n.release = "9.1.8"
+		n.prepare = func(hosts []lab.HostSpec, f *lab.Formed) []lab.HostSpec {
+			for _, guests := range f.Guests {
+				guests[0].Options = map[string]string{"ide2": "none,media=cdrom"}
+			}
+			return hosts
+		}
+		n.threeNodes()
+		n.site += throughProxmox
+		n.schedule("yearly", "rolling_upgrade", december, `arguments = { policy = "auto", containers = "auto" }`)
+		ann, bob := n.laptop("ann"), n.laptop("bob")
+		ann.ask("pve3", fmt.Sprintf(insertCD, 103))
+		ann.ask("pve1", "pct stop 200")
+		ann.reviewAfter(0)
+		ann.ask("pve1", "pct start 200")
+		ann.reviewAfter(time.Hour)
+		ann.ask("pve2", fmt.Sprintf(insertCD, 102))
+		ann.reviewAfter(time.Hour, news)
+		require.Len(t, n.mailed("would shut down", "pve1", "pve2", "pve3"), 1)
+		bob.reviewAfter(time.Hour)
+		ann.ask("pve2", "qm set 102 --ide2 none,media=cdrom && qm migrate 102 pve3 --online")
+		ann.ask("pve3", fmt.Sprintf(insertCD, 102))
+		ann.reviewAfter(time.Hour)
+		ann.ask("pve3", "qm set 102 --ide2 none,media=cdrom")
+		bob.reviewAfter(time.Hour)
+		ann.ask("pve3", fmt.Sprintf(insertCD, 102))
+		ann.reviewAfter(time.Hour, news)
 	})
 }

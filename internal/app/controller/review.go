@@ -254,6 +254,7 @@ func (v review) upgradeConditions(ctx context.Context, now time.Time) (condition
 	for _, answer := range v.readiness(ctx) {
 		answer = v.nextRun(ctx).withoutIntendedPause(answer)
 		conditions = slices.Concat(conditions, obstacleConditions(answer, v.previous), incompleteCheckConditions(answer))
+		conditions = append(conditions, shutdownConditions(answer, v.previous)...)
 		heldPackages = append(heldPackages, answer.HeldPackages...) // as in `apt-mark hold`
 	}
 	return append(conditions, v.heldBackConditions(ctx, heldPackages, now)...)

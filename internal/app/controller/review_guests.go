@@ -94,14 +94,15 @@ func addGuestPolicyRead(lookout *records.Lookout, entries []guestrule.Entry) fun
 	}
 }
 
-// addPolicyReview adds two results of the plan's drains to a readiness check: the guests that need a policy only for now,
-// for example while a node is off, and warnings about policies that no guest needs.
+// addPolicyReview adds the results of the plan's drains to a readiness check: what happens to each guest, the guests that need
+// a policy only for now, for example while a node is off, and warnings about policies that no guest needs.
 func addPolicyReview(answer *readiness.Readiness, plan *engine.Plan) {
 	for _, block := range plan.Blocks {
 		if block.Showing == nil { // the rolling block has no analysis of its drains
 			continue
 		}
 		proof, _ := block.Showing.Data.(rolling.Proof)
+		addGuestFates(answer, proof)
 		answer.NeedNoPolicy = append(answer.NeedNoPolicy, proof.TemporaryProblems()...)
 		for _, f := range proof.Needless {
 			answer.Warnings = lists.AppendNew(answer.Warnings, readiness.Warning{Problem: f.Name, Saw: f.Saw, Fix: f.Remedy})

@@ -60,6 +60,10 @@ type Readiness struct {
 	Warnings []Warning `json:"warnings,omitempty"`
 	// NeedNoPolicy names the Problems that are temporary, so that no guest policy should be added to the site for them.
 	NeedNoPolicy []string `json:"-"`
+	// Shutdowns says for each guest that the upgrade would shut down, by ID, which guest it is and why. It is nil if no
+	// drain was planned. Migrating says whether a guest would move to another node.
+	Shutdowns map[int]string `json:"-"`
+	Migrating map[int]bool   `json:"-"`
 	// Unchecked are the parts of a run that the answer does not cover, such as "your gates".
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Postponed means that the check itself should be tried later, for example because another run is active.
