@@ -11,15 +11,18 @@ import (
 )
 
 // Each letter is an hourly check of one guest: it (s)tops, (m)oves, is (o)ff, is (b)locked, is (d)eleted, or the check has
-// no plan (?). A ! marks a notification.
+// no plan (?). With +, the guest still stops two days later. A ! marks a notification.
 func TestAShutdownIsNewsOnce(t *testing.T) {
-	fates := map[rune]rolling.Fate{'s': rolling.StopsIt, 'm': rolling.Moves, 'o': rolling.Stays, 'b': rolling.Blocked}
+	fates := map[rune]rolling.Fate{'s': rolling.StopsIt, '+': rolling.StopsIt, 'm': rolling.Moves, 'o': rolling.Stays, 'b': rolling.Blocked}
 	for checks, want := range map[string]string{
 		"sss":       "...",
 		"?ss":       "...",
 		"dss":       ".!.",
 		"msmsmsms":  ".!.!.!.!",
 		"ms?sbs":    ".!....",
+		"s+bs":      "....",
+		"s+os":      "...!",
+		"s+ds":      "...!",
 		"bs":        ".!",
 		"osososos":  ".!......",
 		"smsdsmmms": "..!.....!",
@@ -29,6 +32,9 @@ func TestAShutdownIsNewsOnce(t *testing.T) {
 		got := ""
 		for _, check := range checks {
 			now = now.Add(time.Hour)
+			if check == '+' {
+				now = now.AddDate(0, 0, 2)
+			}
 			answer := readiness.Readiness{Schedule: "weekly", State: readiness.Ready}
 			step := rolling.Step{}
 			if fate, exists := fates[check]; exists {
