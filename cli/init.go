@@ -41,8 +41,8 @@ terminal, pxrun offers to take the other nodes' keys from HOST. If a node cannot
 On a Proxmox VE node, you can omit HOST. pxrun then reads the local node, and the site uses root's SSH key and the host
 keys in /etc/pve. If you omit HOST on any other machine, pxrun writes a short template for you to fill in.
 
-For each guest that cannot migrate live, pxrun proposes the least disruptive upgrade policy. On a terminal, you are
-asked to confirm the policies. Without a terminal, pxrun uses the proposed policies and lists them.
+If some guests cannot migrate live, pxrun proposes the upgrade policy "auto", and another policy for each guest that
+"auto" would refuse. On a terminal, you are asked to confirm them. The site ends with a weekly schedule, as a comment.
 
 Examples for --example:
 `+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),
@@ -163,7 +163,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 		return site, invalid("--guests needs a node to read the guests from: pxrun init root@NODE --guests")
 	} else if o.host == "" {
 		return newSite{
-			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + firstnight.Settings{}.HCL()},
+			files: scaffold.Files{scaffold.SiteFile: scaffold.Blank + firstnight.Settings{}.HCL() + firstnight.Schedule},
 			lead:  "Enter your nodes' names and addresses in the file, then run pxrun status. To try the site on simulated nodes first:",
 			next:  []string{"pxrun plan --lab"},
 		}, nil
@@ -182,15 +182,16 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	a.scope.recordSite(a.controller(o.network).CommandFlags(written), "", 1)
 	site = newSite{
 		notes: slices.Concat(found.Notes, chosen),
-		lead:  "The site has " + report.Count(found.Nodes, "node") + ". See health and pending updates:",
-		next:  []string{a.look().Advice("pxrun status")},
+		lead: "The site has " + report.Count(found.Nodes, "node") +
+			". For weekly upgrades, follow the steps at the end of site.hcl.\nSee health and pending updates:",
+		next: []string{a.look().Advice("pxrun status")},
 	}
 	if o.ansible {
 		site.lead, site.next = "The site has "+report.Count(found.Hosts, "host")+". Check it:", []string{"pxrun inventory"}
 	}
 	site.files, err = o.files(a, found, scaffold.SiteFile, true)
 	if err == nil && !o.ansible {
-		site.files[scaffold.SiteFile] += settings.HCL()
+		site.files[scaffold.SiteFile] += settings.HCL() + firstnight.Schedule
 	}
 	return site, err
 }

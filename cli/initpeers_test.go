@@ -145,6 +145,21 @@ func TestInitSavesNoKeyThatTheNodeDoesNotHold(t *testing.T) {
 	require.Equal(t, firstKey, n.knownKeys())
 }
 
+func TestOneEditOfANewSiteGivesAWeeklyUpgrade(t *testing.T) {
+	n := newNewcomer(t)
+	n.run(exitOK, "y\n", "init root@192.0.2.11")
+	site, err := os.ReadFile("site.hcl")
+	require.NoError(t, err)
+	before, blocks, found := strings.Cut(string(site), "\n# schedule ")
+	require.True(t, found)
+	require.NoError(t, os.WriteFile("site.hcl", []byte(before+"\nschedule "+strings.ReplaceAll(blocks, "\n# ", "\n")), 0o600))
+
+	n.run(exitOK, "", "fmt --check")
+	n.run(exitOK, "", "notify test")
+	n.run(exitOK, "", "schedule check --here") // the check of "schedule install"
+	require.Regexp(t, `rolling_upgrade on office(?s:.*)Sun \S+ 02:00`, n.run(exitOK, "", "schedule list"))
+}
+
 func TestEveryCommandOfPxrunStaysOnOneLine(t *testing.T) {
 	known := regexp.MustCompile(suggest.AnyCommand)
 	everyCommand(t, func(cmd *cobra.Command) {

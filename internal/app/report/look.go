@@ -103,7 +103,7 @@ func pad(text string, columns int) string {
 }
 
 // unbreakable matches a command or a word. A line break would be copied with a command, and a shell would run its parts.
-var unbreakable = lazy.Compile(suggest.AnyCommand + `|\(?` + suggest.WithFlags + `\S*|\S+`)
+var unbreakable = lazy.Compile(suggest.AnyCommand + `|\S+`)
 
 // wrap breaks a text at spaces. Words and commands that are longer than a line stay whole, and the terminal breaks them.
 func wrap(text string, columns int) []string {

@@ -18,9 +18,6 @@ const (
 	verbs = `apply|plan|status|drift|rehearse|maintenance|exec|release|resume|approve|runs(?: show| follow| cancel)?|schedule [a-z]+`
 )
 
-// WithFlags is a regular expression for a command that has flags. A report must not break such a command into lines.
-const WithFlags = `pxrun(?: [\w./-]+){1,3}?(?:` + flag + `)+`
-
 const (
 	ownCommands = `pxrun (?:` + verbs + `|completion|demo|docs|doctor|explain|fetch|fmt|gate|help|import|init|inventory|lab|lsp|lua|modules|` +
 		`notify|repl|report|run|runbooks|schema|serve|show|snapshot|test|validate|version)\b`

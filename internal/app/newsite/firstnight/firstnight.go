@@ -23,12 +23,16 @@ const (
 	// mostPlans bounds the search: a policy for one guest can uncover the next problem.
 	mostPlans  = 12
 	quorumLoss = "allow_quorum_loss"
+	auto       = "auto"
+	byID       = "by_id"
 	block      = "block"
 	shutdown   = "shutdown"
 	leave      = "leave"
 )
 
 var effects = map[string]string{
+	auto:                 "each guest takes the way with the least downtime, and is shut down only if it cannot leave its node",
+	byID:                 "choose a policy for each of today's guests; a new guest of this kind blocks the upgrade",
 	"restart_container":  "restarts on another node, and restarts again when it migrates back",
 	"migrate_with_disks": "keeps running while its disks are copied to another node and back",
 	shutdown:             "is shut down until its node is back",
@@ -70,6 +74,11 @@ func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []stri
 		answer = check(c.Settings)
 	}
 	notes := lists.Map(c.labels, func(label string) string { return c.notes[label] })
+	for _, id := range slices.Sorted(maps.Keys(answer.Shutdowns)) {
+		note := "today, an upgrade with a reboot would shut down " + strings.ReplaceAll(answer.Shutdowns[id], "\n", ". ")
+		notes = append(notes, note)
+		c.shutdowns += "# - " + note + "\n"
+	}
 	if answer.State != readiness.Ready {
 		notes = append(notes, strings.Split(answer.Text(), "\n")...)
 	}
@@ -77,6 +86,14 @@ func Choose(check func(Settings) readiness.Readiness, ask Ask) (Settings, []stri
 }
 
 func (c *chooser) decide(problems module.Refusals) error {
+	needsPolicy := slices.ContainsFunc(problems, func(r *module.Refusal) bool { return len(policiesFor(r)) > 0 })
+	if needsPolicy && c.notes[auto] == "" {
+		policy, err := c.pick("Some guests cannot migrate live\nUpgrade policy:", []string{auto, byID}, effects)
+		c.addNote(auto, "upgrade policy "+policy+": "+effects[policy])
+		if c.auto = policy == auto; c.auto || err != nil {
+			return err // the next plan shows which guests auto refuses
+		}
+	}
 	before := c.HCL()
 	decided := map[string]bool{}
 	routers := routerRefusals(problems)
@@ -113,10 +130,10 @@ func (c *chooser) decide(problems module.Refusals) error {
 	return nil
 }
 
-// policiesFor are those that a refusal offers, in the plan's order: the least downtime first.
+// policiesFor are those that a refusal offers for a single guest, in the plan's order: the least downtime first.
 func policiesFor(r *module.Refusal) (policies []string) {
 	for _, o := range slices.Concat(remedy.Preferred(r), *cmp.Or(r.Choices, new([]module.Choice))) {
-		if remedy.IsGuestPolicy(o.Kind) {
+		if remedy.IsGuestPolicy(o.Kind) && o.Kind != auto {
 			policies = lists.AppendNew(policies, o.Kind)
 		}
 	}
@@ -133,6 +150,11 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 	if len(guestLabel.FindAllString(r.Guest, 2)) > 1 { // on a single node, one refusal lists all guests
 		reason = label + ": running, and there is no other node to migrate to"
 	}
+	alternative := ""
+	if r.Fix != "" {
+		alternative = ". To do without this policy: " + r.Fix
+	}
+	reason += alternative
 	policy, err := c.pick(reason+"\nUpgrade policy for "+label+":", offered, effects)
 	if err != nil {
 		return err
@@ -140,6 +162,7 @@ func (c *chooser) decideGuest(r *module.Refusal, label string, id int) error {
 	c.guests[id] = guestPolicy{policy: policy, comment: reason}
 	c.labelOf[id] = label
 	c.recordPolicy(label, policy)
+	c.notes[label] += alternative
 	return nil
 }
 
