@@ -246,7 +246,7 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 		case runs && err != nil:
 			return module.Fatal(fmt.Errorf("%w; the guest is still running, and pxrun never forces a stop\n"+
 				"  check: %s status %d: the guest may still shut down later; if it does, start it again\n"+
-				"  next: shut down the guest manually, or set another policy for it", err, g.Kind.Tool(), g.ID))
+				"  next: %s", err, g.Kind.Tool(), g.ID, e.args.failedShutdownAdvice()))
 		case runs:
 			return errors.New(g.String() + " is still running")
 		}
@@ -257,6 +257,15 @@ func (e emptying) shutDown(ctx context.Context, t module.Target, g guest.Guest) 
 	}
 	t.Record(e.node, module.Downtime{Guest: g.String(), How: "stopped", Least: true})
 	return nil
+}
+
+// failedShutdownAdvice says how to get past a guest that does not shut down.
+func (a drainArgs) failedShutdownAdvice() string {
+	const manually = "shut down the guest manually"
+	if a.Permanent {
+		return manually
+	}
+	return manually + `, or give the guest the policy "leave": a reboot then powers the guest off, which can lose unsaved data`
 }
 
 // runs looks for a guest's process on the node.

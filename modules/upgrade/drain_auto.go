@@ -85,6 +85,8 @@ func (a drainArgs) decideDrain(t module.Target, drainRecord *ledger) rolling.Wor
 	return a.workFor(t, h, drainRecord)
 }
 
+const stopsIfDrained = "if the update needs a drain, the run stops before it changes any node: "
+
 // deferDrainObstacles turns obstacles into warnings if they only prevent a drain that may not be needed. The run
 // simulates all drains again when the packages are known, before it changes the first node.
 func deferDrainObstacles(simulation *rolling.Proof, nodes []rolling.Node) {
@@ -105,7 +107,7 @@ func deferDrainObstacles(simulation *rolling.Proof, nodes []rolling.Node) {
 	}
 	simulation.Blocks = remaining
 	if len(warnings) > 0 {
-		simulation.Warnings = append(simulation.Warnings, "if the update needs a drain, the run stops before it changes any node: "+
+		simulation.Warnings = append(simulation.Warnings, stopsIfDrained+
 			humanize.Few(warnings, 3)+`. To see the fixes, create a plan with drain = "always"`)
 	}
 }

@@ -12,6 +12,23 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
+// reviewAllReplicas calls reviewReplicas for each drain of the simulated run p, and adds the warnings to p. A drain that may not
+// be needed is not refused: the run asks again after the download.
+func (w *world) reviewAllReplicas(ctx context.Context, t module.Target, p *rolling.Proof, nodes []rolling.Node) (all module.Refusals) {
+	for _, step := range p.Steps() {
+		warnings, refusals := w.reviewReplicas(ctx, t, step.Guests)
+		p.Needless = append(p.Needless, warnings...)
+		for _, refusal := range refusals {
+			if maySkipDrain(nodes, step.Node) {
+				p.Warnings = append(p.Warnings, stopsIfDrained+refusal.Saw)
+			} else {
+				all = append(all, refusal)
+			}
+		}
+	}
+	return all
+}
+
 // reviewReplicas warns of the replicas that a drain has to sync first. It refuses those whose job is disabled. A job that
 // fails is not ready, although a run tries it once more.
 func (w *world) reviewReplicas(ctx context.Context, t module.Target, plans []rolling.Plan) (warnings []pve.Finding, refusals module.Refusals) {

@@ -62,12 +62,11 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 	p := w.simulateBlock(ctx, t, r, s)
 	p.ReleaseOnly = clean
 	deferDrainObstacles(&p, s.Nodes)
+	auto := blockArgsOf(r.Hosts).fallback.Mode == drainAuto
+	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.hasRunStartedNode(t.Run()))
 	var stale module.Refusals
-	if r.Planning {
-		for _, step := range p.Steps() {
-			warnings, refusals := w.reviewReplicas(ctx, t, step.Guests)
-			p.Needless, stale = append(p.Needless, warnings...), append(stale, refusals...)
-		}
+	if provesAll {
+		stale = w.reviewAllReplicas(ctx, t, &p, s.Nodes)
 	}
 	c := w.courseOf(p, s)
 	c.Order = slices.Concat(clean, c.Order)
@@ -88,14 +87,12 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return c, nil
 	}
 	blocks := p.Blocks
-	auto := blockArgsOf(r.Hosts).fallback.Mode == drainAuto
 	if r.Planning && !auto && s.Only == nil {
 		c.Showing.Lead = append(c.Showing.Lead, w.describeAutoSavings(s, r, p)...)
 	}
 	if len(p.Rounds) > 0 {
 		c.Showing.Lead = append(c.Showing.Lead, s.Policies.DescribeAuto()...)
 	}
-	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.hasRunStartedNode(t.Run()))
 	if !provesAll {
 		blocks = standing(p, len(r.Away) > 0)
 	}
@@ -112,10 +109,10 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		if err != nil {
 			return module.Course{}, err
 		}
-		c.Refusals = slices.Concat(c.Refusals, refusals)
+		c.Refusals = slices.Concat(c.Refusals, refusals, stale)
 	}
 	if r.Planning {
-		c.Refusals = slices.Concat(c.Refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
+		c.Refusals = slices.Concat(c.Refusals, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
 		c.Refusals = w.withoutEffectsOfAbsence(c.Refusals, t.Run(), clean)
 	}
 	c.Refusals = oncePerProblem(c.Refusals)
@@ -283,11 +280,13 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		return s, err
 	}
 	for _, h := range r.Hosts {
+		host, _ := t.Site().Host(h.Name)
 		if slices.Contains(r.Done, h.Name) {
+			s.DoneSites = append(s.DoneSites, siteOf(host))
 			continue
 		}
 		rank := slices.Index(args.forHost(h.Name).Canary, h.Name)
-		n := rolling.Node{Name: h.Name, Idle: h.Idle, Canary: rank >= 0, Rank: rank}
+		n := rolling.Node{Name: h.Name, Site: siteOf(host), Idle: h.Idle, Canary: rank >= 0, Rank: rank}
 		// A node that has closed a gate is rolled back first, so that the gate can pass before the others.
 		n.Canary = n.Canary || !rollbacks.OfOwnRun(t) && sitegate.QuestionOf(ctx, t, h.Name).Repairs
 		n.Work = args.forHost(h.Name).workFor(t, h, w.ledgers[h.Name])
@@ -295,9 +294,6 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)
 		if n.Work.InPlace {
 			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })
-		}
-		if host, ok := t.Site().Host(h.Name); ok {
-			n.Site = siteOf(host)
 		}
 		s.Nodes = append(s.Nodes, n)
 	}

@@ -25,6 +25,10 @@ func (w *world) addAbsences(s *rolling.Situation, policy checks.Policy) {
 	s.Accepted = policy
 	s.Absent = w.seen.Absent(s.Away)
 	s.Tolerated = lists.Filter(w.Names(), func(node string) bool { return policy.Allows(s.AbsenceOf(node)) })
+	s.Held = lists.Filter(s.Tolerated, func(node string) bool {
+		record := w.ledgers[node]
+		return w.isInHAMaintenance(node) && (record == nil || !record.Maintenance)
+	})
 }
 
 // suspectMigrations holds back the migrations to a target that is in doubt. Migrations run in parallel:

@@ -28,6 +28,7 @@ func (w *world) cephFacts(ctx context.Context, t module.Target, nodes, away []st
 		return &rolling.Ceph{Unknown: w.silence}
 	}
 	c := &rolling.Ceph{OSDs: w.ceph.Map.OSDsByNode(), Monitors: w.monitors(), Quorum: w.ceph.Status.QuorumNames}
+	c.StopRemedy = w.ceph.Map.StopRemedy()
 	var sets []stopSet
 	for _, group := range w.stopGroups(nodes, away) {
 		var osds, mons []string

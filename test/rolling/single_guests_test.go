@@ -288,6 +288,6 @@ var guestFaults = []single{
 	{
 		name: "a guest does not shut down", shape: three(with(`guests={"100"="shutdown"}`), mayStop(100)),
 		what: strikes(lab.Fault{Kind: "guest-deaf", Value: "100"}),
-		code: partly, says: []string{"vm 100 (guest100)", "the guest is still running, and pxrun never forces a stop", "another policy", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"vm 100 (guest100)", "the guest is still running, and pxrun never forces a stop", `the policy "leave"`, "pxrun resume"}, stands: asBefore,
 	},
 }

@@ -142,7 +142,7 @@ runbook "unplannable" {
 `
 
 // dependsOnPlacement matches what follows from Ceph's placement of copies, which differs between labs.
-var dependsOnPlacement = regexp.MustCompile(`\d+/\d+ objects[^:]*undersized|and \d+ more \(see --failures\)`)
+var dependsOnPlacement = regexp.MustCompile(`\d+/\d+ objects[^:]*undersized|\d+ parts`)
 
 // lateApproval answers yes, after something has happened.
 type lateApproval func()

@@ -184,9 +184,17 @@ func (l Look) failureSummary(r health.Report) []string {
 	case total == 0:
 		return nil
 	case len(fatal) > 0:
-		return l.beside(label, caution, "does not survive the loss of "+humanize.Few(fatal, 1)+" (see --failures)")
+		return l.beside(label, caution, "does not survive the loss of "+describeParts(fatal)+" (see --failures)")
 	case len(unknown) > 0:
-		return l.beside(label, caution, "unknown for the loss of "+humanize.Few(unknown, 1)+" (see --failures)")
+		return l.beside(label, caution, "unknown for the loss of "+describeParts(unknown)+" (see --failures)")
 	}
 	return l.beside(label, good, fmt.Sprintf("survives each of %d single failures (see --failures)", total))
+}
+
+// describeParts names the first of some parts, which may be of different kinds.
+func describeParts(parts []string) string {
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	return humanize.Count(len(parts), "part") + ", such as " + parts[0]
 }

@@ -167,6 +167,23 @@ func (c *Cluster) AtRisk(own []OSD) string {
 	return cmp.Or(c.Status.Unavailable(), c.Status.InState("inconsistent"))
 }
 
+// StopRemedy names the pools that forbid any stop of their OSDs even in a healthy cluster, and the fix; "" if there are none.
+func (m *OSDMap) StopRemedy() string {
+	if m == nil {
+		return ""
+	}
+	var pools []string
+	for _, p := range m.Pools {
+		if p.Size <= p.MinSize {
+			pools = append(pools, fmt.Sprintf("pool %s has no spare copy (size %d, min_size %d)", p.Name, p.Size, p.MinSize))
+		}
+	}
+	if len(pools) == 0 {
+		return ""
+	}
+	return strings.Join(pools, "; ") + ": increase the size, or move the data to a pool with more copies"
+}
+
 // Unavailable says why the OSDs that are up may not have all data; "" if they have.
 func (s *Status) Unavailable() string {
 	return cmp.Or(s.Serving(), s.InState("stale", "unfound"), s.Health.Checks["OBJECT_UNFOUND"].Summary.Message)

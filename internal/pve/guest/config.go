@@ -35,6 +35,7 @@ func Parse(kind Kind, id int, node, text string) Guest {
 	g.volumes(c.current, c.snapshots)
 	g.Cards = cardsOf(c.current)
 	g.ties(c)
+	g.Pending = c.pendingKeys()
 	return g
 }
 
@@ -132,6 +133,19 @@ func (c sections) next() map[string]string {
 		delete(values, strings.TrimPrefix(key, "!"))
 	}
 	return values
+}
+
+// pendingKeys returns the sorted names of the options that the next start changes or deletes.
+func (c sections) pendingKeys() (keys []string) {
+	for key, value := range c.pending {
+		if key == "delete" {
+			keys = append(keys, config.SplitList(strings.ReplaceAll(value, "!", ""))...)
+		} else {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 // plain reads the options that are not devices.

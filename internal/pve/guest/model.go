@@ -75,6 +75,8 @@ type Guest struct {
 	Devices   []string
 	Mapped    []Device
 	Snapshots []string
+	// Pending are the options that the guest's next start changes or deletes.
+	Pending []string
 	// Ties are what its other options ask of a node. Emulated says that a VM runs without KVM.
 	Ties     []Tie
 	Emulated bool

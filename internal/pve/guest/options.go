@@ -155,7 +155,7 @@ var wildcards = strings.NewReplacer(".", "[.]", "#", "[0-9]+", "*", "[^:= ]*")
 
 // ConfigsCommand prints all guests' configs as ParseConfigs reads them. Harmless options stay on the node, except for
 // those that match also, an extended regular expression: that keeps the answer for thousands of guests short.
-// Of opaque and unknown options only the names leave it.
+// Of opaque and unknown options, and of harmless pending changes, only the names leave it.
 func ConfigsCommand(also string) string {
 	needed, harmless := map[string]bool{}, map[string]bool{}
 	for _, table := range knownOptions {
@@ -171,8 +171,9 @@ func ConfigsCommand(also string) string {
 	}
 	whole := strings.TrimSuffix(keyPattern(slices.Sorted(maps.Keys(needed)))+"|"+also, "|")
 	return `sh -c 'head -v -n 100000 /etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf 2>/dev/null | sed -nE` +
-		` -e "/^(==> |[[]|(` + whole + `) *[:=])/{p;d;}"` +
-		` -e "/^(` + keyPattern(slices.Sorted(maps.Keys(harmless))) + `) *[:=]/d"` +
+		` -e "/^(` + whole + `) *[:=]/{p;d;}"` +
+		` -e "/^[[](PENDING|pve:pending)]/,/^(==> |[[])/!{/^(` + keyPattern(slices.Sorted(maps.Keys(harmless))) + `) *[:=]/d;}"` +
+		` -e "/^(==> |[[])/{p;d;}"` +
 		` -e "s/^([a-z][a-z0-9_.-]*) *[:=].*/\\1: ` + withheld + `/p"; :'`
 }
 

@@ -41,6 +41,10 @@ func merged(group []Block) Block {
 	if len(each(func(b Block) string { return b.Override.String() })) > 1 {
 		one.Override = permit.Join(", or ", one.stay, ignoringAll(group))
 	}
+	if one.Gate == MemoryGate && !one.stay.IsZero() { // a remedy shows only the first override, which is overcommit
+		one.Advice = one.stay.After(one.Fix + "; or let pxrun shut the guest down until its node is back, with ")
+		one.Fix = one.Advice.String()
+	}
 	one.Override = one.overrides()
 	return one
 }

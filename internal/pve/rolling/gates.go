@@ -1,6 +1,7 @@
 package rolling
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -117,6 +118,9 @@ func (m *sim) lacksVotes(set []int) *Block {
 		device, look, fix = "; the QDevice does not vote", "corosync-qdevice-tool -s",
 			"bring the QDevice back: start corosync-qnetd on its host, and corosync-qdevice on all nodes"
 	}
+	if len(m.s.Held) > 0 {
+		fix = "a node in maintenance counts as absent; end that: ha-manager crm-command node-maintenance disable " + m.s.Held[0]
+	}
 	arbiter := m.lostArbiter()
 	if arbiter != "" {
 		device, fix = "; the QDevice goes down with "+arbiter, ArbiterRemedy
@@ -213,7 +217,9 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		no = a.Said
 	}
 	look := "ceph osd ok-to-stop " + m.osdsOf(parts)
-	return "", block("Ceph cannot tolerate stopping "+names+": "+no, "ok to stop", look)
+	wrong = block("Ceph cannot tolerate stopping "+names+": "+no, "ok to stop", look)
+	wrong.Fix = cmp.Or(c.StopRemedy, wrong.Fix)
+	return "", wrong
 }
 
 func (m *sim) osdsOf(nodes []string) string {

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -21,12 +23,27 @@ func (m *sim) warnings(p *Proof) []string {
 	out = append(out, m.schedulerWarnings()...)
 	out = append(out, m.nobody()...)
 	out = append(out, m.autostartWarnings(p)...)
+	out = append(out, m.pendingWarnings(p)...)
 	if p.LosesQuorum {
 		out = append(out, "no QDevice: "+pve.QuorumLossCost)
 	}
 	for i := range m.places {
 		if n := &m.places[i]; n.capacity > 0 && n.first < 0 {
 			out = append(out, fmt.Sprintf("the memory of %s is overcommitted by %s, counting its running guests and the reserve", n.name, guest.FormatBytes(-n.first)))
+		}
+	}
+	return out
+}
+
+// pendingWarnings names the pending changes of the guests that the run stops and starts, by whichever policy.
+func (m *sim) pendingWarnings(p *Proof) (out []string) {
+	for g := range p.guestPlans {
+		if !g.Stopping() {
+			continue
+		}
+		if pending := m.resident(g.ID).Pending; len(pending) > 0 {
+			out = lists.AppendNew(out, fmt.Sprintf("%s has pending changes (%s), which take effect when the run starts the guest again; "+
+				"review them: %s pending %d", g.Guest, strings.Join(pending, ", "), g.Kind.Tool(), g.ID))
 		}
 	}
 	return out

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -23,8 +24,8 @@ func (m *sim) limit(of *Node) int {
 		return max(l.Count, 1)
 	}
 	total := 0
-	for i := range m.s.Nodes {
-		if !l.PerSite || of == nil || m.s.Nodes[i].Site == of.Site {
+	for _, site := range append(lists.Map(m.s.Nodes, func(n Node) string { return n.Site }), m.s.DoneSites...) {
+		if !l.PerSite || of == nil || site == of.Site {
 			total++
 		}
 	}

@@ -266,8 +266,9 @@ func (m *sim) finish(at int) {
 	p.out, p.drained, p.back, p.upgraded = false, false, true, true
 	_, started := m.autostarted(at)
 	p.free -= started
-	if p.maintained {
-		// Whoever asked for it, it ends when the node is released.
+	if slices.Contains(m.s.Held, p.name) {
+		m.foreign = append(m.foreign, p.name)
+	} else if p.maintained {
 		p.maintained, p.haOnline = false, true
 		m.x.Release(p.name)
 		if p.fitAfterwards {

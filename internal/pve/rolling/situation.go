@@ -27,6 +27,8 @@ type Situation struct {
 	Nodes []Node
 	// Done are nodes that the run is through with; they need not be among Nodes.
 	Done []string
+	// DoneSites has the site of each node that is done, and not among Nodes. Such nodes still count for a Limit in percent.
+	DoneSites []string
 	// Away are nodes of the run that are out right now, Failed those whose state is not known: both take no guests and are
 	// counted as nodes that do not vote.
 	Away, Failed []string
@@ -35,6 +37,8 @@ type Situation struct {
 	Drained []string
 	// Tolerated are nodes that may be out without the run's doing: they do not count against its number.
 	Tolerated []string
+	// Held are the tolerated nodes whose maintenance no drain has enabled. No release ends it.
+	Held []string
 	// Spares are the nodes that the run skips because they are switched off.
 	Spares []string
 	// Absent names the problems of the nodes that are down or do not answer.
@@ -160,6 +164,8 @@ type Ceph struct {
 	// Stop are the answers of `ceph osd ok-to-stop` (and mon ok-to-stop) as they were read. A set of nodes with OSDs or a
 	// monitor may go only if an answer covers all of them; what was not asked counts as no.
 	Stop []StopAnswer
+	// StopRemedy is the advice if Ceph refuses a stop; "" if no lasting cause is known.
+	StopRemedy string
 	// Manager is the node of the active manager daemon.
 	Manager string
 	// Warnings are worth knowing and stop nothing: pools with size = min_size and the like.

@@ -1,6 +1,7 @@
 package gates
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,8 +93,8 @@ func (f Facts) cephStop(o Options) Verdict {
 		return closed(CephStop, "no answer from "+strings.Join(no, "; "), want, look, ceph.UnansweredRemedy).about(ceph.UnavailableProblem())
 	}
 	if len(no) > 0 {
-		return closed(CephStop, strings.Join(no, "; "), want, look, "restore full Ceph redundancy first (size 3 and min_size 2 across three hosts)").
-			about(rolling.CephStopProblem(f.Node))
+		fix := cmp.Or(c.Map.StopRemedy(), "restore full Ceph redundancy first (size 3 and min_size 2 across three hosts)")
+		return closed(CephStop, strings.Join(no, "; "), want, look, fix).about(rolling.CephStopProblem(f.Node))
 	}
 	if why := c.Map.StretchForbidsStop(c.Status, c.Asked, c.AskedMons); why != "" {
 		return closed(CephStop, why, want, "ceph osd tree; ceph mon dump", "bring the other nodes and monitors back first").about(rolling.CephStopProblem(f.Node))
