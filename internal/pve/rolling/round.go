@@ -196,6 +196,7 @@ func (m *sim) round(s set) (Round, []Block) {
 		blocks = append(blocks, *b)
 	}
 	if b := m.lacksVotes(down); b != nil {
+		m.explainHeldArbiter(s, b)
 		blocks = append(blocks, *b)
 	}
 	said, b := m.lacksCeph(down)

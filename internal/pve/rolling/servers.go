@@ -179,6 +179,15 @@ func (m *sim) lostArbiter() string {
 const ArbiterRemedy = `let that guest migrate (policy "auto", "restart_container" or "migrate_with_disks"), ` +
 	"or move the QDevice to a machine outside the cluster"
 
+// explainHeldArbiter replaces ArbiterRemedy if the guest has the policy Auto, which no other policy would improve on.
+func (m *sim) explainHeldArbiter(s set, b *Block) {
+	for _, l := range s.guests {
+		if l.plan.Guest == m.arbiter && m.guests[l.i].policy == Auto {
+			b.Fix = "let that guest migrate (" + l.plan.Why + "), or move the QDevice to a machine outside the cluster"
+		}
+	}
+}
+
 // restartArbiter brings the QDevice back if an earlier drain of a node has stopped it.
 func (m *sim) restartArbiter(at int) {
 	for _, i := range m.places[at].here {

@@ -32,6 +32,21 @@ func TestAServerGoesDownWithItsNode(t *testing.T) {
 	}
 }
 
+func TestTheRemedyForAHeldArbiterNamesItsObstacle(t *testing.T) {
+	for policy, want := range map[rolling.Policy]string{rolling.Auto: "ide2", rolling.Shutdown: rolling.ArbiterRemedy} {
+		s := synthetic.Cluster(2, 2)
+		s.Ballot.Device, s.Ballot.DeviceOnline = 1, true
+		arbiter := &s.Site.Guests[0]
+		arbiter.Managed = guest.Managed{}
+		arbiter.Volumes = append(arbiter.Volumes, guest.Volume{Key: "ide2", File: "cdrom", CDROM: true})
+		s.Policies.Guests = map[int]rolling.Policy{100: policy}
+		s.Servers = infra.New(s.Site, infra.Roles{100: {infra.QDevice}})
+		blocks := rolling.Prove(s).Blocks
+		require.Equal(t, []string{"votes:pve1"}, lists.Map(blocks, rolling.Block.Name), policy)
+		require.Contains(t, blocks[0].Fix, want, policy)
+	}
+}
+
 func TestAServerIsOfferedOnlyWhatWorks(t *testing.T) {
 	for _, c := range []struct {
 		role   infra.Role
