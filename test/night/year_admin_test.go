@@ -1,6 +1,7 @@
 package night_test
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -19,6 +20,10 @@ import (
 var (
 	needlessAccept = regexp.MustCompile(`the accepted problem (\S+) is gone`)
 	needlessPolicy = regexp.MustCompile(`To do: remove (\d+) from guests`)
+	// The admin frees a guest only if it would stop the upgrade.
+	refusesUpgrade = regexp.MustCompile(`would be refused|refused: `)
+	heldBySnapshot = regexp.MustCompile(`vm-(\d+)-disk\S* has the snapshot (\w+)`)
+	arbiterWithCD  = regexp.MustCompile(`(?s)QDevice goes down with vm (\d+).*let that guest migrate \([^\n]*ide2 contains`)
 	expiredAccept  = regexp.MustCompile(`the acceptance of (\S+) expire[sd]`)
 )
 
@@ -55,15 +60,41 @@ func (y *year) answerMail() (acted bool) {
 		text, sent := y.unread[0].text, y.unread[0].sent
 		y.unread = y.unread[1:]
 		stopped := y.stopClients(text)
-		if y.runOnNodes(admin.FirstAdvice(y.t, text), sent) {
+		latest := text
+		for fixes := 0; fixes < maxAdvice && y.fixCauses(latest, sent); fixes++ {
 			acted = true
-			text = y.refreshRemedy(text)
+			latest, sent = y.planReboot(), time.Now()
+			stopped = y.stopClients(latest) || stopped
+		}
+		if latest != text {
+			text = withoutOffers(text) + "\n\n" + latest
 		}
 		if y.repair(text) || y.editSite(text) || stopped {
 			acted = true
 		}
 	}
 	return acted
+}
+
+// fixCauses runs the commands of a text, and removes the snapshots and CDs that it names. It reports whether there were any.
+func (y *year) fixCauses(text string, advisedAt time.Time) bool {
+	advice := admin.FirstAdvice(y.t, text)
+	if !refusesUpgrade.MatchString(text) {
+		return y.runOnNodes(advice, advisedAt)
+	}
+	add := func(id, line string) {
+		if number, _ := strconv.Atoi(id); y.guests[number] != nil {
+			command := admin.NodeCommand{Node: y.nodeOf(number), Line: fmt.Sprintf(line, y.guests[number].tool(), number)}
+			advice.OnNodes = lists.AppendNew(advice.OnNodes, command)
+		}
+	}
+	for _, match := range heldBySnapshot.FindAllStringSubmatch(text, -1) {
+		add(match[1], "%s delsnapshot %d "+match[2]+" || true") // its owner may have been faster
+	}
+	for _, match := range arbiterWithCD.FindAllStringSubmatch(text, -1) {
+		add(match[1], ejectCD)
+	}
+	return y.runOnNodes(advice, advisedAt)
 }
 
 // runOnNodes runs the commands of a fix, and reports whether there were any. It skips guests that were removed or replaced meanwhile.
@@ -81,13 +112,17 @@ func (y *year) runOnNodes(advice admin.Advice, advisedAt time.Time) bool {
 	return len(advice.OnNodes) > 0
 }
 
-// refreshRemedy replaces the remedy of a notification with that for the problems that remain after a fix.
-func (y *year) refreshRemedy(text string) string {
+// planReboot shows the problems that remain after a fix, even if no update is pending.
+func (y *year) planReboot() string {
+	_, plan := y.timer.run("plan", "rolling_upgrade", "--arg", "reboot=always")
+	return plan
+}
+
+func withoutOffers(text string) string {
 	for _, offer := range admin.SiteTexts(text) {
 		text = strings.Replace(text, strings.TrimRight(offer, "\n"), "", 1)
 	}
-	_, plan := y.timer.run("plan", "rolling_upgrade")
-	return text + "\n\n" + plan
+	return text
 }
 
 // stopClients follows the fix for a NAS that must go down with its node.
@@ -101,7 +136,6 @@ func (y *year) stopClients(text string) bool {
 			y.count("admin: clients of a NAS shut down", r.ID)
 		}
 	}
-	<-time.After(time.Minute) // HA only takes a request
 	return true
 }
 

@@ -17,6 +17,7 @@ var (
 	nameField    = regexp.MustCompile(`(?m)(?:^ *- |^ *Problem:? |--accept |the acceptance of )(\S+?):?(?: |$)`)
 	failedStep   = regexp.MustCompile(`^rolling(_upgrade/| ")`)
 	lostArbiter  = regexp.MustCompile(`^Problem votes:.*the QDevice goes down with vm (\d+)`)
+	namesBackup  = regexp.MustCompile(`\bbusy:\w+:vzdump\b|in progress: vzdump|is locked \(backup\)`)
 	unknownGuest = regexp.MustCompile(`^Problem guest:\D+(\d+): .*cannot determine whether the guest is running`)
 )
 
@@ -48,6 +49,12 @@ type excuses struct {
 	warned []string
 	nodes  int
 	nodeOf func(guest int) string
+	// longBackup says that the night has used its window, and that a backup has outlasted the window.
+	longBackup bool
+}
+
+func (e excuses) followsFromBackup(text string) bool {
+	return e.longBackup && namesBackup.MatchString(text)
 }
 
 func (e excuses) wasWarned(name string) bool { return slices.Contains(e.warned, name) }
@@ -55,14 +62,14 @@ func (e excuses) wasWarned(name string) bool { return slices.Contains(e.warned, 
 // unexplained lists the causes in a run's notification that have no excuse.
 func (e excuses) unexplained(report string) (causes []string) {
 	foreseen := slices.ContainsFunc(problemsIn(report), e.wasWarned)
-	if !foreseen && !showsFault(report, e.fault) {
+	if !foreseen && !showsFault(report, e.fault) && !e.followsFromBackup(report) {
 		causes = append(causes, "no known cause is notified")
 	}
 	for line := range strings.Lines(report) {
 		line = strings.TrimSpace(line)
 		names := problemsIn(line)
 		switch {
-		case e.followsFromFault(line):
+		case e.followsFromFault(line), e.followsFromBackup(line):
 		case len(names) > 0:
 			causes = append(causes, slices.DeleteFunc(names, e.wasWarned)...)
 		case failedStep.MatchString(line) && foreseen && strings.Contains(line, "refused: "): // its problems have lines of their own

@@ -23,6 +23,8 @@ type resident struct {
 	// permanent guests are never removed or stopped by their owner.
 	permanent bool
 	created   time.Time
+	// confirmed says that the admin has accepted an earlier guest's policy for this ID.
+	confirmed bool
 }
 
 func (r *resident) onSharedStorage() bool { return r.Disks[0].Storage == "san" }
@@ -135,11 +137,15 @@ func (y *year) newVM(on string) *resident {
 	for y.guests[id] != nil {
 		id++
 	}
+	disk := guest.Disk{Storage: on, SizeGiB: 1}
+	if on == "san" && y.created%3 > 0 { // a raw image cannot have snapshots
+		disk.Format = "qcow2"
+	}
 	y.created++
 	y.guests[id] = &resident{created: time.Now(), Spec: guest.Spec{
 		ID: id, Name: fmt.Sprint("app", y.created), MemoryMiB: 1024, Running: true, OnBoot: y.chance(60),
-		Disks:   []guest.Disk{{Storage: on, SizeGiB: 1}},
-		Options: map[string]string{"net0": fmt.Sprintf("virtio=BC:24:11:AA:00:%02X,bridge=vmbr0", id-100)},
+		Disks:   []guest.Disk{disk},
+		Options: map[string]string{"net0": fmt.Sprintf("virtio=BC:24:11:AA:%02X:%02X,bridge=vmbr0", y.created>>8, y.created&0xff)},
 	}}
 	return y.guests[id]
 }
@@ -155,12 +161,13 @@ func (y *year) drawGuest() *resident {
 	case "container":
 		r.Type = "lxc"
 		r.Options = nil
+		r.Disks[0].Format = ""
 	case "PCI":
 		r.Options["hostpci0"] = fmt.Sprintf("0000:%02x:00.0", r.ID-99)
 	case "USB":
 		r.Options["usb0"] = fmt.Sprintf("host=1234:%04d", r.ID)
 	case "ISO":
-		r.Options["ide2"] = "local:iso/setup.iso,media=cdrom"
+		r.Options["ide2"] = setupCD
 	}
 	y.count("guests: "+kind, r.ID, on)
 	return r

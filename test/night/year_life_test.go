@@ -16,7 +16,7 @@ import (
 
 // publishUpdates gives a year about six kernels, and other updates in about twelve further weeks.
 func (y *year) publishUpdates(week int) {
-	kernel := y.chance(10) || week == 1
+	kernel := y.chance(10) || week == 1 || y.busy
 	if !kernel && !y.chance(25) {
 		return
 	}
@@ -49,10 +49,7 @@ func (y *year) live() bool {
 	case roll < 10 && len(ids) < 3*len(y.workers):
 		require.NoError(y.t, y.lab.AddGuest(y.t.Context(), pickOne(y, y.workers...), y.drawGuest().Spec))
 	case roll < 17 && len(ids) > 1:
-		id := pickOne(y, ids...)
-		y.count("guests removed", id)
-		y.shell(y.nodeOf(id), fmt.Sprintf("%[1]s stop %[2]d; %[1]s destroy %[2]d", y.guests[id].tool(), id))
-		delete(y.guests, id)
+		y.removeGuest(y.guests[pickOne(y, ids...)])
 	case roll < 22:
 		r := y.guests[pickOne(y, ids...)]
 		y.switchGuest(r)
@@ -61,7 +58,16 @@ func (y *year) live() bool {
 	default:
 		return false
 	}
+	clear(y.refusedLastNight)
 	return true
+}
+
+func (y *year) removeGuest(r *resident) {
+	if y.isUnderHA(r) {
+		y.removeFromHA(r)
+	}
+	y.onGuest(r, "guests removed", "%[1]s stop %[2]d; %[1]s destroy %[2]d")
+	delete(y.guests, r.ID)
 }
 
 func (y *year) switchGuest(r *resident) {
@@ -69,6 +75,9 @@ func (y *year) switchGuest(r *resident) {
 	verb := map[bool]string{true: "start", false: "stop"}[r.Running]
 	y.count("guests started or stopped", verb, r.ID)
 	y.shell(y.nodeOf(r.ID), fmt.Sprintf("%[1]s set %[2]d --onboot 0 && %[1]s %[3]s %[2]d", r.tool(), r.ID, verb))
+	if y.isUnderHA(r) {
+		y.awaitHA()
+	}
 }
 
 func (y *year) nodeOf(id int) string {
@@ -97,9 +106,7 @@ func (y *year) breakSomething() {
 		return
 	}
 	f := lab.Fault{Kind: pickOne(y, "apt-401", "apt-away", "sshd-refuse", "pveproxy-down"), Target: pickOne(y, y.workers...)}
-	id, err := y.lab.AddFault(f)
-	require.NoError(y.t, err)
-	f.ID = id
+	f.ID = y.addFault(f)
 	y.broken = &f
 	y.count("real faults", f)
 }

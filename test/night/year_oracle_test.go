@@ -91,12 +91,21 @@ func (y *year) outcomeSince(began time.Time) (schedule.Outcome, bool) {
 	return lists.Find(y.entry("weekly").History, func(o schedule.Outcome) bool { return o.Due.After(began.Add(-time.Hour)) })
 }
 
-// judgeNight requires that the night is done or explained. warned are the problems that were notified before it.
-func (y *year) judgeNight(began time.Time, warned, mail []string) {
+// playedNight is what the oracle knows of a night.
+type playedNight struct {
+	eve   eve
+	began time.Time
+	// warned are the problems that were notified before the night.
+	warned, mail []string
+	outlasted    bool // by a backup
+}
+
+// judgeNight requires that the night is done or explained.
+func (y *year) judgeNight(n playedNight) {
 	y.count("nights")
 	y.requireUnharmed()
 	left := y.undone()
-	last, ended := y.outcomeSince(began)
+	last, ended := y.outcomeSince(n.began)
 	if !ended {
 		left = append(left, "no outcome is recorded")
 	} else if !last.Succeeded() {
@@ -104,17 +113,24 @@ func (y *year) judgeNight(began time.Time, warned, mail []string) {
 	}
 	if len(left) == 0 {
 		y.count("nights done")
+		clear(y.refusedLastNight)
 		return
 	}
 	require.False(y.t, ended && last.Succeeded(), "the run claims success: %s", left)
-	report := lists.First(mail, func(text string) bool {
+	report := lists.First(n.mail, func(text string) bool {
 		return strings.Contains(text, "Started by schedule") || (!ended && strings.Contains(text, "may have been missed"))
 	})
-	known := excuses{fault: y.broken, warned: warned, nodes: len(y.hosts), nodeOf: y.nodeOf}
+	known := excuses{fault: y.broken, warned: n.warned, nodes: len(y.hosts), nodeOf: y.nodeOf, longBackup: n.outlasted}
+	if y.auto {
+		y.judgeRefusal(n.eve, report, known)
+	}
 	require.Empty(y.t, known.unexplained(report), "neither a real fault nor an earlier notification explains this: %s", left)
-	if showsFault(report, y.broken) {
+	switch {
+	case showsFault(report, y.broken):
 		y.count("nights explained by a real fault", left)
-	} else {
+	case known.followsFromBackup(report):
+		y.count("nights explained by a backup that outlasts the window", left)
+	default:
 		y.count("nights explained by an earlier notification", left)
 	}
 }

@@ -28,7 +28,7 @@ import (
 
 var (
 	yearsFlag = flag.Int("years", 0, "how many years are played, each with the next seed; 0 is one short year")
-	weeksFlag = flag.Int("weeks", 0, "how many weeks a year has; 0 is 52, or 13 in a short year")
+	weeksFlag = flag.Int("weeks", 0, "how many weeks a year has; 0 is 52, or fewer in a short year")
 	diaryFlag = flag.Bool("diary", false, "print the events and notifications of a year that passes, too")
 )
 
@@ -64,6 +64,11 @@ type year struct {
 	unread         []letter
 	atTerminal     bool // the admin runs a command, and approves its plan
 
+	// auto says that the site has the policy auto, and that people follow their habits. A busy year has a kernel each week.
+	auto, busy       bool
+	refusedLastNight map[string]bool   // problems; people's acts clear it
+	listed           map[int]*resident // the guests for which the site's policies shutdown were written
+
 	boots         map[string]*atomic.Int32 // since the last check
 	over          atomic.Bool
 	counts, peaks map[string]int
@@ -77,11 +82,24 @@ func newYear(seed uint64, counts, peaks map[string]int) *year {
 	}
 }
 
-// The years are played one after the other, since pxrun init writes to the current folder.
+// With the policy auto, ordinary life stops no night. The short year is busy, so that each act meets a drain.
 func TestScenarioYear(t *testing.T) {
+	playYears(t, 6, func(y *year) {
+		y.auto = true
+		y.busy = *yearsFlag == 0
+	})
+}
+
+// A site that starts without auto stops for many guests, but its admin hears of each before the night.
+func TestScenarioYearWithoutAuto(t *testing.T) {
+	playYears(t, 13, func(*year) {})
+}
+
+// playYears plays one year after the other, since pxrun init writes to the current folder.
+func playYears(t *testing.T, shortWeeks int, shape func(*year)) {
 	weeks := cmp.Or(*weeksFlag, 52)
 	if *yearsFlag == 0 {
-		weeks = cmp.Or(*weeksFlag, 13)
+		weeks = cmp.Or(*weeksFlag, shortWeeks)
 	}
 	counts, peaks := map[string]int{}, map[string]int{}
 	began := time.Now()
@@ -91,12 +109,13 @@ func TestScenarioYear(t *testing.T) {
 		}
 		seed := *seedFlag + uint64(i)
 		y := newYear(seed, counts, peaks)
+		shape(y)
 		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, "2027-01-04 12:00", func(_ *testing.T, n *night) { y.play(n, weeks) })
 		})
 		if !passed {
 			counts["years that failed"]++
-			t.Logf("again: go test ./test/night -run TestScenarioYear -seed %d -years 1 -weeks %d", seed, weeks)
+			t.Logf("again: go test ./test/night -run '%s$' -seed %d -years %d -weeks %d", t.Name(), seed, min(*yearsFlag, 1), weeks)
 		}
 	}
 	t.Logf("counts:\n%s\npeaks:\n%s", listCounts(counts), listCounts(peaks))
@@ -114,10 +133,15 @@ func (y *year) play(n *night, weeks int) {
 	defer y.closeDiary()
 	y.count("years")
 	y.prepare = y.drawCluster
-	y.cluster("pve", pickOne(y, 1, 1, 2, 2, 2, 3, 3, 3, 4, 5))
+	size := pickOne(y, 1, 1, 2, 2, 2, 3, 3, 3, 4, 5)
+	if y.busy {
+		size = min(size, 3)
+	}
+	y.cluster("pve", size)
 	y.lab = y.labs[0]
 	y.watchPower()
 	y.initSite()
+	y.setPolicy()
 	if y.sleeper != "" {
 		y.switchSleeper()
 	}
@@ -145,11 +169,15 @@ func (y *year) playWeek(week int) {
 	}
 	y.idleUntil(week, -3, "12:00")
 	lived := week > 1 && y.live()
+	lived = y.followHabits() || lived
 	if lived {
 		y.tick()
 	}
 	y.idleUntil(week, -1, "18:00")
 	changed := y.answerMail() || answered || lived
+	if !y.busy { // too late for the admin
+		changed = y.followHabits() || changed
+	}
 	if changed || y.sleeper != "" { // a repeated problem is notified once it has lasted, and an acceptance may have expired
 		y.idleUntil(week, 0, "01:30")
 		y.tick()
@@ -160,9 +188,16 @@ func (y *year) playWeek(week int) {
 	began, warned := time.Now(), y.warnedOf()
 	homes := y.lab.Guests().Places()
 	earlier := len(y.lab.Guests().Outages())
+	before := y.observeEve()
+	backup := y.startBackup(week)
 	mail, output := y.runSchedule(week)
-	y.checkDowntimes(output, y.lab.Guests().Outages()[earlier:])
-	y.judgeNight(began, warned, mail)
+	outlasted := y.finishBackup(backup, began)
+	outages := y.lab.Guests().Outages()[earlier:]
+	y.checkDowntimes(output, outages)
+	if y.auto {
+		y.checkWays(before, outages)
+	}
+	y.judgeNight(playedNight{eve: before, began: began, warned: warned, mail: mail, outlasted: outlasted})
 	assert.Equal(y.t, homes, y.lab.Guests().Places(), "guests that do not return pile up on other nodes")
 	y.checkGrowth(week)
 }
@@ -227,6 +262,7 @@ func (y *year) idleUntil(week, days int, clock string) {
 
 // tick returns the notifications of one tick. Its exit status is not judged: the lab is.
 func (y *year) tick() []string {
+	y.noteListedGuests()
 	y.timer.run("schedule", "tick")
 	y.processes.Wait()
 	y.timer.Cut("") // frees the buffers of the closed connections

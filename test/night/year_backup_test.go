@@ -1,0 +1,112 @@
+package night_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/stretchr/testify/require"
+)
+
+// window is that of weeklyUpgrade.
+const window = 4 * time.Hour
+
+// backupJob backs up all guests during a night. Each guest takes a minute, but the first guest of one node is large.
+type backupJob struct {
+	ends    time.Time // for the large guest
+	faults  []int
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	output  testkit.Transcript
+}
+
+// startBackup lets a job begin just before the upgrade, or in its first minutes. It returns nil for a night without a backup.
+func (y *year) startBackup(week int) *backupJob {
+	if !y.auto {
+		return nil
+	}
+	delay := pickOne(y, 0, 0, time.Duration(1+y.random.IntN(600))*time.Second)
+	takes := pickOne(y, 5*time.Minute, 5*time.Minute, 20*time.Minute, 45*time.Minute, 45*time.Minute, 2*time.Hour, window+time.Hour)
+	wanted := y.chance(30)
+	if y.busy {
+		takes, wanted = busyBackups[week]
+	}
+	if !wanted {
+		return nil
+	}
+	large := pickOne(y, y.workers...)
+	y.count("nights with a backup", "after", delay, "on", large, "for", takes)
+	job := &backupJob{ends: time.Now().Add(delay + takes)}
+	hang := y.addFault(lab.Fault{Kind: "hang", Target: large, Phase: "backup:run"})
+	for _, node := range y.workers {
+		job.faults = append(job.faults, y.addFault(lab.Fault{Kind: "slow", Target: node, Phase: "backup:run", Value: "1m", Every: true}))
+	}
+	ctx, cancel := context.WithCancel(y.t.Context())
+	job.cancel = cancel
+	job.running.Go(func() {
+		waitFor(ctx, delay+takes)
+		_ = y.lab.ClearFault(hang) // only this goroutine clears the fault
+	})
+	command := y.backupCommand()
+	for _, node := range y.workers {
+		job.running.Go(func() {
+			if m := y.lab.Machine(node); waitFor(ctx, delay) && m.Up() {
+				m.Exec(y.t.Context(), machine.Proc{Argv: command, Dir: "/", Stdout: &job.output, Stderr: &job.output})
+			}
+		})
+	}
+	<-time.After(5 * time.Second)
+	return job
+}
+
+// busyBackups has the duration of the large guest's backup in some weeks of a busy year.
+var busyBackups = map[int]time.Duration{2: 45 * time.Minute, 4: window + time.Hour}
+
+func (y *year) backupCommand() []string {
+	command := []string{"vzdump", "--all", "1", "--prune-backups", "keep-last=1", "--storage"}
+	if vault := y.residents(func(r *resident) bool { return r.System == "vault" }); len(vault) > 0 {
+		return append(command, "backups", "--exclude", fmt.Sprint(vault[0].ID))
+	}
+	return append(command, "local")
+}
+
+func (y *year) addFault(f lab.Fault) int {
+	id, err := y.lab.AddFault(f)
+	require.NoError(y.t, err)
+	return id
+}
+
+// waitFor reports whether the time has passed before the context has ended.
+func waitFor(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// finishBackup ends the job once the upgrade is over. It reports whether the job would outlast the window, and
+// still held a guest in the window's last hour. That hour is for the work that the upgrade would have had to do.
+func (y *year) finishBackup(job *backupJob, began time.Time) (outlasts bool) {
+	if job == nil {
+		return false
+	}
+	isLocked := func(s guest.State) bool { return s.Lock != "" }
+	usedWindow := time.Since(began) > window-time.Hour
+	outlasts = usedWindow && job.ends.After(began.Add(window)) && slices.ContainsFunc(y.lab.Guests().List(), isLocked)
+	job.cancel()
+	for _, id := range job.faults {
+		require.NoError(y.t, y.lab.ClearFault(id))
+	}
+	job.running.Wait()
+	fmt.Fprint(&y.diary, &job.output)
+	require.False(y.t, slices.ContainsFunc(y.lab.Guests().List(), isLocked), "the upgrade has interrupted a backup")
+	return outlasts
+}
