@@ -259,6 +259,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
 		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, args.decideDrain(t, old)),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, module.Performing(t)),
+		BackupWait: args.backupWait(t),
 	})
 	if err != nil {
 		return nil, false, err

@@ -70,6 +70,7 @@ func (e emptying) planInPlace(ctx context.Context, t module.Target) (_ []module.
 	// These are the gates of a drain, except that StaysUp lets them count on the node's vote and Ceph daemons.
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
 		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: timeoutDuringRun, Policy: e.args.gatePolicy(t),
+		BackupWait: e.args.backupWait(t),
 	})
 	if err != nil {
 		return nil, false, err

@@ -43,6 +43,14 @@ func (a drainArgs) lockWait(t module.Target) time.Duration {
 	return max(blockwatch.SpareTime(t).Round(time.Minute), 30*time.Minute)
 }
 
+// backupWait returns how long to wait for a backup job: as long as for its locks, but not in a plan.
+func (a drainArgs) backupWait(t module.Target) time.Duration {
+	if !module.Performing(t) {
+		return 0
+	}
+	return a.lockWait(t)
+}
+
 // awaitUnlocked waits until the guest is no longer locked, for example by a backup or a snapshot. It never removes the
 // lock.
 func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which guest.Guest) error {

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -28,5 +29,25 @@ func TestALockIsAwaitedAsLongAsTheWindowAllows(t *testing.T) {
 		{new(5 * time.Hour), time.Hour, 5 * time.Hour},
 	} {
 		require.Equal(t, c.want, drainArgs{Lock: c.set}.lockWait(targetInWindow{spare: c.spare}))
+	}
+}
+
+// A job holds no lock between two guests, or while its hook script runs.
+func TestADrainWaitsForABackupJobThatHoldsNoLock(t *testing.T) {
+	t.Parallel()
+	for src, waits := range map[string]bool{``: true, `lock_timeout = "10m"`: false} {
+		synctest.Test(t, func(t *testing.T) {
+			tgt := drainLab(t, nil)
+			addGuest(t, tgt, "pve2", onSAN(100))
+			tgt.Must("pve2", "pvesm status --storage local || pvesm add dir local --path /var/lib/vz --content backup")
+			tgt.BeginBackup("pve2", 100, "20m")
+			tgt.Must("pve2", "qm unlock 100")
+			_, err := tgt.Plan(drainModule(), src)
+			if waits {
+				require.NoError(t, err)
+			} else {
+				require.ErrorAs(t, err, new(module.Refusals))
+			}
+		})
 	}
 }

@@ -175,6 +175,7 @@ func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args re
 	// Settle is how long to wait for a closed gate. A real run, unlike a plan, waits longer if a guest is locked.
 	const isRealRun = true
 	o.Settle = e.gateWait(t, isRealRun)
+	o.BackupWait = e.args.backupWait(t)
 	refusals, _, err := mayGoDown(ctx, t, e.node, o)
 	if err != nil {
 		return err

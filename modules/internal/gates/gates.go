@@ -79,6 +79,8 @@ type Options struct {
 	NoCeph bool
 	// Settle is for how long gates that are closed are read again, as long as all of them may open by themselves.
 	Settle time.Duration
+	// BackupWait extends Settle if only a backup job is left to wait for. Between its guests, such a job holds no lock.
+	BackupWait time.Duration
 	// Only names the gates that count; nil means all.
 	Only []string
 }
@@ -131,10 +133,12 @@ func Check(ctx context.Context, t module.Target, node string, o Options) (refuse
 			return StillClosed(j.Verdicts, refusals)
 		}
 	}
+	settled := module.Condition{Name: "the safety checks pass for " + node, Check: look, Timeout: o.Settle, Every: 5 * time.Second}
 	if o.Settle <= 0 {
 		err = look(ctx)
-	} else {
-		err = t.WaitFor(ctx, module.Condition{Name: "the safety checks pass for " + node, Check: look, Timeout: o.Settle, Every: 5 * time.Second})
+	} else if err = t.WaitFor(ctx, settled); err != nil && o.BackupWait > o.Settle && poll.awaitsBackup(node) {
+		settled.Timeout = o.BackupWait - o.Settle
+		err = t.WaitFor(ctx, settled)
 	}
 	switch {
 	case ctx.Err() != nil:

@@ -68,6 +68,11 @@ func awaitedTasks(f Facts, j Judgement) map[string][]Worker {
 	return byNode
 }
 
+// awaitsBackup reports whether only tasks close the gates, and a backup job on the node is among them.
+func (p *gatePoll) awaitsBackup(node string) bool {
+	return slices.ContainsFunc(p.awaited[node], func(w Worker) bool { return w.Type == "vzdump" })
+}
+
 // awaitedTasksRun reports whether all awaited tasks are known to be still running.
 func (p *gatePoll) awaitedTasksRun(ctx context.Context) bool {
 	for node, awaited := range p.awaited {
