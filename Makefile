@@ -50,7 +50,7 @@ race: ## run the quick tests of what has goroutines, with the race detector
 	$(RACE) $(NEW_PATH) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)
 	$(RACE) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -tags nomanual -run '$(CONCURRENT_STORIES)' ./test/night
 
-mutants: ## remove each listed safeguard in turn, and want a test of its package to fail; takes TOPICS
+mutants: ## remove each listed safeguard in turn, and want its test to fail; takes TOPICS
 	$(PLAIN) $(GO) run ./tools/mutants $(TOPICS)
 
 soak: ## run everything, as long as it takes or FOR=30m: all tests, most with the race detector, new mixes of faults, fuzzing

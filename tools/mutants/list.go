@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ type safeguard struct {
 	prevents    string
 	file        string
 	test        string // may name a subtest, as TestName/sub_test
+	testFolder  string // "" if the test is in the file's own package
 	text        string
 	replacement string
 }
@@ -73,13 +75,16 @@ func parse(name, text string) ([]safeguard, error) {
 				return nil, fmt.Errorf("%s:%d: nothing follows %q", name, next, word)
 			}
 		}
+		if folder, test, isElsewhere := strings.Cut(s.test, " "); isElsewhere {
+			s.testFolder, s.test = folder, test
+		}
 		all = append(all, s)
 	}
 	return all, nil
 }
 
-// folder is the package, as `go test` takes it.
-func (s safeguard) folder() string { return "./" + path.Dir(s.file) }
+// folder is the test's package, as `go test` takes it.
+func (s safeguard) folder() string { return "./" + path.Clean(cmp.Or(s.testFolder, path.Dir(s.file))) }
 
 // mutate returns the file without the safeguard.
 func (s safeguard) mutate(root string) (string, error) {

@@ -1,4 +1,4 @@
-// Command mutants removes each listed safeguard in turn, and wants a test of the same package to fail. It changes no
+// Command mutants removes each listed safeguard in turn, and wants a test to fail. It changes no
 // file: the compiler gets an overlay. `make mutants` calls it.
 //
 //	go run ./tools/mutants [-only TEXT] [TOPIC...]
@@ -10,6 +10,8 @@
 //	test TestOfTheSamePackage
 //	- text that occurs once in the file, within one line
 //	+ what replaces it
+//
+// A test of another package follows its folder: `test test/rolling TestName`. Such a mutant takes longer to compile.
 package main
 
 import (

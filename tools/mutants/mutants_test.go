@@ -44,6 +44,15 @@ func TestAMalformedListIsRefused(t *testing.T) {
 	}
 }
 
+func TestAnEntryMayNameATestOfAnotherPackage(t *testing.T) {
+	for line, folder := range map[string]string{"TestName/sub": "./engine", "test/rolling TestName/sub": "./test/rolling"} {
+		all, err := parse("list", "# why\nfile engine/a.go\ntest "+line+"\n- a\n+ b")
+		require.NoError(t, err)
+		assert.Equal(t, folder, all[0].folder())
+		assert.Equal(t, "TestName/sub", all[0].test)
+	}
+}
+
 func TestScenarioOnlyATestThatBeginsToFailCatchesAMutant(t *testing.T) {
 	root := t.TempDir()
 	for name, content := range map[string]string{
