@@ -108,6 +108,19 @@ func (search) beforeQuorum(c candidate) bool {
 	return uptime >= 0 && uptime < settlesWithin && withoutQuorum.MatchString(c.failure)
 }
 
+// backupServerStopped reports whether a backup could not reach its storage while a guest was shut down, or was still booting.
+// That guest may be the storage's server. If the update has broken the storage, the test of that storage finds an incident.
+func (s search) backupServerStopped(c candidate) bool {
+	keptDown := func(stop task) bool {
+		wasBack := func(t task) bool {
+			return t.starts() && t.ID == stop.ID && t.Start.After(stop.Start) && t.Start.Add(settlesWithin).Before(c.At)
+		}
+		inRun := s.afterMark(*c.node, stop.Start) && stop.Start.Before(c.At)
+		return strings.HasSuffix(stop.Kind, "shutdown") && inRun && !s.anyTask(wasBack)
+	}
+	return strings.Contains(c.failure, "activate storage") && s.anyTask(keptDown)
+}
+
 // guestLocked is for a guest's backup whose log a later one has replaced. It reports whether another task held the guest's
 // lock when that backup began.
 func (s search) guestLocked(c candidate) bool {

@@ -59,6 +59,10 @@ func TestACauseExplainsOnlyItsEffects(t *testing.T) {
 	noReports := inOrder(nasIsDead, func(w *world) { w.report.Storages[1].Missing = []string{"pve1"} })
 	deadOSD := func(w *world) { w.report.Findings = []pve.Finding{{Fault: pve.UnitProblem("pve1", osd)}} }
 	tell(t, []story{
+		{name: "a guest was back long before", want: job, after: inOrder(
+			runs(90, "qmshutdown:300", "OK"), runs(95, "qmstart:300", "OK"), cannotActivate(500, "nas"),
+		)},
+		{name: "a guest was stopped afterwards", want: job, after: inOrder(cannotActivate(99, "nas"), runs(120, "qmshutdown:300", "OK"))},
 		{name: "the server has returned", before: nasIsDead, after: inOrder(cannotActivate(99, "nas"), nasWorks)},
 		{name: "a new outage", want: job, before: nasWorks, after: inOrder(nasIsDead, cannotActivate(99, "nas"))},
 		{name: "a second outage", want: job, before: nasIsDead, after: inOrder(backsUp(20, toNAS, 100, ""), cannotActivate(99, "nas"))},

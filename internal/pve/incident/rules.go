@@ -82,6 +82,7 @@ var rules = []rule{
 	{"invalid-backup", []Kind{Backup}, search.invalidBackup},
 	{"guest-locked", []Kind{Backup}, search.guestLocked},
 	{"before-quorum", []Kind{Backup}, search.beforeQuorum},
+	{"server-stopped", []Kind{Backup}, search.backupServerStopped},
 	{"replication-outage", []Kind{Replication}, search.replicationOutage},
 	{"not-upgraded", []Kind{Start, Backup, Replication}, search.notUpgraded},
 

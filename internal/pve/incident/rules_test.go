@@ -115,6 +115,7 @@ var examples = map[string]story{
 	"invalid-backup": {after: runs(99, "vzdump:999", jobErrors)},
 	"guest-locked":   {after: inOrder(runs(97, "qmigrate:101", "OK"), runs(99, "vzdump:101", jobErrors))},
 	"before-quorum":  {after: inOrder(reboots, func(w *world) { w.pve1.backupFails(170, 100, "no quorum") })},
+	"server-stopped": {after: inOrder(runs(90, "qmshutdown:300", "OK"), cannotActivate(99, "nas"))},
 	"not-upgraded":   {after: func(w *world) { w.pve2.backupFails(99, 101, "got timeout") }},
 
 	"failed-before":   {after: doesNotWork("qm")},
