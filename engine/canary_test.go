@@ -95,3 +95,45 @@ func TestTheSecondHostWaitsForTheTrialOfTheFirst(t *testing.T) {
 		})
 	}
 }
+
+// postponing is a drain that leaves all its changes until the canary test has passed.
+type postponing struct{ module.Roller }
+
+func (p postponing) Plan(ctx context.Context, t module.Target, args any) ([]module.Change, error) {
+	if t.Block().InTrial {
+		return nil, nil
+	}
+	return p.Roller.Plan(ctx, t, args)
+}
+
+func TestPostponedChangesFollowOnlyAPassedCanaryTest(t *testing.T) {
+	for name, c := range map[string]struct {
+		watcher watcher
+		passes  bool
+	}{
+		"passed":                  {watcher: watcher{from: 9999}, passes: true},
+		"an incident that passes": {watcher: watcher{from: 20, beforeChange: failingFrom(99)}},
+		"an incident at the end":  {watcher: watcher{from: 9999, beforeChange: failingFrom(2)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, began := newFleet(3), time.Now()
+				var drainedAfter time.Duration
+				f.machines["h01"].onSet = func(_ context.Context, key, value string) error {
+					if key == "out" && value == "1" {
+						drainedAfter = time.Since(began)
+					}
+					f.machines["h01"].put(key, value)
+					return nil
+				}
+				b := f.upgrade(proving(time.Hour, nil), func(b *engine.Rolling) { b.Soak = time.Hour })
+				drain := b.Steps[0].(*engine.Task)
+				drain.Module = watchedRoller{postponing{drain.Module.(module.Roller)}, &c.watcher}
+				_, err := f.engine(t).apply(t, f.runbook(b))
+				require.Equal(t, c.passes, err == nil, err)
+				require.Equal(t, c.passes, drainedAfter >= time.Hour, drainedAfter)
+				require.Equal(t, c.passes, f.machines["h01"].get("work") == "1")
+			})
+		})
+	}
+}

@@ -1,0 +1,186 @@
+package engine_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/stretchr/testify/require"
+)
+
+// planning returns a module that consists of its plan.
+func planning(spec module.Spec, plan func(context.Context, module.Target) ([]module.Change, error)) module.Module {
+	return module.Define(spec, module.Funcs[kv, kvOut]{
+		Plan: func(ctx context.Context, t module.Target, _ kv) ([]module.Change, error) { return plan(ctx, t) },
+	})
+}
+
+// askedInRun returns a check that passes in the plan, and calls ask in the run.
+func askedInRun(ask func(context.Context, module.Target) error) module.Module {
+	return planning(module.Spec{Name: "ask", Purpose: module.Check}, func(ctx context.Context, t module.Target) ([]module.Change, error) {
+		if !module.Performing(t) {
+			return nil, nil
+		}
+		return nil, ask(ctx, t)
+	})
+}
+
+func using(m module.Module) func(*engine.Task) { return func(t *engine.Task) { t.Module = m } }
+
+func checkedBy(m module.Module) func(*engine.Task) {
+	return func(t *engine.Task) { t.Checks = []*engine.Hook{{Name: "check", Module: m, Args: always(kv{})}} }
+}
+
+// The finished task "store" can no longer be evaluated, because the output that it uses is lost.
+func TestAResumeDecidesBeforeAnErrorOfEvaluationCounts(t *testing.T) {
+	s := siteOf(t, `task "exec" "password" {{ hosts = ["a"]; key = "password" }}
+		task "exec" "store" {{ hosts = ["a"]; key = "stored"; value = task.password.value }}
+		task "exec" "last" {{ hosts = ["a"]; key = "last" }}`)
+	s.start().runUntil("a", "run last=1")
+	s.outputs = &memoryOutputs{}
+	require.NoError(t, s.start().run())
+	require.Equal(t, []string{"set a password=1", "set a stored=1", "set a last=1"}, s.notes())
+}
+
+func TestATaskIsPlannedAgainAfterAGateHasWaited(t *testing.T) {
+	for name, guard := range map[string]func(module.Module) *engine.Task{
+		"gate":  func(m module.Module) *engine.Task { return loneDrain(task("gate", kv{}, using(m))) },
+		"check": func(m module.Module) *engine.Task { return task("one", kv{Key: "out", Value: "1"}, checkedBy(m)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld("a")
+				waitWhileSomebodyActs := askedInRun(func(ctx context.Context, t module.Target) error {
+					if _, err := getKey(ctx, t, "open"); err != nil {
+						return err
+					}
+					w.machines["a"].put("out", "1")
+					return t.Sleep(ctx, time.Minute)
+				})
+				_, err := w.engine(t).apply(t, w.runbook(guard(waitWhileSomebodyActs)))
+				require.NoError(t, err)
+				require.Empty(t, w.notes())
+			})
+		})
+	}
+}
+
+// reoccupied returns an upgrade of one host, on which a guest starts once after the drain.
+func reoccupied(f *fleet, editDrain ...func(*engine.Task)) *engine.Rolling {
+	hasStarted := false
+	work := func(context.Context, module.Target) error {
+		if hasStarted {
+			return nil
+		}
+		hasStarted = true
+		f.machines["h00"].put("out", "")
+		return module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}})
+	}
+	b := f.upgrade(backwards, nil)
+	b.Steps[1].(*engine.Task).Module = planning(module.Spec{Name: "work"}, func(context.Context, module.Target) ([]module.Change, error) {
+		return []module.Change{{ID: "work", Summary: "work", Imperative: true, Apply: work}}, nil
+	})
+	for _, edit := range editDrain {
+		edit(b.Steps[0].(*engine.Task))
+	}
+	return b
+}
+
+// failingFrom returns a function that refuses from its n-th call on.
+func failingFrom(n int) func(context.Context, module.Target) error {
+	return func(context.Context, module.Target) error {
+		n--
+		if n > 0 {
+			return nil
+		}
+		return module.Refusals{{Gate: "closed"}}
+	}
+}
+
+func watchedBy(w *watcher) func(*engine.Task) {
+	return func(t *engine.Task) { t.Module = watchedRoller{t.Module.(module.Roller), w} }
+}
+
+func TestASecondDrainIsAdmittedAnew(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit   func(*engine.Task)
+		drains int
+	}{
+		"no incident":    {watchedBy(&watcher{from: 99}), 2},
+		"incident":       {watchedBy(&watcher{from: 99, beforeChange: failingFrom(2)}), 1},
+		"passing check":  {checkedBy(askedInRun(failingFrom(99))), 2},
+		"refusing check": {checkedBy(askedInRun(failingFrom(2))), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newTurns(1)
+				_, err := f.engine(t).apply(t, f.runbook(reoccupied(f, c.edit)))
+				require.Equal(t, c.drains == 2, err == nil, err)
+				require.Equal(t, c.drains, strings.Count(strings.Join(f.turns(), " "), "out=1"))
+			})
+		})
+	}
+}
+
+// growing returns a task that finds the key y to set once it has set x.
+func growing(edit ...func(*engine.Task)) *engine.Task {
+	m := planning(module.Spec{Name: "grow", Replans: true}, func(ctx context.Context, t module.Target) ([]module.Change, error) {
+		for _, key := range []string{"x", "y"} {
+			changes, err := kv{Key: key, Value: "1"}.plan(ctx, t, t.Host().Name)
+			if err != nil {
+				return nil, err
+			}
+			if len(changes) > 0 {
+				changes[0].Implied = true
+				return changes, nil
+			}
+		}
+		return nil, nil
+	})
+	return task("grow", kv{}, append(edit, using(m))...)
+}
+
+func TestALaterPassAsksTheCheck(t *testing.T) {
+	w := newWorld("a")
+	_, err := w.engine(t).apply(t, w.runbook(growing(checkedBy(askedInRun(failingFrom(2))))))
+	require.Error(t, err)
+	require.Equal(t, []string{"set a x=1"}, w.notes())
+}
+
+func TestTheFirstPassNeedsTheApprovalOfImpliedChanges(t *testing.T) {
+	w := newWorld("a")
+	g, book := w.engine(t), w.runbook(task("first", kv{Key: "first", Value: "1"}), growing())
+	plan, _ := g.Plan(t.Context(), book)
+	w.machines["a"].put("x", "1")
+	_, err := g.Apply(t.Context(), book, plan)
+	require.Error(t, err)
+	require.Equal(t, []string{"set a first=1"}, w.notes())
+}
+
+func TestAHookIsBoundByItsTimeout(t *testing.T) {
+	sleep := func(ctx context.Context, t module.Target) error { return t.Sleep(ctx, time.Hour) }
+	slow := planning(module.Spec{Name: "slow"}, func(context.Context, module.Target) ([]module.Change, error) {
+		return []module.Change{{ID: "slow", Apply: sleep}}, nil
+	})
+	for name, edit := range map[string]func(*engine.Task){
+		"check": func(t *engine.Task) {
+			t.Checks = []*engine.Hook{{Module: askedInRun(sleep), Args: always(kv{}), Timeout: time.Minute}}
+		},
+		"before": func(t *engine.Task) { t.Before = &engine.Hook{Module: slow, Args: always(kv{}), Timeout: time.Minute} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, began := newWorld("a"), time.Now()
+				_, err := w.engine(t).apply(t, w.runbook(task("one", kv{Key: "x", Value: "1"}, edit)))
+				require.Error(t, err)
+				require.Equal(t, time.Minute, time.Since(began))
+				require.Empty(t, w.notes())
+			})
+		})
+	}
+}
