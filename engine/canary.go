@@ -18,7 +18,7 @@ import (
 //  1. When the second host starts, startCanaryTest attaches the test to the drain task, and begins to check for incidents.
 //  2. The drain moves guests away from the second host, but postpones the changes that can wait until the test has passed.
 //  3. await waits while the canary runs guests. An incident fails the test.
-//  4. finishDrain finishes the drain.
+//  4. finishDrainAfterCanaryTest finishes the drain.
 //
 // Every upgraded host is also watched for a while, which is its soak. With pve1 as the canary, the normal order is:
 //
@@ -125,13 +125,23 @@ func (t *activeCanaryTest) sleep(ctx context.Context, readOnly *target, until st
 	return err
 }
 
-// finishDrain plans the drain task again after a canary test, and applies the postponed and newly needed changes.
-func (r *run) finishDrain(ctx, withoutTimeout context.Context, c *call, readOnly, writable *target, o *outcome) error {
-	changes, err := readOnly.n.plan(ctx, readOnly, c)
-	if err != nil || len(changes) == 0 {
-		return err
+// finishDrainAfterCanaryTest waits for the attempt's canary test, if it has one, and then applies the drain's postponed and newly
+// needed changes. The wait does not count towards the task's time limit, so the attempt continues with the returned context.
+func (a *attempt) finishDrainAfterCanaryTest(ctx context.Context) (context.Context, error) {
+	if a.canaryTest == nil {
+		return ctx, nil
 	}
-	return r.applyExtraDrainChanges(ctx, withoutTimeout, c, readOnly, writable, changes, o)
+	a.stopTimer()
+	err := a.canaryTest.await(a.withoutTimeout, a.readOnly)
+	ctx = a.startTimer(a.withoutTimeout)
+	if err != nil {
+		return ctx, err
+	}
+	changes, err := a.n.plan(ctx, a.readOnly, a.call)
+	if err != nil || len(changes) == 0 {
+		return ctx, err
+	}
+	return ctx, a.drainAgain(ctx, changes)
 }
 
 // overlapsSoak reports whether the block may use the second order. It may not if an approval or a task must come between the

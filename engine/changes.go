@@ -9,9 +9,10 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// changes makes changes in their order; those that belong together run at once on their hosts. Between two of them the
+// makeChanges makes changes in their order; those that belong together run at once on their hosts. Between two of them the
 // run may be stopped.
-func (r *run) changes(ctx context.Context, n *node, c *call, act *target, changes []module.Change, o *outcome) error {
+func (a *attempt) makeChanges(ctx context.Context, changes []module.Change) error {
+	r, n, o := a.r, a.n, a.outcome
 	if n.spec.Scope == module.PerCluster && len(changes) > 0 {
 		defer r.e.links.forgetReads(everyHost) // what one host reads may come from another, also when a change has failed
 	}
@@ -24,9 +25,9 @@ func (r *run) changes(ctx context.Context, n *node, c *call, act *target, change
 			return err
 		}
 		if to == len(changes) {
-			r.followUp(n, c, act.hosts, changes)
+			r.followUp(n, a.call, a.writable.hosts, changes)
 		}
-		done, left, err := r.atOnce(ctx, n, act, changes[from:to])
+		done, left, err := r.atOnce(ctx, n, a.writable, changes[from:to])
 		o.done = append(o.done, done...)
 		unmade = append(unmade, left...)
 		if partial, ok := errors.AsType[partialError](err); ok {

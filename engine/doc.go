@@ -8,9 +8,9 @@
 // and has held only if a further plan finds nothing left to do.
 //
 // Read engine.go first, then book.go, which defines two types that most files use: a book is a runbook prepared for one
-// run, and a node is one of its tasks, not a Proxmox VE node. planning.go and plan_host.go create the plan. apply.go,
-// attempt.go and replan.go execute it, rolling.go runs rolling blocks, and target.go is what a module sees of the
-// engine. Larger features share a file prefix: start with blocks.go, followups.go, resume.go, saved.go or undo.go.
+// run, and a node is one of its tasks, not a Proxmox VE node. planning.go and plan_host.go create the plan. apply.go
+// executes it, and attempt.go lists the phases of each task. rolling.go runs rolling blocks, and target.go is what a module
+// sees of the engine. Larger features share a file prefix: start with blocks.go, followups.go, resume.go, saved.go or undo.go.
 //
 // A call is a task evaluated for one host and for_each item. In a resume, a read is a read-only call, its answer is its
 // output, and a position is the number of an event in the journal (0 is never).

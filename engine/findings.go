@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -140,7 +141,7 @@ func (r *run) recheckFindings(ctx context.Context) {
 // limitFinalReads returns the context for reads that only serve the run's summary. An interrupt or a timeout ends it.
 func (r *run) limitFinalReads(ctx context.Context) (context.Context, func()) {
 	ctx, stopWatching := r.stopper.waiting(ctx)
-	ctx, cancel := context.WithTimeout(ctx, crossOffWithin) // two minutes
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	return ctx, func() {
 		cancel()
 		stopWatching()

@@ -155,11 +155,6 @@ func (n *node) drains() bool {
 	return rolls
 }
 
-// runCheckBlocks fails unless the `check` blocks written inside the task allow its changes. It does not ask the site's gates.
-func (n *node) runCheckBlocks(ctx context.Context, t *target, c *call, changes []module.Change) error {
-	return n.pass(ctx, t, c, changes)
-}
-
 // guestTag is the tag of the gate's guests, or "" if the gate has none or is switched off.
 func (g gateCall) guestTag() string {
 	task := g.n.task

@@ -72,9 +72,9 @@ func (t *target) changing(changes []module.Change) []inventory.Host {
 	})
 }
 
-// pass asks the checks of a task that is going to change something. While planning, a check that is closed for now, or that looks
-// at what will change first, is left to the run.
-func (n *node) pass(ctx context.Context, t *target, asked *call, changes []module.Change) error {
+// runCheckBlocks asks the checks of a task that is going to change something. While planning, a check that is closed for now, or that
+// looks at what will change first, is left to the run.
+func (n *node) runCheckBlocks(ctx context.Context, t *target, asked *call, changes []module.Change) error {
 	for _, h := range n.task.Checks {
 		for _, host := range t.changing(changes) {
 			before := len(t.gates.said())

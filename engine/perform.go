@@ -227,6 +227,15 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 	return o
 }
 
+func (r *run) gatherFacts(ctx context.Context, n *node, subject string, item *Item) {
+	if n.task.NeedsFacts {
+		if k, err := r.e.links.get(ctx, r.b.rb.Site, subject); err == nil {
+			_ = r.e.gather(ctx, k) // told as a warning; the expression that needs them fails
+		}
+		r.e.gatherOtherFacts(ctx, r.b, n, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
+	}
+}
+
 // failItems is the outcome on a host for which the task's for_each cannot be evaluated.
 func (r *run) failItems(n *node, subject string, err error) *outcome {
 	if n.keepsGoing() && !n.handlesError(err) {

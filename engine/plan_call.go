@@ -69,21 +69,17 @@ func (p *planner) hideUnrelatedFileTasks(t *target, evidence certainty.Evidence,
 
 // planChangesWithHooks calls the module's Plan, lets the gates and check blocks refuse the changes, and then adds the changes of
 // the task's before and after hooks.
-func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) ([]module.Change, error) {
-	changes, err := n.planPastHook(ctx, t, c) // This calls the module's Plan.
+func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) (changes []module.Change, err error) {
 	if p.isDriftCheck() {
-		return changes, err // A drift check has no gates or hooks.
+		return n.planPastHook(ctx, t, c) // A drift check has no gates or hooks.
+	}
+	if p.onlyLooksForWork() || t.isForGuess() {
+		changes, err = n.planPastHook(ctx, t, c)
+	} else {
+		changes, err = t.planAndCheck(ctx, c)
 	}
 	if err != nil {
 		return nil, err
-	}
-	if len(changes) > 0 && !p.onlyLooksForWork() && !t.isForGuess() {
-		if err := cmp.Or(t.recheckClosedGates(ctx, c), t.checkGates(ctx, c)); err != nil {
-			return nil, err
-		}
-		if err := n.runCheckBlocks(ctx, t, c, changes); err != nil {
-			return nil, err
-		}
 	}
 	afterHookPendingFromEarlierProcess := p.e.owedBefore(n)
 	beforeHookChanges, afterHookChanges, err := n.enclose(ctx, t, c, changes, afterHookPendingFromEarlierProcess)

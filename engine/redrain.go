@@ -22,7 +22,10 @@ const maxRedrains = 3
 // attemptWithRedrain attempts task n, and drains the host again if the task asks for that.
 func (r *run) attemptWithRedrain(ctx context.Context, n *node, host string, machines []inventory.Host, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
-		err := n.rewriteAdvice(r.attempt(ctx, n, host, machines, item, o))
+		if err := r.stopped(); err != nil {
+			return err
+		}
+		err := n.rewriteAdvice(r.newAttempt(n, host, machines, item, o).perform(ctx))
 		refusal, needsDrain := errors.AsType[*watch.NeedsDrainError](err)
 		if !needsDrain || !n.isInRollingBlock() || redrains == maxRedrains {
 			return err
@@ -31,7 +34,7 @@ func (r *run) attemptWithRedrain(ctx context.Context, n *node, host string, mach
 		if drainTask == nil || drainTask.index > n.index { // No drain precedes the task.
 			return err
 		}
-		changed, drainErr := r.redrain(ctx, drainTask, host, machines, o)
+		changed, drainErr := r.newAttempt(drainTask, host, machines, nil, o).redrain(ctx)
 		if drainErr != nil {
 			return errors.Join(err, drainTask.rewriteAdvice(drainErr))
 		}
@@ -48,53 +51,29 @@ func (b *book) drainTaskOf(block *Rolling) *node {
 	return n
 }
 
-// redrain plans and applies the drain task n again.
-func (r *run) redrain(ctx context.Context, n *node, host string, machines []inventory.Host, o *outcome) (changed bool, err error) {
-	withoutTimeout := ctx // The cleanup after a failure must work even if the drain has timed out.
-	ctx, cancel := n.timeout(ctx)
-	defer cancel()
-	c, err := r.evaluate(ctx, n, host, nil)
-	if err != nil || c.skip != "" || n.isDeselected() {
+// redrain plans and applies a drain task again. The task has been opened and finished before, so those phases are left out.
+func (a *attempt) redrain(ctx context.Context) (changed bool, err error) {
+	ctx = a.startTimer(ctx)
+	defer func() { err = a.end(ctx, err) }()
+
+	if err := a.evaluate(ctx); err != nil || a.call.skip != "" || a.n.isDeselected() {
 		return false, err
 	}
-	block := r.blockOf(n.block, host)
-	// The module gets one target for planning, and another for applying its changes.
-	readOnly := r.newTarget(n, machines)
-	readOnly.block = block
-	readOnly.key = taskHostItem{n.task.Path, host, c.item}
-	writable := r.newTarget(n, machines)
-	writable.block = block
-	writable.acts = true
-	writable.asked = c
-	r.e.dropAllCachedReads()
-	changes, err := n.plan(ctx, readOnly, c)
+	a.r.e.dropAllCachedReads()
+	changes, err := a.n.plan(ctx, a.readOnly, a.call)
 	if err != nil || len(changes) == 0 {
 		return false, err
 	}
-	r.e.tell(ctx, n.task.Path, host, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
-	err = r.applyExtraDrainChanges(ctx, withoutTimeout, c, readOnly, writable, changes, o)
-	return true, cause(ctx, err) // A cancellation gets its reason, such as the timeout.
+	a.r.e.tell(ctx, a.n.task.Path, a.subject, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
+	return true, a.drainAgain(ctx, changes)
 }
 
-// applyExtraDrainChanges checks and applies the additional changes of a drain task that has already run once.
-func (r *run) applyExtraDrainChanges(
-	ctx, withoutTimeout context.Context, c *call, readOnly, writable *target, changes []module.Change, o *outcome,
-) error {
-	n, host := readOnly.n, readOnly.key.host
-	// The block may be watching its upgraded hosts for incidents.
-	// After an incident, this host will not be upgraded, so no guest must be shut down for it.
-	if w := r.watchOf(n.block); w != nil {
-		if err := r.checkWatchBeforeChange(ctx, w, host); err != nil {
-			return err
-		}
-	}
-	approved := r.approved.of(n.task.Path, host, c.item)
-	if err := n.rejectUnapproved(approved, changes); err != nil {
+// drainAgain makes further changes of a drain task whose passes have ended.
+func (a *attempt) drainAgain(ctx context.Context, changes []module.Change) error {
+	a.changes = changes
+	if err := a.admit(ctx, secondDrain); err != nil {
 		return err
 	}
-	if err := n.runCheckBlocks(ctx, readOnly, c, changes); err != nil {
-		return err
-	}
-	o.status = worse(o.status, event.Changed)
-	return r.converge(ctx, withoutTimeout, c, readOnly, writable, approved, changes, o)
+	a.outcome.status = worse(a.outcome.status, event.Changed)
+	return a.applyAndProve(ctx)
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/inventory"
 )
 
 // This file has the keys and accessors that the planner and the run share.
@@ -42,11 +41,6 @@ func (t *target) mayWrite() bool { return t.acts }
 
 // currentCall returns the evaluated task whose changes the target makes, or nil.
 func (t *target) currentCall() *call { return t.asked }
-
-// prefetchReads fetches the probes of a call in one round trip for each machine.
-func (r *run) prefetchReads(ctx context.Context, n *node, c *call, machines []inventory.Host) {
-	r.warm(ctx, n, c, machines)
-}
 
 // interruption returns an error if the run was stopped or ctx has ended.
 func (r *run) interruption(ctx context.Context) error { return r.goOn(ctx) }

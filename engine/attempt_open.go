@@ -1,0 +1,58 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
+)
+
+// open plans the task on the hosts as they are now, asks its gates and checks, and adds its before and after scripts.
+func (a *attempt) open(ctx context.Context) error {
+	if a.r.readsOtherHosts(a.approvedPlan()) {
+		a.r.e.links.forgetReads(func(host string) bool { return host == a.readOnly.Host().Name })
+	}
+	a.r.prefetchReads(ctx, a.n, a.call, a.readOnly.hosts)
+	changes, err := a.readOnly.planAndCheck(ctx, a.call)
+	if err != nil {
+		return err
+	}
+	// A task without changes may still have an after script pending.
+	before, after, err := a.n.enclose(ctx, a.readOnly, a.call, changes, a.r.owes(a.n))
+	if err != nil {
+		return err
+	}
+	a.after = after
+	a.setChanges(slices.Concat(before, changes))
+	return nil
+}
+
+// setChanges sets the changes of the next pass. The summary lists them as not done if the attempt ends before that pass.
+func (a *attempt) setChanges(changes []module.Change) {
+	a.changes = changes
+	a.outcome.notDone = promises(changes)
+}
+
+// planAndCheck plans the task's own changes, and fails unless the site's gates and the task's check blocks allow them. The
+// planner uses it too. A task without changes asks nothing.
+func (t *target) planAndCheck(ctx context.Context, c *call) ([]module.Change, error) {
+	changes, err := t.n.planPastHook(ctx, t, c)
+	if err != nil || len(changes) == 0 {
+		return nil, err
+	}
+	if err := t.recheckClosedGates(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := t.checkGates(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := t.n.runCheckBlocks(ctx, t, c, changes); err != nil {
+		return nil, err
+	}
+	mayHaveWaited := len(t.n.task.Checks) > 0 || t.gateRole(c)&sitegate.Leaves != 0
+	if mayHaveWaited && !t.isPlanning() { // The hosts may have changed during the wait.
+		return t.n.planPastHook(ctx, t, c)
+	}
+	return changes, nil
+}
