@@ -17,7 +17,8 @@ type rollbackTarget struct {
 	rollbacks.Informed
 }
 
-func (rollbackTarget) RollsBack() bool { return true }
+func (rollbackTarget) RollsBack() bool       { return true }
+func (rollbackTarget) RollsItselfBack() bool { return false }
 
 func TestAnUnreadMigrationCheckIsNoObstacleInARollback(t *testing.T) {
 	target := canned.New(t, canned.Missing("conf"), canned.Guest(100, "pve1"), canned.Running(100),
