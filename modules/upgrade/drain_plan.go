@@ -46,72 +46,99 @@ type emptying struct {
 	awaitsBackups bool
 }
 
-// changes are what is left to do until the node is empty: nothing if it is.
-func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change {
-	l := e.nextRecord(t)
-	e.doubts = &suspectMigrations{}
-	var acts []module.Change
-	if unset := e.wantsNoout(); len(unset) > 0 {
-		l.NooutHosts, l.Noout, l.NooutFrom = lists.SortedSet(l.NooutHosts, unset), true, e.w.ceph.From
-		acts = append(acts, e.noout(unset))
-	}
-	maintenance, enter := e.wantsMaintenance()
-	l.Maintenance = l.Maintenance || enter
-	var decided []ledgerGuest
-	// HA is suspended for the guests that stay before the maintenance begins. Guests are stopped as late as can be, since they are away until the node is back.
-	var early, moving []module.Change
-	var stopping []guest.Guest
+// leavingGuests are the running guests of a node, by the way in which they leave.
+type leavingGuests struct {
+	// decided has each guest's entry for the drain record.
+	decided []ledgerGuest
+	// suspended are the HA guests that go down with the node.
+	suspended []guest.Guest
 	// The containers of gates restart one at a time: first those that pxrun takes from the HA manager, then the manager's, then the others.
-	pace := &pacer{node: e.node, apart: sitegate.Tags(t)}
-	if e.old != nil && !e.old.InPlace { // An earlier attempt may have restarted one.
-		pace.stopped = slices.Clone(pace.apart)
-	}
-	var restartsBeforeHA, restarts []rolling.Plan
-	var restartsByHA []guest.Guest
-	following := false
+	restartsBeforeHA, restarts []rolling.Plan
+	restartsByHA               []guest.Guest
+	// moving are all other guests that pxrun migrates.
+	moving   []rolling.Plan
+	stopping []guest.Guest
+	// awaitsHA says that the HA manager has yet to move, stop or drop a guest.
+	awaitsHA bool
+}
+
+// classifyGuests sorts the guests that still run. formerStates are the HA states of the guests that a drain has suspended.
+func (e emptying) classifyGuests(plans []rolling.Plan, apart rolling.Apart, formerStates map[string]string) (guests leavingGuests) {
 	for _, p := range plans {
 		g, ok := e.w.Guest(p.ID)
 		if running, known := e.w.Runs(g); !ok || known && !running {
 			continue
 		}
-		d := e.recordOf(g, p, l.Ignored[g.SID()])
-		if t.Block() == nil && slices.Contains(p.Notes, rolling.StopsWithPeer) { // A rolling block's plan has its own warnings.
-			t.Warn(e.node, p.Guest+": "+rolling.StopsWithPeer)
-		}
-		isPaced := p.Way == guest.Restart && d.Fate == rolling.Moves && pace.apart.Selects(&g)
+		d := e.recordOf(g, p, formerStates[g.SID()])
+		guests.decided = append(guests.decided, d)
+		isPaced := p.Way == guest.Restart && d.Fate == rolling.Moves && apart.Selects(&g)
 		switch {
 		case stoppingByHA(g), d.ByHA:
-			following = true
+			guests.awaitsHA = true
 			if isPaced {
-				restartsByHA = append(restartsByHA, g)
+				guests.restartsByHA = append(guests.restartsByHA, g)
 			}
 		case isPaced && g.ByHA():
-			restartsBeforeHA = append(restartsBeforeHA, p)
+			guests.restartsBeforeHA = append(guests.restartsBeforeHA, p)
 		case isPaced:
-			restarts = append(restarts, p)
+			guests.restarts = append(guests.restarts, p)
 		case d.Fate == rolling.Moves:
-			moving = append(moving, e.thenAwaitRestartedServers(e.move(g, p, t.Block() != nil), p))
+			guests.moving = append(guests.moving, p)
 		case d.Fate == rolling.StopsIt && !p.Deferred:
-			stopping = append(stopping, g)
+			guests.stopping = append(guests.stopping, g)
 		}
 		// A service in state error is not active, and its state cannot be set.
 		if d.DownWithNode() && g.Managed.State == "started" && g.Managed.Service.State != "error" {
-			l.Ignored[d.SID], following = g.Managed.State, true
-			early = append(early, e.planSuspendHA(g))
+			guests.suspended = append(guests.suspended, g)
+			guests.awaitsHA = true
 		}
-		following = following || (e.old.Suspended(g) && g.Managed.Known) // the HA manager has yet to drop it
-		decided = append(decided, d)
+		if e.old.Suspended(g) && g.Managed.Known { // the HA manager has yet to drop it
+			guests.awaitsHA = true
+		}
 	}
-	acts = slices.Concat(acts, early, e.planRestarts(t, pace, restartsBeforeHA), pace.planCheck(restartsByHA...))
-	if enter || maintenance && following {
-		acts = append(acts, e.thenAwaitRestartedServers(e.maintain(plans, enter, len(moving)+len(restarts) > 0), plans...))
+	return guests
+}
+
+// changes are what is left to do until the node is empty: nothing if it is. HA is suspended for the guests that stay before the
+// maintenance begins. Guests are stopped as late as can be, since they are away until the node is back.
+func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change {
+	e.doubts = &suspectMigrations{}
+	pace := &pacer{node: e.node, apart: sitegate.Tags(t)}
+	if e.old != nil && !e.old.InPlace { // An earlier attempt may have restarted one.
+		pace.stopped = slices.Clone(pace.apart)
 	}
-	l = l.With(decided)
-	acts = slices.Concat(acts, moving, e.planRestarts(t, pace, restarts))
+	l := e.nextRecord(t)
+	guests := e.classifyGuests(plans, pace.apart, l.Ignored)
+	l = l.With(guests.decided)
+	for _, p := range plans {
+		if t.Block() == nil && slices.Contains(p.Notes, rolling.StopsWithPeer) { // A rolling block's plan has its own warnings.
+			t.Warn(e.node, p.Guest+": "+rolling.StopsWithPeer)
+		}
+	}
+	var acts []module.Change
+	if unset := e.wantsNoout(); len(unset) > 0 {
+		l.NooutHosts, l.Noout, l.NooutFrom = lists.SortedSet(l.NooutHosts, unset), true, e.w.ceph.From
+		acts = append(acts, e.noout(unset))
+	}
+	for _, g := range guests.suspended {
+		l.Ignored[g.SID()] = g.Managed.State
+		acts = append(acts, e.planSuspendHA(g))
+	}
+	acts = slices.Concat(acts, e.planRestarts(t, pace, guests.restartsBeforeHA), pace.planCheck(guests.restartsByHA...))
+	maintenance, enter := e.wantsMaintenance()
+	l.Maintenance = l.Maintenance || enter
+	if enter || maintenance && guests.awaitsHA {
+		acts = append(acts, e.thenAwaitRestartedServers(e.maintain(plans, enter, len(guests.moving)+len(guests.restarts) > 0), plans...))
+	}
+	for _, p := range guests.moving {
+		g, _ := e.w.Guest(p.ID)
+		acts = append(acts, e.thenAwaitRestartedServers(e.move(g, p, t.Block() != nil), p))
+	}
+	acts = append(acts, e.planRestarts(t, pace, guests.restarts)...)
 	if !e.inTrial {
-		acts = slices.Concat(acts, pace.planCheck(stopping...), e.planShutdowns(&l, stopping))
+		acts = slices.Concat(acts, pace.planCheck(guests.stopping...), e.planShutdowns(&l, guests.stopping))
 	}
-	if len(acts) == 0 && e.recorded(t, decided) {
+	if len(acts) == 0 && e.recorded(t, guests.decided) {
 		return nil
 	}
 	return append([]module.Change{e.note(l)}, acts...)

@@ -31,91 +31,96 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return courseWithoutClusterState(ctx, t, r, err)
 	}
 	w.assumeRejoined(nodesAwaitingRollback(t, r))
-	if out := w.refuseDisconnectedNodes(nodesAwaitingRollback(t, r)); r.Planning && len(out) > 0 {
-		return module.Course{Refusals: out, Why: out.Error()}, nil
-	}
 	if held := w.refuseAnyReserved(t.Run(), r); len(held) > 0 {
 		return module.Course{Refusals: held, Why: held.Error()}, nil
 	}
-	clean := leftOver(r)
 	if r.Planning {
-		w.successors.warnOfUnconfirmedPolicies(t, blockArgsOf(r.Hosts).fallback)
-		r.Done = slices.Concat(r.Done, clean) // they are given back before any other goes
-		for _, name := range clean {
-			w.inService(name)
-		}
-	} else {
-		r.Away = slices.Concat(r.Away, clean)
+		return d.planCourse(ctx, t, w, r)
 	}
-	s, err := d.whole(ctx, t, w, r, clean)
+	return d.chooseNextNodes(ctx, t, w, r)
+}
+
+// planCourse orders all nodes for a plan, and refuses what would stop any of them.
+func (d drainer) planCourse(ctx context.Context, t module.Target, w *world, r module.Roll) (module.Course, error) {
+	if out := w.refuseDisconnectedNodes(nodesAwaitingRollback(t, r)); len(out) > 0 {
+		return module.Course{Refusals: out, Why: out.Error()}, nil
+	}
+	args := blockArgsOf(r.Hosts).fallback
+	w.successors.warnOfUnconfirmedPolicies(t, args)
+	clean := leftOver(r)
+	r.Done = slices.Concat(r.Done, clean) // they are given back before any other goes
+	for _, name := range clean {
+		w.inService(name)
+	}
+	s, p, err := d.simulateBlock(ctx, t, w, r, clean)
 	if err != nil {
 		return module.Course{}, err
 	}
-	if rollbacks.Tolerates(t).NoVersionTest { // the old versions need no trial
-		w.prioritizeBrokenCephNodes(&s, nodesAwaitingRollback(t, r))
-	} else if s.Soak, err = w.readSoak(ctx, t, r, s.Nodes); err != nil {
-		return module.Course{}, err
-	}
-	if s.Only != nil { // a trial would move guests that need not move
-		s.Soak = nil
-	}
-	p := w.simulateBlock(ctx, t, r, s)
-	p.ReleaseOnly = clean
-	deferDrainObstacles(&p, s.Nodes)
-	auto := blockArgsOf(r.Hosts).fallback.Mode == drainAuto
-	provesAll := r.Planning || (auto && len(r.Away)+len(r.Failed) == 0 && !w.hasRunStartedNode(t.Run()))
-	var stale module.Refusals
-	if provesAll {
-		stale = w.reviewAllReplicas(ctx, t, &p, s.Nodes)
-	}
-	c := w.courseOf(p, s)
-	c.Order = slices.Concat(clean, c.Order)
-	announceControllerRestart(&c, s.Own, r)
-	if !r.Planning && len(clean) > 0 {
-		// They take nothing away, and give back what the others need.
-		c.Next, c.Why = clean[:1], ""
+	stale := w.reviewAllReplicas(ctx, t, &p, s.Nodes)
+	c := w.courseOf(p, s, r)
+	if unread := w.unreadQueries.refuseUnaccepted(t); len(unread) > 0 {
+		c.Refusals = unread
 		return c, nil
 	}
-	if r.Planning {
-		if unread := w.unreadQueries.refuseUnaccepted(t); len(unread) > 0 {
-			c.Refusals = unread
-			return c, nil
-		}
-	}
-	if unread := w.refuseUnparsed(r); r.Planning && len(p.Blocks) > 0 && len(unread) > 0 {
+	if unread := w.refuseUnparsed(r); len(p.Blocks) > 0 && len(unread) > 0 {
 		c.Refusals = unread // the blocks would call these nodes unreachable
 		return c, nil
 	}
-	blocks := p.Blocks
-	if r.Planning && !auto && s.Only == nil {
+	if unread := w.refuseUnreadNodes(s, p.Blocks); len(unread) > 0 {
+		return module.Course{Order: c.Order, Refusals: unread, Why: unread.Error()}, nil
+	}
+	if args.Mode != drainAuto && s.Only == nil {
 		c.Showing.Lead = append(c.Showing.Lead, w.describeAutoSavings(s, r, p)...)
 	}
 	if len(p.Rounds) > 0 {
 		c.Showing.Lead = append(c.Showing.Lead, s.Policies.DescribeAuto()...)
 	}
-	if !provesAll {
+	p = withoutOptionalDrains(p, s.Nodes)
+	refusals, err := w.checkAllNodes(ctx, t, r, p)
+	if err != nil {
+		return module.Course{}, err
+	}
+	refusals = slices.Concat(refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
+	c.Refusals = oncePerProblem(w.withoutEffectsOfAbsence(refusals, t.Run(), clean))
+	return withReason(c, r, p), nil
+}
+
+// chooseNextNodes says during a run which nodes may begin now.
+func (d drainer) chooseNextNodes(ctx context.Context, t module.Target, w *world, r module.Roll) (module.Course, error) {
+	clean := leftOver(r)
+	r.Away = slices.Concat(r.Away, clean)
+	s, p, err := d.simulateBlock(ctx, t, w, r, clean)
+	if err != nil {
+		return module.Course{}, err
+	}
+	// In the mode auto, the plan may not have known which nodes need a drain. So all are checked before the first one begins.
+	provesAll := blockArgsOf(r.Hosts).fallback.Mode == drainAuto && len(r.Away)+len(r.Failed) == 0 && !w.hasRunStartedNode(t.Run())
+	blocks := p.Blocks
+	var stale module.Refusals
+	if provesAll {
+		stale = w.reviewAllReplicas(ctx, t, &p, s.Nodes)
+	} else {
 		blocks = standing(p, len(r.Away) > 0)
+	}
+	c := w.courseOf(p, s, r)
+	if len(clean) > 0 {
+		// They take nothing away, and give back what the others need.
+		c.Next, c.Why = clean[:1], ""
+		return c, nil
 	}
 	if unread := w.refuseUnreadNodes(s, blocks); len(unread) > 0 {
 		return withReason(module.Course{Order: c.Order, Refusals: unread, Why: unread.Error()}, r, p), nil
 	}
-	if provesAll && len(w.Unread) > 0 { // each unread file is an obstacle, and those of the guests may only follow from it
-		blocks = lists.Filter(blocks, func(b rolling.Block) bool { return b.Guest == "" })
+	if len(p.Rounds) > 0 {
+		c.Showing.Lead = append(c.Showing.Lead, s.Policies.DescribeAuto()...)
 	}
-	c.Refusals = w.successors.refuse(blocks)
+	refusals := w.successors.refuse(blocks)
 	if provesAll {
-		p = withoutOptionalDrains(p, s.Nodes)
-		refusals, err := w.checkAllNodes(ctx, t, r, p)
-		if err != nil {
+		if refusals, err = w.checkAllNodes(ctx, t, r, p); err != nil {
 			return module.Course{}, err
 		}
-		c.Refusals = slices.Concat(c.Refusals, refusals, stale)
 	}
-	if r.Planning {
-		c.Refusals = slices.Concat(c.Refusals, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
-		c.Refusals = w.withoutEffectsOfAbsence(c.Refusals, t.Run(), clean)
-	}
-	c.Refusals = oncePerProblem(c.Refusals)
+	c.Refusals = oncePerProblem(append(refusals, stale...))
 	return withReason(c, r, p), nil
 }
 
@@ -132,8 +137,22 @@ func (w *world) withoutEffectsOfAbsence(refusals module.Refusals, run string, re
 }
 
 // simulateBlock simulates the rest of a block, and takes the guests into account that could not start again.
-func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Roll, s rolling.Situation) rolling.Proof {
-	p := rolling.Prove(s)
+// clean are the nodes that only have to return.
+func (d drainer) simulateBlock(
+	ctx context.Context, t module.Target, w *world, r module.Roll, clean []string,
+) (s rolling.Situation, p rolling.Proof, err error) {
+	if s, err = d.whole(ctx, t, w, r, clean); err != nil {
+		return s, p, err
+	}
+	if rollbacks.Tolerates(t).NoVersionTest { // the old versions need no trial
+		w.prioritizeBrokenCephNodes(&s, nodesAwaitingRollback(t, r))
+	} else if s.Soak, err = w.readSoak(ctx, t, r, s.Nodes); err != nil {
+		return s, p, err
+	}
+	if s.Only != nil { // a trial would move guests that need not move
+		s.Soak = nil
+	}
+	p = rolling.Prove(s)
 	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).guestsAllowedToStayDown(t, p)...)
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
@@ -144,12 +163,14 @@ func (w *world) simulateBlock(ctx context.Context, t module.Target, r module.Rol
 		args := blockArgsOf(r.Hosts)
 		p.ReviewMoveLimits(func(node string) time.Duration { return args.byHost[node].Move }, accept.PolicyOf(t))
 	}
-	return p
+	p.ReleaseOnly = clean
+	deferDrainObstacles(&p, s.Nodes)
+	return s, p, nil
 }
 
 // courseOf is the order and the estimates of a proof.
-func (w *world) courseOf(p rolling.Proof, s rolling.Situation) module.Course {
-	c := module.Course{Order: p.Order, Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
+func (w *world) courseOf(p rolling.Proof, s rolling.Situation, r module.Roll) module.Course {
+	c := module.Course{Order: slices.Concat(p.ReleaseOnly, p.Order), Next: p.Next, Why: p.Why, Takes: map[string]time.Duration{}, Showing: showingOf(p)}
 	c.Rounds, c.Impact = len(p.Rounds), impactOf(p, s.Nodes)
 	c.AtOnce = 1
 	for _, round := range p.Rounds {
@@ -165,11 +186,17 @@ func (w *world) courseOf(p rolling.Proof, s rolling.Situation) module.Course {
 	for node, seconds := range p.Takes() {
 		c.Takes[node] = rolling.Duration(seconds)
 	}
+	announceControllerRestart(&c, s.Own, r)
 	return c
 }
 
-// checkAllNodes finds what would stop a later drain: foreign maintenance, closed routes, and guests that could not start again.
+// checkAllNodes finds what would stop any drain: the simulation's obstacles, foreign maintenance, closed routes, and guests that
+// could not start again.
 func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Roll, p rolling.Proof) (module.Refusals, error) {
+	obstacles := p.Blocks
+	if len(w.Unread) > 0 { // each unread file is an obstacle, and those of the guests may only follow from it
+		obstacles = lists.Filter(obstacles, func(b rolling.Block) bool { return b.Guest == "" })
+	}
 	taken, err := foreign(ctx, t, w, r)
 	if err != nil {
 		return nil, err
@@ -181,7 +208,7 @@ func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Rol
 	args := blockArgsOf(r.Hosts)
 	starting := lists.AppendNew(args.guestsToStopInRun(p), w.findDeletedMedia(ctx, t, args.migratingGuests(p))...)
 	stuck := refuseToStop(ctx, t, accept.PolicyOf(t), starting)
-	return slices.Concat(taken, closed, stuck), nil
+	return slices.Concat(w.successors.refuse(obstacles), taken, closed, stuck), nil
 }
 
 // withReason says why no node starts, if none does.
