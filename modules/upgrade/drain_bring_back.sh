@@ -10,12 +10,13 @@ fi
 present "/etc/pve/nodes/$3/$conf/$2.conf" || { echo "@caveat@$2 is no longer on $3, and is left where it is"; exit 0; }
 if grep -q '^lock: backup' "/etc/pve/nodes/$3/$conf/$2.conf"; then revive "$sid" "$4" "$3" || exit; fi
 grep -q '^lock:' "/etc/pve/nodes/$3/$conf/$2.conf" && { echo "@caveat@$2 is locked, and stays on $3"; exit 0; }
-if [ "$kind" = lxc ]; then set -- "$@" --restart 1; else set -- "$@" --online 1 --with-local-disks 1; fi
-tool=$1 id=$2 from=$3 to=$4; shift 4
+tool=$1 id=$2 from=$3 to=$4 stays=$5
+if [ "$kind" = lxc ]; then set -- --restart 1; else set -- --online 1 --with-local-disks 1; fi
 managed=$(ha_state "$sid") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "@caveat@$id is under HA now, and stays on $from"; exit 0; }
 locate
 case $status in running | paused | suspended | prelaunch) ;; *) revive "$sid" "$to" "$from"; exit ;; esac
+[ -z "$stays" ] || { echo "@caveat@$id stays on $from, because $stays"; exit 0; }
 timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does not answer: $id stays on $from" >&2; exit 1; }
 if [ "$kind" = qemu ]; then
 	why=$(older "$to" "$from") || why="the versions of $to and $from cannot be read"

@@ -410,6 +410,7 @@ const endedScript = `ended() {
 `
 
 // bringBackScript takes a guest ($2, with the program $1) back from $3 to $4, if it still is where it was put and nothing holds it.
+// With a reason in $5, a guest that runs stays where it is.
 // pvesh passes the migration on to the node that the guest is on. It runs in a unit, which an attempt after this one waits for: it would die
 // with the connection, a container between its stop and its start. A node that does not answer would keep it waiting.
 var bringBackScript = endedScript + quorateScript + reviveFunc + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)

@@ -52,6 +52,10 @@ func (e emptying) planRestarts(t module.Target, p *pacer, plans []rolling.Plan) 
 	for _, plan := range plans {
 		g, _ := e.w.Guest(plan.ID)
 		move := e.thenAwaitRestartedServers(e.move(g, plan, t.Block() != nil), plan)
+		if undo := move.Undo; undo != nil { // An undo is a stored command, which cannot ask a gate.
+			undo.Summary = "ensure that " + g.String() + " runs"
+			undo.Command.Argv = append(undo.Command.Argv, "a revert restarts no guest of a gate. To return it later: "+undo.ByHand)
+		}
 		changes = slices.Concat(changes, p.planCheck(g), []module.Change{ungrouped(move)})
 	}
 	return changes
@@ -85,6 +89,15 @@ func (f filling) isCrowded(g guest.Guest, returning []guest.Guest) bool {
 		}
 	}
 	return surplus > 0
+}
+
+// failsBack reports whether HA would return a guest of a gate, if pxrun had not migrated that guest in HA's place.
+func (f filling) failsBack(g guest.Guest) bool {
+	if !g.ByHA() || !f.apart.Selects(&g) {
+		return false
+	}
+	resource, _ := f.w.HA.Resource(g.SID())
+	return resource.Failback
 }
 
 // planReturns migrates guests back. A container of a gate goes alone, and only if its gate passes. Otherwise it stays where it runs,

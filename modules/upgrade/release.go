@@ -409,7 +409,7 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 	var returning []guest.Guest
 	for _, d := range f.l.Guests {
 		g, ok := f.guest(d.SID)
-		mustReturn := f.isCrowded(g, returning) || f.w.LosesBackup(g.ID, f.node, g.Node)
+		mustReturn := f.isCrowded(g, returning) || f.failsBack(g) || f.w.LosesBackup(g.ID, f.node, g.Node)
 		isWanted := mustReturn || f.l.Home != string(rolling.ReturnNever) && f.l.Home != ""
 		if !d.MovesWithoutHA() || !isWanted {
 			continue

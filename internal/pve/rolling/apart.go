@@ -45,13 +45,13 @@ func (m *sim) hasPeerAmong(l leaving, others []leaving, matches func(leaving) bo
 	})
 }
 
-// takePeersFromHA leaves only one container of a gate to the HA manager, which would restart them all at once. pxrun migrates
-// the others before the maintenance begins, unless an HA rule decides where they run.
+// takePeersFromHA lets pxrun migrate the containers of gates before the maintenance begins, unless an HA rule decides where they
+// run. The HA manager asks no gate: it would restart them all at once, and again when the maintenance ends.
 func (m *sim) takePeersFromHA(all []leaving) {
-	restartsByHA := func(l leaving) bool { return l.ha && l.moves && l.plan.Kind == guest.CT }
 	for k := range all {
 		l := &all[k]
-		if restartsByHA(*l) && !m.ha.hasRules(m.guests[l.i].SID()) && m.hasPeerAmong(*l, all, restartsByHA) {
+		g := &m.guests[l.i].Guest
+		if l.ha && l.moves && g.Kind == guest.CT && m.s.Apart.Selects(g) && !m.ha.hasRules(g.SID()) {
 			l.ha = false
 			l.plan.ByHA = false
 		}
