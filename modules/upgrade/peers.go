@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // The guests of a gate are peers (rolling.Apart). This file lets them stop one at a time, and brings one back that has had to
@@ -45,6 +46,28 @@ func planGateCheck(node string, next guest.Guest, tags []string) module.Change {
 			return module.Untouched(sitegate.Ask(ctx, t, node, sitegate.Between, tags...))
 		},
 	}
+}
+
+// askGatesBeforeReboot asks the gates of the guests that still run on a node. If their tags cannot be read, it asks all gates.
+func askGatesBeforeReboot(ctx context.Context, t module.Target, node string) error {
+	apart := rolling.Apart(sitegate.Tags(t))
+	if len(apart) == 0 {
+		return nil
+	}
+	running, err := members.Read(ctx, t, node, guest.ReadRunning)
+	if len(running) == 0 {
+		return err
+	}
+	tags := apart
+	if site, err := members.Read(ctx, t, node, guest.Read); err == nil && site.Missing("configs") == "" {
+		tags = lists.Filter(apart, func(tag string) bool {
+			return slices.ContainsFunc(site.Guests, func(g guest.Guest) bool { return running[g.ID] != "" && slices.Contains(g.Tags, tag) })
+		})
+	}
+	if len(tags) == 0 {
+		return nil
+	}
+	return sitegate.Ask(ctx, t, node, sitegate.Between, tags...)
 }
 
 // planRestarts migrates containers of gates one after the other.

@@ -37,6 +37,9 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	if d.cycle && s.pinned != nil && s.pinned.Counted {
 		breaker = verifyPowerSwitch(ctx, t, host)
 	}
+	if err := askGatesBeforeReboot(ctx, t, host); err != nil {
+		return module.Untouched(err)
+	}
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
 	refusals, waited, err := mayGoDown(ctx, t, host, o)

@@ -183,5 +183,8 @@ func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args re
 	if len(refusals) > 0 {
 		return whileDrained(refusals) // makes the engine check that the node is still drained
 	}
-	return asError(gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{}))
+	if refusals := gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{}); len(refusals) > 0 {
+		return refusals
+	}
+	return askGatesBeforeReboot(ctx, t, e.node)
 }
