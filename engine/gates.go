@@ -51,7 +51,7 @@ func (t *target) Gates() (all []module.Gate) {
 			all = append(all, module.Gate{Name: gate.task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return err }})
 		}
 		for _, g := range calls {
-			all = append(all, module.Gate{Name: gate.task.Label, Host: g.Host().Name, Tag: g.guestTag(), Ask: g.ask})
+			all = append(all, module.Gate{Name: gate.task.Label, Host: g.Host().Name, Tag: g.guestTag(), HasBefore: gate.task.Before != nil, Ask: g.ask})
 		}
 	}
 	return all

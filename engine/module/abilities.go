@@ -102,6 +102,8 @@ type Gate struct {
 	Name, Host string
 	// Tag selects the gate's guests. It is "" if the gate has none.
 	Tag string
+	// HasBefore says that the gate has a before script, which takes its guests out of their service for each drain.
+	HasBefore bool
 	// Ask is nil if the run may go on. Like a gate task, it waits only while the plan is carried out.
 	Ask func(context.Context) error
 }

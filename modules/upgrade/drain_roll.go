@@ -278,6 +278,11 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	}
 	s := d.situation(t, w, args.fallback, "", r.Away)
 	s.Settings = args.settings(w, left)
+	for _, gate := range module.GatesOf(t) {
+		if gate.HasBefore {
+			s.Withdrawn = lists.AppendNew(s.Withdrawn, gate.Tag)
+		}
+	}
 	policy := args.gatePolicy(t, left)
 	w.addAbsences(&s, policy)
 	s.Nodes, s.Failed, s.Done, s.Canary = nil, r.Failed, r.Done, r.Canary

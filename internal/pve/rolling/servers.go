@@ -143,7 +143,9 @@ func (m *sim) sharedOutage(nodes []int) *Block {
 	}
 	for _, node := range m.without(nodes) {
 		for _, i := range m.places[m.at[node]].here {
-			if r := &m.guests[i]; m.s.Apart.Selects(&r.Guest) && m.mayStop(r, node) {
+			r := &m.guests[i]
+			isWithdrawn := r.running && m.s.Withdrawn.Selects(&r.Guest) && !slices.Contains(m.foreign, node)
+			if isWithdrawn || m.s.Apart.Selects(&r.Guest) && m.mayStop(r, node) {
 				return &Block{Gate: ServerGate, Saw: node + " must be the only node out of service: a gate protects " + r.String()}
 			}
 		}

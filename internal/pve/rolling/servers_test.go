@@ -61,3 +61,24 @@ func TestAServerIsOfferedOnlyWhatWorks(t *testing.T) {
 		require.Regexp(t, c.want, rolling.Prove(s).Blocks[0].Override.String(), c)
 	}
 }
+
+func TestOnlyARunningWithdrawnGuestKeepsItsNodeAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		withdrawn rolling.Apart
+		running   bool
+		rounds    int
+	}{"withdrawn": {rolling.Apart{"db"}, true, 6}, "only kept apart": {nil, true, 3}, "stopped": {rolling.Apart{"db"}, false, 3}} {
+		s := synthetic.Cluster(6, 6)
+		s.Max.Count, s.Canary = 2, 0
+		s.Apart, s.Withdrawn = rolling.Apart{"db"}, c.withdrawn
+		for i := range s.Site.Guests {
+			g := &s.Site.Guests[i]
+			g.Tags, g.Managed = []string{"db"}, guest.Managed{}
+			if !c.running {
+				g.Status = "stopped"
+				delete(s.Site.Nodes[g.Node].Running, g.ID)
+			}
+		}
+		require.Len(t, rolling.Prove(s).Rounds, c.rounds, name)
+	}
+}

@@ -21,6 +21,8 @@ type Situation struct {
 	Accepted checks.Policy
 	// Apart selects the guests that stop one at a time, and stay apart.
 	Apart Apart
+	// Withdrawn selects the guests that a gate's before script takes out of their service, even if they migrate live.
+	Withdrawn Apart
 	// Ceph is nil on a cluster without.
 	Ceph *Ceph
 	// Nodes are those that the run goes over and that are not done yet. Other nodes of the site take guests and stay as they are.
