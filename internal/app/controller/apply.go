@@ -54,7 +54,7 @@ func (c *Controller) Apply(ctx context.Context, r Request, signals *Interrupts) 
 	if err != nil {
 		return "", err
 	}
-	run, err := s.begin(meta, signals)
+	run, err := s.begin(ctx, meta, signals)
 	if err != nil {
 		return "", err
 	}

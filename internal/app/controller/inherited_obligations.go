@@ -193,7 +193,14 @@ func withSuspects(store *journal.Store, newestFirst []journal.Info, b *engine.Ro
 }
 
 // readClosedGates names the refusals of the other runs, of any runbook, back to the last one that has drained a node.
-func (s *session) readClosedGates() (problems []string, _ error) {
+// Another machine may have made these runs, so their records are pulled first.
+func (s *session) readClosedGates(ctx context.Context) (problems []string, _ error) {
+	nodes := s.hostsWithRecords()
+	nodes.Hosts = records.Hosts(s.doc.Site, s.run.Meta().Cluster)
+	everyRun := matchPartialID("")
+	if err := s.c.warnIfInconclusive(s.pullRecords(ctx, nodes, everyRun)); err != nil {
+		return nil, err
+	}
 	store, err := s.c.Store()
 	if err != nil {
 		return nil, err

@@ -250,7 +250,7 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 		return err
 	}
 	s.booted = map[string]string{} // filled below, once the engine has restored the hosts' addresses
-	if err := s.startRecordedEngine(run, &record.History, engine.Config{Command: "resume", Booted: s.booted}, signals); err != nil {
+	if err := s.startRecordedEngine(ctx, run, &record.History, engine.Config{Command: "resume", Booted: s.booted}, signals); err != nil {
 		return err
 	}
 	engineStarted = true

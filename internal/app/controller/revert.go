@@ -313,7 +313,7 @@ func (s *session) runUndos(ctx context.Context, selection Selection, scope relea
 		Command: "release", Runbook: "release", Cluster: clusterOfPending(site, scope.undos),
 		Version: c.Version, Controller: c.Owner, Lab: s.req.Lab,
 	}
-	if _, err := s.begin(meta, &Interrupts{}); err != nil {
+	if _, err := s.begin(ctx, meta, &Interrupts{}); err != nil {
 		return nil, err
 	}
 	undoOrForget := s.engine.Undo

@@ -64,7 +64,7 @@ func (s *session) openPrompt(ctx context.Context, allowChanges bool, signals *In
 	}
 	meta, err := s.meta(replName)
 	if err == nil {
-		_, err = s.begin(meta, signals)
+		_, err = s.begin(ctx, meta, signals)
 	}
 	return err
 }

@@ -124,9 +124,6 @@ func (s *session) startPlanEngine(signals *Interrupts) {
 func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	s.trackConnections(&cfg)
 	cfg.SiteTasks = s.siteTasks()
-	if s.run != nil {
-		cfg.ClosedGates = sync.OnceValues(s.readClosedGates)
-	}
 	s.bus = bus
 	s.signals = signals
 	s.setEngineServices(&cfg)
@@ -286,7 +283,7 @@ func (s *session) siteTasks() rights.Site {
 }
 
 // begin creates a new run in the journal, and its engine.
-func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, error) {
+func (s *session) begin(ctx context.Context, m journal.Meta, signals *Interrupts) (*journal.Run, error) {
 	store, err := s.c.Store()
 	if err != nil {
 		return nil, err
@@ -296,7 +293,7 @@ func (s *session) begin(m journal.Meta, signals *Interrupts) (*journal.Run, erro
 	if err != nil {
 		return nil, stateError(err)
 	}
-	if err := s.startRecordedEngine(run, nil, engine.Config{Command: m.Command}, signals); err != nil {
+	if err := s.startRecordedEngine(ctx, run, nil, engine.Config{Command: m.Command}, signals); err != nil {
 		return nil, errors.Join(err, run.Close())
 	}
 	return run, nil
@@ -315,7 +312,7 @@ func (c *Controller) createRun(store *journal.Store, m journal.Meta) (*journal.R
 }
 
 // startRecordedEngine creates the engine for a run with an open journal. past is the run's history in a resume, or nil.
-func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
+func (s *session) startRecordedEngine(ctx context.Context, run *journal.Run, past *event.History, cfg engine.Config, signals *Interrupts) error {
 	c := s.c
 	if err := s.digestSources(); err != nil {
 		return stateError(err)
@@ -338,6 +335,7 @@ func (s *session) startRecordedEngine(run *journal.Run, past *event.History, cfg
 	cfg.Consent = s.newApprovalWaiter(run) // waits for approvals during the run
 	cfg.Review = s.reviewLatePlan          // approves the plans that are made during the run
 	cfg.Pending = s.pendingUndosOfOtherRuns(run)
+	cfg.ClosedGates = sync.OnceValues(func() ([]string, error) { return s.readClosedGates(ctx) })
 	cfg.Began, cfg.Urgent = s.began, s.urgent
 	cfg.Redial, _ = s.net.(engine.Redialer) // for tasks that change a host's address
 	s.setEngineLease(&cfg, run)
