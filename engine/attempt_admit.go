@@ -20,22 +20,33 @@ const (
 
 // admit decides whether a pass may make a.changes, and records that it begins. Every pass goes through it.
 func (a *attempt) admit(ctx context.Context, kind passKind) error {
+	if kind != firstPass {
+		if err := a.reopen(ctx); err != nil {
+			return err
+		}
+	}
 	if err := a.checkApproval(kind); err != nil {
 		return err
 	}
 	if err := a.checkIncidents(ctx, kind); err != nil {
-		return err
+		return safeguardError{err}
 	}
-	if kind != firstPass { // open has asked the checks for the first pass.
+	a.reportPass(ctx, kind)
+	return a.r.recordChanges(ctx, a.n, a.call, a.changes) // The notes keep the task's follow-ups pending, even after a crash.
+}
+
+// reopen does for further changes what open has done for the first ones. It asks the task's check blocks, and adds the gates'
+// before scripts for the guests that have started since.
+func (a *attempt) reopen(ctx context.Context) error {
+	a.r.e.dropAllCachedReads()  // The checks and gates also read other hosts than the task's.
+	if a.n.task.Before == nil { // A check may refuse what the task's before script has done, such as taking the host out of rotation.
 		if err := a.n.runCheckBlocks(ctx, a.readOnly, a.call, a.changes); err != nil {
 			return err
 		}
 	}
-	a.reportPass(ctx, kind)
-	if kind != firstPass {
-		return nil
-	}
-	return a.r.recordChanges(ctx, a.n, a.call, a.changes)
+	before, _, err := a.readOnly.planGateScripts(ctx, true)
+	a.changes = slices.Concat(before, a.changes)
+	return err
 }
 
 // approvedPlan is what the user has approved for the attempt's call, or nil.
@@ -46,9 +57,6 @@ func (a *attempt) checkApproval(kind passKind) error {
 	approved, changes := a.approvedPlan(), a.changes
 	if kind == laterPass { // Only here may the task's own changes have caused the implied ones.
 		changes = slices.DeleteFunc(slices.Clone(changes), isImplied)
-	}
-	if kind != firstPass {
-		return a.n.rejectUnapproved(approved, changes)
 	}
 	err := cmp.Or(a.n.rejectUnapproved(approved, changes), a.n.rejectChangedValues(approved, a.call.args, changes))
 	return approved.addVolatileAdvice(err)
@@ -66,19 +74,28 @@ func (n *node) rejectUnapproved(hp *HostPlan, changes []module.Change) error {
 // isImplied reports whether the approval of a task covers the change even if the plan has not shown it, such as a wait for HA.
 func isImplied(c module.Change) bool { return c.Implied }
 
-// checkIncidents asks the watch of the task's rolling block.
+// checkIncidents asks the watch of a rolling block before a second drain, before the first change after a drain, and before an
+// installation.
 func (a *attempt) checkIncidents(ctx context.Context, kind passKind) error {
-	// After an incident, this host will not be upgraded, so no further guest must be shut down for it.
-	if w := a.r.watchOf(a.n.block); w != nil && kind == secondDrain {
+	w := a.r.watchOf(a.n.block)
+	switch {
+	case w == nil:
+		return nil
+	case kind == secondDrain: // After an incident, this host will not be upgraded, so no further guest must stop for it.
 		return a.r.checkWatchBeforeChange(ctx, w, a.subject)
-	}
-	if kind != firstPass {
+	case a.n.isSupportingTask(), len(withoutQuestions(a.changes)) == 0:
 		return nil
 	}
-	if err := a.r.checkIncidentsBeforeWork(ctx, a.n, a.subject, a.changes); err != nil {
-		return safeguardError{err}
+	_, wasChecked := w.checkedAfterDrain.Load(a.subject)
+	isFirstAfterDrain := !wasChecked && a.n.index > w.drainTask.index
+	if !isFirstAfterDrain && !a.n.spec.PinsPackages {
+		return nil
 	}
-	return nil
+	err := a.r.checkWatchBeforeChange(ctx, w, a.subject)
+	if err == nil && isFirstAfterDrain {
+		w.checkedAfterDrain.Store(a.subject, true)
+	}
+	return err
 }
 
 // reportPass shows the user what the approved plan has not shown.
@@ -87,6 +104,8 @@ func (a *attempt) reportPass(ctx context.Context, kind passKind) {
 	switch {
 	case kind == laterPass:
 		e.tell(ctx, step, a.changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
+	case kind == secondDrain && a.canaryTest == nil:
+		e.tell(ctx, step, a.subject, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
 	case kind == firstPass && len(a.changes) > 0 && !a.approvedPlan().showsCertainChanges():
 		e.tell(ctx, step, a.subject, event.StepPlanned{Changes: a.n.shown(a.changes, e.cfg.Secrets)})
 	}

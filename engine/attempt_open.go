@@ -41,7 +41,8 @@ func (t *target) planAndCheck(ctx context.Context, c *call) ([]module.Change, er
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
-	if err := t.recheckClosedGates(ctx, c); err != nil {
+	askedClosedGate, err := t.recheckClosedGates(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	if err := t.checkGates(ctx, c); err != nil {
@@ -50,7 +51,7 @@ func (t *target) planAndCheck(ctx context.Context, c *call) ([]module.Change, er
 	if err := t.n.runCheckBlocks(ctx, t, c, changes); err != nil {
 		return nil, err
 	}
-	mayHaveWaited := len(t.n.task.Checks) > 0 || t.gateRole(c)&sitegate.Leaves != 0
+	mayHaveWaited := askedClosedGate || len(t.n.task.Checks) > 0 || t.gateRole(c)&sitegate.Leaves != 0
 	if mayHaveWaited && !t.isPlanning() { // The hosts may have changed during the wait.
 		return t.n.planPastHook(ctx, t, c)
 	}

@@ -15,20 +15,19 @@ import (
 // prove judges the plan that follows the last pass: only bare commands may remain. It then drops the pending undos that the applied
 // changes have carried out.
 func (a *attempt) prove(ctx context.Context, applied, remaining []module.Change) error {
-	undos := a.r.undos
 	a.outcome.notDone = nil
 	remaining = slices.DeleteFunc(remaining, func(c module.Change) bool { return c.Imperative })
 	if len(remaining) > 0 && a.readOnly.Incomplete() {
 		a.readOnly.LeaveOut("the check that the change took effect")
 	} else if len(remaining) > 0 {
 		for _, c := range remaining {
-			undos.recordFailure(c.Host)
+			a.r.undos.recordFailure(c.Host)
 		}
 		a.outcome.notDone = promises(remaining)
 		return holdError(a.n.spec.Name, applied, remaining)
 	}
 	hosts := lists.Map(a.readOnly.hosts, func(h inventory.Host) string { return h.Name })
-	return errors.Join(undos.dropReverted(ctx, applied), undos.dropRevertedEarlier(ctx, a.n, hosts, nil))
+	return errors.Join(a.r.undos.dropReverted(ctx, applied), a.r.undos.dropRevertedEarlier(ctx, a.n, hosts, nil))
 }
 
 // holdError explains what is left to do after everything was done.

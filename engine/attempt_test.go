@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
@@ -48,21 +51,30 @@ func TestAResumeDecidesBeforeAnErrorOfEvaluationCounts(t *testing.T) {
 }
 
 func TestATaskIsPlannedAgainAfterAGateHasWaited(t *testing.T) {
-	for name, guard := range map[string]func(module.Module) *engine.Task{
-		"gate":  func(m module.Module) *engine.Task { return loneDrain(task("gate", kv{}, using(m))) },
-		"check": func(m module.Module) *engine.Task { return task("one", kv{Key: "out", Value: "1"}, checkedBy(m)) },
+	closedOnB := func(cfg *engine.Config) {
+		cfg.ClosedGates = func() ([]string, error) { return []string{sitegate.Problem("b", "db").Name()}, nil }
+	}
+	for name, guard := range map[string]func(module.Module) engine.Step{
+		"gate": func(m module.Module) engine.Step { return loneDrain(task("gate", kv{}, using(m))) },
+		"check": func(m module.Module) engine.Step {
+			return task("one", kv{Key: "out", Value: "1"}, on("a"), checkedBy(m))
+		},
+		"closed gate of another host": func(m module.Module) engine.Step {
+			return &engine.Rolling{Name: "nodes", Over: hostList("a"), Steps: []engine.Step{reboot(task("gate", kv{}, on("b"), using(m)))}}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld("a")
+				w := newWorld("a", "b")
 				waitWhileSomebodyActs := askedInRun(func(ctx context.Context, t module.Target) error {
-					if _, err := getKey(ctx, t, "open"); err != nil {
+					if _, err := t.Conn(ctx, "a"); err != nil {
 						return err
 					}
 					w.machines["a"].put("out", "1")
+					w.machines["a"].put("booted", "1")
 					return t.Sleep(ctx, time.Minute)
 				})
-				_, err := w.engine(t).apply(t, w.runbook(guard(waitWhileSomebodyActs)))
+				_, err := w.engine(t, closedOnB).apply(t, w.runbook(guard(waitWhileSomebodyActs)))
 				require.NoError(t, err)
 				require.Empty(t, w.notes())
 			})
@@ -127,22 +139,22 @@ func TestASecondDrainIsAdmittedAnew(t *testing.T) {
 	}
 }
 
-// growing returns a task that finds the key y to set once it has set x.
+// planGrowth finds the key y to set once it has set x.
+func planGrowth(ctx context.Context, t module.Target) ([]module.Change, error) {
+	changes, err := kv{Key: "x", Extra: "y", Value: "1"}.plan(ctx, t, t.Host().Name)
+	return firstAsImplied(changes), err
+}
+
+func firstAsImplied(changes []module.Change) []module.Change {
+	if len(changes) == 0 {
+		return nil
+	}
+	changes[0].Implied = true
+	return changes[:1]
+}
+
 func growing(edit ...func(*engine.Task)) *engine.Task {
-	m := planning(module.Spec{Name: "grow", Replans: true}, func(ctx context.Context, t module.Target) ([]module.Change, error) {
-		for _, key := range []string{"x", "y"} {
-			changes, err := kv{Key: key, Value: "1"}.plan(ctx, t, t.Host().Name)
-			if err != nil {
-				return nil, err
-			}
-			if len(changes) > 0 {
-				changes[0].Implied = true
-				return changes, nil
-			}
-		}
-		return nil, nil
-	})
-	return task("grow", kv{}, append(edit, using(m))...)
+	return task("grow", kv{}, append(edit, using(planning(module.Spec{Name: "grow", Replans: true}, planGrowth)))...)
 }
 
 func TestALaterPassAsksTheCheck(t *testing.T) {
@@ -150,6 +162,77 @@ func TestALaterPassAsksTheCheck(t *testing.T) {
 	_, err := w.engine(t).apply(t, w.runbook(growing(checkedBy(askedInRun(failingFrom(2))))))
 	require.Error(t, err)
 	require.Equal(t, []string{"set a x=1"}, w.notes())
+}
+
+func TestACheckIsNotRepeatedAfterTheBeforeScript(t *testing.T) {
+	w := newWorld("a")
+	book := w.runbook(growing(around, checkedBy(askedInRun(failingFrom(2)))))
+	_, err := w.engine(t).apply(t, book)
+	require.NoError(t, err)
+	require.Equal(t, []string{"set a mark=out", "set a x=1", "set a y=1", "set a mark=in"}, w.notes())
+}
+
+func TestALaterPassAsksTheWatchBeforeAnInstallation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTurns(1)
+		b := f.upgrade(backwards, nil)
+		watchedBy(&watcher{from: 99, beforeChange: failingFrom(2)})(b.Steps[0].(*engine.Task))
+		b.Steps[1] = task("install", kv{}, using(planning(module.Spec{Name: "install", Replans: true, PinsPackages: true}, planGrowth)))
+		_, err := f.engine(t).apply(t, f.runbook(b))
+		require.Error(t, err)
+		require.Equal(t, []string{"h00 out=1", "h00 x=1"}, f.turns())
+	})
+}
+
+func TestARunbookCannotIgnoreAnIncidentBeforeASecondDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTurns(1)
+		b := reoccupied(f, watchedBy(&watcher{from: 99, beforeChange: failingFrom(2)}))
+		b.Steps[1].(*engine.Task).OnFailure = engine.Ignore
+		_, err := f.engine(t).apply(t, f.runbook(b))
+		require.Error(t, err)
+	})
+}
+
+// The cluster-wide task changes a in its first pass, and b in its second.
+func TestALaterPassRecordsItsFollowUps(t *testing.T) {
+	s := siteOf(t, `task "shared" "conf" {{ value = "1" }}
+		task "exec" "restart" {{ key = "restart"; when = task.conf.any_changed }}`)
+	s.adjust = func(rb *engine.Runbook) {
+		conf := rb.Steps[0].(*engine.Task)
+		conf.Args = always(kv{})
+		conf.Module = planning(module.Spec{Name: "grow", Scope: module.PerCluster, Replans: true},
+			func(ctx context.Context, t module.Target) ([]module.Change, error) {
+				onA, errA := kv{Key: "x", Value: "1"}.plan(ctx, t, "a")
+				onB, errB := kv{Key: "x", Value: "1"}.plan(ctx, t, "b")
+				return firstAsImplied(append(onA, onB...)), errors.Join(errA, errB)
+			})
+	}
+	s.start().runUntil("b", "set x to 1")
+	require.NotEmpty(t, s.machines["b"].noteFiles)
+}
+
+// The content of a local file changes between two passes.
+func TestALaterPassKeepsToTheApprovedContent(t *testing.T) {
+	w := newWorld("a")
+	isEdited := false
+	edit := func(context.Context, module.Target) error { isEdited = true; return nil }
+	m := module.Define(module.Spec{Name: "copy"}, module.Funcs[putArgs, struct{}]{
+		Plan: func(ctx context.Context, t module.Target, a putArgs) ([]module.Change, error) {
+			if isEdited {
+				return kv{Key: a.Key, Value: "edited"}.plan(ctx, t, "a")
+			}
+			changes, err := kv{Key: a.Key, Value: "approved"}.plan(ctx, t, "a")
+			prepare := module.Change{ID: "prepare", Apply: edit, Invalidates: func() bool { return true }}
+			return append([]module.Change{prepare}, changes...), err
+		},
+	})
+	_, err := w.engine(t).apply(t, w.runbook(task("copy", kv{}, using(m), func(t *engine.Task) {
+		t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return &putArgs{Key: "x", Value: "1"}, nil, nil }
+	})))
+	require.Error(t, err)
+	require.True(t, isEdited)
+	require.Empty(t, w.notes())
 }
 
 func TestTheFirstPassNeedsTheApprovalOfImpliedChanges(t *testing.T) {

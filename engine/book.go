@@ -179,10 +179,7 @@ func (b *book) host(name string) *inventory.Host { return b.byName[name] }
 func (b *book) leased() []string {
 	hosts := slices.DeleteFunc(slices.Clone(b.hosts), func(name string) bool { return b.host(name).Guest != nil })
 	more := b.nodesHostingGuests()
-	if b.rb.Cluster != nil && slices.ContainsFunc(b.nodes, func(n *node) bool {
-		_, rolls := n.task.Module.(module.Roller)
-		return rolls && n.left == ""
-	}) {
+	if b.rb.Cluster != nil && slices.ContainsFunc(b.nodes, func(n *node) bool { return n.drains() && n.left == "" }) {
 		more = append(more, b.rb.Cluster.Nodes...)
 	}
 	for _, name := range more {

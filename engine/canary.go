@@ -134,14 +134,10 @@ func (a *attempt) finishDrainAfterCanaryTest(ctx context.Context) (context.Conte
 	a.stopTimer()
 	err := a.canaryTest.await(a.withoutTimeout, a.readOnly)
 	ctx = a.startTimer(a.withoutTimeout)
-	if err != nil {
-		return ctx, err
+	if err == nil {
+		_, err = a.drainAgain(ctx)
 	}
-	changes, err := a.n.plan(ctx, a.readOnly, a.call)
-	if err != nil || len(changes) == 0 {
-		return ctx, err
-	}
-	return ctx, a.drainAgain(ctx, changes)
+	return ctx, err
 }
 
 // overlapsSoak reports whether the block may use the second order. It may not if an approval or a task must come between the

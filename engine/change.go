@@ -108,17 +108,16 @@ func (c *runningChange) callModule(ctx context.Context) (event.ChangeDone, error
 
 // recordSuccess writes the end of the change to the journal. An after script also settles the undos of its before script.
 func (c *runningChange) recordSuccess(ctx context.Context, done event.ChangeDone) error {
-	r := c.r
-	r.owe(c.n, c.Change, true)
-	r.saveCommandOutput(ctx, c.writable)
-	r.recordScriptCommand(ctx, c.writable, c.Change)
-	r.disconnectRestartedGuest(c.Change)
+	c.r.owe(c.n, c.Change, true)
+	c.r.saveCommandOutput(ctx, c.writable)
+	c.r.recordScriptCommand(ctx, c.writable, c.Change)
+	c.r.disconnectRestartedGuest(c.Change)
 	if call := c.writable.currentCall(); call != nil && c.Action == module.Create {
-		r.b.ledger.NoteCreated(call.args)
+		c.r.b.ledger.NoteCreated(call.args)
 	}
-	r.e.tell(ctx, c.n.task.Path, c.Host, done)
+	c.r.e.tell(ctx, c.n.task.Path, c.Host, done)
 	if c.Hook == module.After {
-		return r.undos.completeAfterHook(ctx, c.writable, c.Host)
+		return c.r.undos.completeAfterHook(ctx, c.writable, c.Host)
 	}
 	return nil
 }

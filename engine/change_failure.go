@@ -14,23 +14,26 @@ import (
 
 // recordFailure judges the error of a change, writes the verdict to the journal, and returns the error with the change's name.
 func (c *runningChange) recordFailure(ctx context.Context, done event.ChangeDone, err error) error {
-	r := c.r
 	done.Error = err.Error()
 	done.GoesOn = c.mayStillRun(ctx, err)
 	if lost, isLost := errors.AsType[*transport.LostError](err); isLost && c.receipt != nil {
-		r.e.lostCommands.Store(c.Host, lost)
+		c.r.e.lostCommands.Store(c.Host, lost)
 	}
 	if isUntouched(err) && c.Undo == nil {
-		r.undos.restoreCounters(c.Host, c.countersBefore)
+		c.r.undos.restoreCounters(c.Host, c.countersBefore)
 		done.Untouched = !done.GoesOn
 	} else {
-		r.undos.recordFailure(c.Host)
+		c.r.undos.recordFailure(c.Host)
 	}
-	r.e.tell(ctx, c.n.task.Path, c.Host, done)
+	c.r.e.tell(ctx, c.n.task.Path, c.Host, done)
 
 	err = changeError(c.Change, err)
-	if reverted, ok := errors.AsType[*module.RevertedError](err); ok {
-		return errors.Join(err, c.dropRevertedUndos(ctx, reverted))
+	if reverted, ok := errors.AsType[*module.RevertedError](err); ok { // The module has carried out the undos itself.
+		reverting := []module.Change{c.Change}
+		if reverted.By != nil {
+			reverting = append(reverting, *reverted.By)
+		}
+		return errors.Join(err, c.r.undos.dropReverted(context.WithoutCancel(ctx), reverting))
 	}
 	return err
 }
@@ -41,13 +44,4 @@ func (c *runningChange) mayStillRun(ctx context.Context, err error) bool {
 	// A command may outlive its time limit, if it installs packages or the host cannot be reached to end it.
 	commandTimedOut := c.receipt != nil && errors.Is(err, context.DeadlineExceeded)
 	return isLost || commandTimedOut || ctx.Err() != nil || errors.Is(err, ErrInterrupted)
-}
-
-// dropRevertedUndos drops the undos that the module has carried out itself when its change failed.
-func (c *runningChange) dropRevertedUndos(ctx context.Context, reverted *module.RevertedError) error {
-	reverting := []module.Change{c.Change}
-	if reverted.By != nil {
-		reverting = append(reverting, *reverted.By)
-	}
-	return c.r.undos.dropReverted(context.WithoutCancel(ctx), reverting)
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -15,6 +16,9 @@ import (
 // different tasks, runs and runbooks. So the drain records the after script as a pending undo, together with the guests that both
 // scripts get. The return to service runs what is pending. If the node comes back in another way, as after a failed drain or
 // with `pxrun release`, the script runs like any other undo.
+//
+// A guest may start on the node during or after the drain. The before script then runs again for that guest alone, and the after
+// script runs once for all.
 
 // gateUndoKey sets that undo apart from the default undo of a before script, which the script's own undos replace.
 const gateUndoKey = "return"
@@ -66,8 +70,8 @@ func (g gateCall) planScript(ctx context.Context, isDrained bool) ([]module.Chan
 	if !ok || !isDrained || !drains && !g.isPlanning() {
 		return nil, nil
 	}
-	guests, applies, err := selector.GuestsToDrain(ctx, g.target)
-	if !applies {
+	guests, beginsDrain, err := selector.GuestsToDrain(ctx, g.target)
+	if hasNewGuests := drains && guests != ""; !beginsDrain && !hasNewGuests {
 		return nil, err
 	}
 	if !drains { // The plan announces what the drain will make pending.
@@ -117,19 +121,24 @@ func (t *target) plansReturnOf(host string) bool {
 	return t.isPlanning() && t.n.isInRollingBlock() && slices.Contains(hosts, host) && t.RunsLater("release", host)
 }
 
-// planAfterAsUndo makes the after script pending.
+// planAfterAsUndo makes the after script pending for some guests, in addition to those for which it is pending already.
 func (g gateCall) planAfterAsUndo(guests string) []module.Change {
 	if g.n.task.After == nil {
 		return nil
 	}
 	origin, name := g.origin(), g.n.task.After.Name
-	origin.Record = guests
+	earlier, _ := g.findPendingGuests()
+	origin.Record = strings.Join(lists.SortedSet(strings.Fields(earlier+" "+guests)), " ")
 	pending := module.Undo{Summary: "run the " + name, State: "the " + name + " has not run", Origin: &origin}
 	return []module.Change{{
 		ID: origin.Host + "/" + undoID(origin), Host: origin.Host, Action: module.Run, Summary: "record that the " + name + " is pending",
 		Imperative: true, Implied: true, Impact: module.Impact{Routine: true},
-		Apply: func(ctx context.Context, t module.Target) error {
-			return t.(*target).run.undos.registerScriptUndo(ctx, g.n, pending)
+		Apply: func(ctx context.Context, _ module.Target) error {
+			if err := g.run.undos.registerScriptUndo(ctx, g.n, pending); err != nil || earlier == "" {
+				return err
+			}
+			g.side = module.Before // Registering an undo again does not change it, so update it as the before script would.
+			return g.UpdateUndo(ctx, gateUndoKey, origin.Record)
 		},
 	}}
 }

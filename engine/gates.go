@@ -99,13 +99,14 @@ func (t *target) checkGates(ctx context.Context, c *call) error {
 }
 
 // recheckClosedGates keeps a host in service while a gate that has stopped an earlier run is still closed on another host.
-func (t *target) recheckClosedGates(ctx context.Context, c *call) error {
+// asked says that a gate was asked, which may have taken time.
+func (t *target) recheckClosedGates(ctx context.Context, c *call) (asked bool, err error) {
 	leaves := c != nil && sitegate.RoleOf(c.args)&sitegate.Leaves != 0
 	if !leaves || len(t.n.gates) == 0 || t.e.cfg.ClosedGates == nil || t.Cluster() == nil || t.b.isRollback() {
-		return nil
+		return false, nil
 	}
 	if slices.ContainsFunc(t.listPendingUndos(), func(p pendingUndo) bool { return p.Undo.Host == t.Host().Name }) {
-		return nil // The host's work has begun, and a gate must not keep it out of service.
+		return false, nil // The host's work has begun, and a gate must not keep it out of service.
 	}
 	closed, err := t.e.cfg.ClosedGates()
 	for _, host := range lists.Without(t.Cluster().Nodes, t.Host().Name) {
@@ -119,13 +120,14 @@ func (t *target) recheckClosedGates(ctx context.Context, c *call) error {
 				}, problem)
 			case !slices.Contains(closed, problem.Name()):
 			case t.e.limitAllows(host):
+				asked = true
 				err = sitegate.Ask(ctx, t, host, sitegate.Back)
 			default:
 				err = refuseExcludedCheck(problem)
 			}
 		}
 	}
-	return err
+	return asked, err
 }
 
 // planGatesAfterReturn asks the gates once the task's hosts are back. Like an after hook, that stays due until it succeeds.

@@ -53,29 +53,6 @@ func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results 
 	return &blockWatch{Watch: w, drainTask: drainTask, hosts: hosts}
 }
 
-// checkIncidentsBeforeWork is called before task n makes its changes, and asks the watch before the first change after a drain
-// and before an installation. Supporting tasks (the
-// drain, hooks and the return to service) are exempt, and so are changes that only check something (questions).
-func (r *run) checkIncidentsBeforeWork(ctx context.Context, n *node, host string, changes []module.Change) error {
-	if !n.isInRollingBlock() || n.isSupportingTask() || len(withoutQuestions(changes)) == 0 {
-		return nil
-	}
-	w := r.watchOf(n.block)
-	if w == nil {
-		return nil
-	}
-	_, wasChecked := w.checkedAfterDrain.Load(host)
-	isFirstAfterDrain := !wasChecked && n.index > w.drainTask.index
-	if installsPackages := n.spec.PinsPackages; !isFirstAfterDrain && !installsPackages {
-		return nil
-	}
-	err := r.checkWatchBeforeChange(ctx, w, host)
-	if err == nil && isFirstAfterDrain {
-		w.checkedAfterDrain.Store(host, true)
-	}
-	return err
-}
-
 func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host string) error {
 	// After a takeover, the watch would mistake the other controller's work for incidents. If the lease merely cannot be
 	// confirmed, the watch still runs: it reports a silent host, and the lease is confirmed again before the change.

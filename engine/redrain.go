@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -60,20 +59,17 @@ func (a *attempt) redrain(ctx context.Context) (changed bool, err error) {
 		return false, err
 	}
 	a.r.e.dropAllCachedReads()
-	changes, err := a.n.plan(ctx, a.readOnly, a.call)
-	if err != nil || len(changes) == 0 {
-		return false, err
-	}
-	a.r.e.tell(ctx, a.n.task.Path, a.subject, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})
-	return true, a.drainAgain(ctx, changes)
+	return a.drainAgain(ctx)
 }
 
-// drainAgain makes further changes of a drain task whose passes have ended.
-func (a *attempt) drainAgain(ctx context.Context, changes []module.Change) error {
-	a.changes = changes
+// drainAgain plans a drain task whose passes have ended, and makes the changes that it finds.
+func (a *attempt) drainAgain(ctx context.Context) (changed bool, err error) {
+	if a.changes, err = a.n.plan(ctx, a.readOnly, a.call); err != nil || len(a.changes) == 0 {
+		return false, err
+	}
 	if err := a.admit(ctx, secondDrain); err != nil {
-		return err
+		return false, err
 	}
 	a.outcome.status = worse(a.outcome.status, event.Changed)
-	return a.applyAndProve(ctx)
+	return true, a.applyAndProve(ctx)
 }

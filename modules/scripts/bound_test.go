@@ -5,9 +5,13 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/stretchr/testify/require"
 )
 
@@ -63,5 +67,34 @@ func TestAGateOfGuestsThatCannotBeReadIsClosed(t *testing.T) {
 		pve1 := target(t)
 		_, err = ask(t, pve1, `pass("never asked")`, `guests = { tag = "postgres" }`)
 		require.ErrorContains(t, err, "the run has no cluster")
+	})
+}
+
+func TestOnlyGuestsOutsideTheDrainRecordNeedTheBeforeScript(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := labkit.New(t, 3, nil)
+		l.Form()
+		l.Must("pve1", "for id in 100 101; do qm create $id --memory 512 --tags db && qm start $id; done")
+		selector := testkit.Args(t, labkit.Only(t, scripts.All(), "gate"), `guests = { tag = "db" }`).(sitegate.Selector)
+		requireGuests := func(want string, wantBegins bool) {
+			t.Helper()
+			guests, beginsDrain, err := selector.GuestsToDrain(t.Context(), l)
+			require.NoError(t, err)
+			require.Equal(t, want, guests)
+			require.Equal(t, wantBegins, beginsDrain)
+		}
+		requireGuests("vm:100 vm:101", true)
+
+		l.Must("pve1", `mkdir -p /var/lib/pxrun; echo '{"node":"pve1","guests":[{"sid":"vm:100"}]}' >`+drainrecord.File)
+		requireGuests("vm:101", false)
+
+		l.Must("pve2", "systemctl stop corosync")
+		l.Must("pve3", "systemctl stop corosync")
+		l.Must("pve1", "sleep 30")
+		requireGuests("", false) // A drained node can roll back without quorum.
+
+		l.Must("pve1", "rm "+drainrecord.File)
+		_, _, err := selector.GuestsToDrain(t.Context(), l)
+		require.Error(t, err)
 	})
 }

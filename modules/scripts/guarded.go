@@ -28,17 +28,21 @@ func (a gateArgs) GuestTag() string {
 }
 
 // GuestsToDrain implements sitegate.Selector.
-func (a gateArgs) GuestsToDrain(ctx context.Context, t module.Target) (guests string, applies bool, err error) {
+func (a gateArgs) GuestsToDrain(ctx context.Context, t module.Target) (guests string, beginsDrain bool, err error) {
 	node := t.Host().Name
-	if readDrain(ctx, t, node) != nil {
-		return "", false, nil
-	}
+	record := readDrain(ctx, t, node)
 	if a.Guests == nil {
-		return "", true, nil
+		return "", record == nil, nil
 	}
 	_, all, err := readTagged(ctx, t, a.Guests.Tag)
-	running := lists.Filter(all, func(g guest.Guest) bool { return g.Node == node && !isStopped(g) })
-	return strings.Join(lists.Map(running, guest.Guest.SID), " "), len(running) > 0, err
+	running := lists.Filter(all, func(g guest.Guest) bool {
+		_, isRecorded := record.Find(g.SID())
+		return g.Node == node && !isStopped(g) && !isRecorded
+	})
+	if record != nil { // A drained node must be able to roll back without quorum. Its drain then moves no guest.
+		err = nil
+	}
+	return strings.Join(lists.Map(running, guest.Guest.SID), " "), record == nil && len(running) > 0, err
 }
 
 func isStopped(g guest.Guest) bool { return g.Status == "stopped" }

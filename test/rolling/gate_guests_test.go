@@ -120,13 +120,15 @@ func TestThePlanWarnsOfTwoShutdownsOnOneNode(t *testing.T) {
 	})
 }
 
-// scriptedGate logs its scripts on the witness. The after script fails while the witness has the file /root/stuck.
-func (v service) scriptedGate(more string) {
-	const log = `local ids = ""
+// logGuests is a script that logs a word, its node and its guests on the witness.
+const logGuests = `local ids = ""
 for _, g in ipairs(guests) do ids = ids .. g.id .. ":" .. g.status end
 host("nas"):run("echo %s " .. self.name .. " " .. ids .. " >>/root/log")`
-	v.write("before.lua", fmt.Sprintf(log, "before"))
-	v.write("after.lua", "if host(\"nas\"):read(\"/root/stuck\") then error(\"stuck\") end\n"+fmt.Sprintf(log, "after"))
+
+// scriptedGate logs its scripts on the witness. The after script fails while the witness has the file /root/stuck.
+func (v service) scriptedGate(more string) {
+	v.write("before.lua", fmt.Sprintf(logGuests, "before"))
+	v.write("after.lua", "if host(\"nas\"):read(\"/root/stuck\") then error(\"stuck\") end\n"+fmt.Sprintf(logGuests, "after"))
 	v.declare("gate \"db\" {\nguests = tag(\"db\")\nbefore { script = \"before.lua\" }\nafter { script = \"after.lua\" }\n}\n" + more)
 }
 
@@ -167,6 +169,32 @@ func TestScenarioTheScriptsOfAGateEncloseEachDrain(t *testing.T) {
 		require.Equal(t, strings.ReplaceAll(beforePVE1+afterPVE1, "pve1", node), v.takeLog())
 		require.Empty(t, v.c.pending())
 	})
+}
+
+func TestScenarioAGuestThatStartsLateGetsTheScriptsOfItsGate(t *testing.T) {
+	t.Parallel()
+	const start = `test -e /root/started || { touch /root/started; qm start 202; }`
+	for name, arrange := range map[string]func(service){
+		"during the drain": func(v service) {
+			v.scriptedGate("")
+			v.write("before.lua", fmt.Sprintf(logGuests, "before")+fmt.Sprintf("\nself:run(%q)", start))
+		},
+		"after the drain": func(v service) {
+			v.scriptedGate(fmt.Sprintf("hook \"rolling_upgrade\" \"after_drain\" {\ntask \"command\" \"own\" { run = %q }\n}\n", start))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := oneMember()
+			s.guests = append(s.guests, member("pve1", 202, "qemu"))
+			s.guests[1].Running = false
+			inService(t, s, "", func(t *testing.T, v service) {
+				arrange(v)
+				v.succeed("apply rolling_upgrade --limit pve1,nas" + shutsDown)
+				require.Equal(t, beforePVE1+"before pve1 202:running\nafter pve1 201:running202:running\n", v.takeLog())
+				require.Empty(t, v.c.pending())
+			})
+		})
+	}
 }
 
 func TestScenarioAFailedAfterScriptStaysPending(t *testing.T) {

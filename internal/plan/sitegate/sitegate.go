@@ -109,9 +109,9 @@ func Problem(node, name string) checks.Problem {
 type Selector interface {
 	// GuestTag is "" for a gate without guests.
 	GuestTag() string
-	// GuestsToDrain lists the selected guests that run on the target's node, as "vm:100 ct:101". applies is false if the gate's
-	// before and after scripts have nothing to do for a drain of that node.
-	GuestsToDrain(ctx context.Context, t module.Target) (guests string, applies bool, err error)
+	// GuestsToDrain lists the selected guests that run on the target's node and are not in its drain record, as "vm:100 ct:101".
+	// beginsDrain says that the node is still in service, and that the gate's before and after scripts apply to its drain.
+	GuestsToDrain(ctx context.Context, t module.Target) (guests string, beginsDrain bool, err error)
 }
 
 // WithGuests passes the result of Selector.GuestsToDrain to a before or after script.
