@@ -158,8 +158,20 @@ func growing(edit ...func(*engine.Task)) *engine.Task {
 }
 
 func TestALaterPassAsksTheCheck(t *testing.T) {
-	w := newWorld("a")
-	_, err := w.engine(t).apply(t, w.runbook(growing(checkedBy(askedInRun(failingFrom(2))))))
+	w := newWorld("a", "b")
+	w.machines["b"].put("open", "1")
+	w.machines["a"].onSet = func(_ context.Context, key, value string) error {
+		w.machines["a"].put(key, value)
+		w.machines["b"].put("open", "")
+		return nil
+	}
+	requireOpenOnB := askedInRun(func(ctx context.Context, t module.Target) error {
+		if changes, err := (kv{Key: "open", Value: "1"}).plan(ctx, t, "b"); err != nil || len(changes) == 0 {
+			return err
+		}
+		return module.Refusals{{Gate: "closed"}}
+	})
+	_, err := w.engine(t).apply(t, w.runbook(growing(on("a"), checkedBy(requireOpenOnB))))
 	require.Error(t, err)
 	require.Equal(t, []string{"set a x=1"}, w.notes())
 }
@@ -243,6 +255,140 @@ func TestTheFirstPassNeedsTheApprovalOfImpliedChanges(t *testing.T) {
 	_, err := g.Apply(t.Context(), book, plan)
 	require.Error(t, err)
 	require.Equal(t, []string{"set a first=1"}, w.notes())
+}
+
+func TestATaskDoesNotRunWithAHookThatCannotBeEvaluated(t *testing.T) {
+	for name, c := range map[string]struct {
+		unknown  *engine.Unknown
+		problems diag.List
+	}{
+		"invalid": {problems: diag.Error("Invalid", "", diag.Range{})},
+		"unknown": {unknown: &engine.Unknown{Reason: "later"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld("a")
+			after := hook("after", kv{})
+			after.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return &kv{}, c.unknown, c.problems }
+			g, book := w.engine(t), w.runbook(task("one", kv{Key: "x", Value: "1"}, func(t *engine.Task) { t.After = after }))
+			plan, problems := g.Plan(t.Context(), book)
+			if !problems.HasErrors() {
+				_, err := g.Apply(t.Context(), book, plan)
+				require.Error(t, err)
+			}
+			require.Empty(t, w.notes())
+		})
+	}
+}
+
+func TestAModuleCannotWriteWhileItPlansInARun(t *testing.T) {
+	w := newWorld("a")
+	write := askedInRun(func(ctx context.Context, t module.Target) error { return kv{Value: "1"}.apply(ctx, t, "a", "written") })
+	_, err := w.engine(t).apply(t, w.runbook(task("first", kv{Key: "x", Value: "1"}), task("write", kv{}, using(write))))
+	require.Error(t, err)
+	require.Equal(t, []string{"set a x=1"}, w.notes())
+}
+
+func TestATaskFailsUnlessTheNextPlanIsEmpty(t *testing.T) {
+	for name, plan := range map[string]func(context.Context, module.Target) ([]module.Change, error){
+		"new work": planGrowth,
+		"no plan": func(ctx context.Context, t module.Target) ([]module.Change, error) {
+			if x, _ := getKey(ctx, t, "x"); x != "" {
+				return nil, errors.New("unreadable")
+			}
+			return planGrowth(ctx, t)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld("a")
+			_, err := w.engine(t).apply(t, w.runbook(task("one", kv{}, using(planning(module.Spec{Name: "once"}, plan)))))
+			require.Error(t, err)
+			require.Equal(t, []string{"set a x=1"}, w.notes())
+		})
+	}
+}
+
+func TestAChangeStaysNotedIfOnlyALaterOneLeavesItsHostUntouched(t *testing.T) {
+	s := siteOf(t, `task "put" "conf" {{ hosts = ["a"]; key = "conf"; value = "new" }}
+		task "exec" "restart" {{ hosts = ["a"]; key = "restart"; when = task.conf.changed }}`)
+	s.adjust = func(rb *engine.Runbook) {
+		rb.Steps[0].(*engine.Task).Module = module.Define(module.Spec{Name: "put"}, module.Funcs[putArgs, struct{}]{
+			Plan: func(ctx context.Context, t module.Target, a putArgs) ([]module.Change, error) {
+				changes, err := planPut(ctx, t, a)
+				return append(changes, setKey(t, "other", "invalid", module.Create)), err
+			},
+		})
+	}
+	require.Error(t, s.start().run())
+	s.journal, s.adjust = nil, nil
+	require.NoError(t, s.start().run())
+	require.Equal(t, "a", s.writers("restart"))
+}
+
+func TestAFailedTaskKeepsAnUndoThatItsChangeHasNotCarriedOut(t *testing.T) {
+	w := newWorld("a")
+	revert := planning(module.Spec{Name: "revert"}, func(_ context.Context, t module.Target) ([]module.Change, error) {
+		doNothing := func(context.Context, module.Target) error { return nil }
+		return []module.Change{{ID: "revert", Undoes: []string{"a/flag"}, Apply: doNothing}, setKey(t, "other", "invalid", module.Create)}, nil
+	})
+	s, err := w.engine(t).apply(t, w.runbook(task("flag", kv{Key: "flag", Value: "1", Temporary: true}), task("revert", kv{}, using(revert))))
+	require.Error(t, err)
+	require.True(t, len(s.Left) == 1 || w.machines["a"].get("flag") == "", "the flag is still listed, or was reverted")
+}
+
+// The task can only forecast its change until its before hook has created the folder.
+func TestATaskThatNeedsItsBeforeHookIsPlannedAgainAfterIt(t *testing.T) {
+	w := newWorld("a")
+	write := planning(module.Spec{Name: "write", Purpose: module.State}, func(ctx context.Context, t module.Target) ([]module.Change, error) {
+		if folder, _ := getKey(ctx, t, "folder"); folder != "" {
+			return kv{Key: "x", Value: folder}.plan(ctx, t, "a")
+		}
+		if len(module.SituationOf(t).Deferred) == 0 {
+			return nil, errors.New("there is no folder")
+		}
+		return kv{Key: "x", Value: "forecast"}.plan(ctx, t, "a")
+	})
+	before := hook("before", kv{Key: "folder", Value: "new", Imperative: true})
+	_, err := w.engine(t).apply(t, w.runbook(task("one", kv{}, using(write), func(t *engine.Task) { t.Before = before })))
+	require.NoError(t, err)
+	require.Equal(t, []string{"set a folder=new", "set a x=new"}, w.notes())
+}
+
+func TestOnlyADrainThatHasRunIsRepeated(t *testing.T) {
+	for name, edit := range map[string]func(*engine.Rolling){
+		"skipped": func(b *engine.Rolling) {
+			b.Steps[0].(*engine.Task).When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, nil }
+		},
+		"after the task": func(b *engine.Rolling) { b.Steps[0], b.Steps[1] = b.Steps[1], b.Steps[0] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newTurns(1)
+				b := reoccupied(f)
+				edit(b)
+				_, err := f.engine(t).apply(t, f.runbook(b))
+				require.Error(t, err)
+				require.Empty(t, f.turns())
+			})
+		})
+	}
+}
+
+func TestARetryRunsTheAfterHookOfAnEarlierChange(t *testing.T) {
+	w := newWorld("a")
+	failsOnce := errors.New("the balancer is away")
+	w.machines["a"].onSet = func(_ context.Context, key, value string) (err error) {
+		if key == "mark" {
+			err, failsOnce = failsOnce, nil
+		}
+		w.machines["a"].put(key, value)
+		return err
+	}
+	_, err := w.engine(t).apply(t, w.runbook(task("one", kv{Key: "x", Value: "1"}, func(t *engine.Task) {
+		t.After = hook("after", kv{Key: "mark", Value: "in", Imperative: true})
+		t.Retry.Attempts = 2
+	})))
+	require.NoError(t, err)
+	require.Equal(t, []string{"set a x=1", "set a mark=in", "set a mark=in"}, w.notes())
 }
 
 func TestAHookIsBoundByItsTimeout(t *testing.T) {

@@ -61,6 +61,13 @@ func TestTheSecondHostWaitsForTheTrialOfTheFirst(t *testing.T) {
 			edit:  func(_ *fleet, b *engine.Rolling) { b.StopAfter = 30 * time.Minute },
 			lacks: time.Hour, want: [3]int{never, never, never},
 		},
+		"a trial that fits a later run is not shortened": {
+			edit: func(_ *fleet, b *engine.Rolling) {
+				b.Between = []engine.Step{task("between", kv{Key: "between", Value: "1"})}
+				b.StopAfter = 90 * time.Minute
+			},
+			lacks: time.Hour, want: [3]int{never, never, never}, extra: time.Hour,
+		},
 		"a trial that never fits is shortened": {
 			edit: func(f *fleet, b *engine.Rolling) {
 				f.machines["h02"].put("work", "1")
@@ -136,4 +143,11 @@ func TestPostponedChangesFollowOnlyAPassedCanaryTest(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheSoakDoesNotOverlapTheCanaryTestIfAnApprovalComesBetween(t *testing.T) {
+	f := newFleet(3)
+	b := f.upgrade(proving(time.Hour, nil), func(b *engine.Rolling) { b.Soak, b.Pause = time.Hour, engine.AfterFirst })
+	plan, _ := f.engine(t).Plan(t.Context(), f.runbook(b))
+	require.Equal(t, time.Hour, plan.Blocks[0].TrialTime)
 }

@@ -96,11 +96,13 @@ func TestAGateThatHasStoppedARunHoldsOtherHosts(t *testing.T) {
 	for name, c := range map[string]struct {
 		closed []string
 		unread error
+		limit  []string
 		opens  bool
 		isHeld bool
 	}{
 		"still closed":    {closed: onB, isHeld: true},
 		"unread journals": {unread: errors.New("no access"), opens: true, isHeld: true},
+		"excluded host":   {closed: onB, limit: []string{"a"}, opens: true, isHeld: true},
 		"open again":      {closed: onB, opens: true},
 		"never closed":    {},
 	} {
@@ -112,7 +114,10 @@ func TestAGateThatHasStoppedARunHoldsOtherHosts(t *testing.T) {
 				}
 				return nil
 			})
-			g := w.engine(t, func(cfg *engine.Config) { cfg.ClosedGates = func() ([]string, error) { return c.closed, c.unread } })
+			g := w.engine(t, func(cfg *engine.Config) {
+				cfg.ClosedGates = func() ([]string, error) { return c.closed, c.unread }
+				cfg.Limit = c.limit
+			})
 			_, err := g.apply(t, w.runbook(reboot(task("gate", kv{}, on("a", "b"), using(gate)))))
 			require.Equal(t, c.isHeld, err != nil, err)
 			require.Equal(t, c.isHeld, len(w.notes()) == 0)
