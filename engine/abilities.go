@@ -39,6 +39,7 @@ type abilities interface {
 	module.Guarded      // whether a change may still begin
 	module.Gated        // the site's gate blocks
 	sitegate.Informed   // when and why a gate is asked
+	sitegate.Queue      // one restart of a gate's guests at a time
 	module.WallClock    // the time of day
 	watch.Continuation  // the run's time limits, and whether the task has an approval
 	watch.Timed         // how long the work on the host may be delayed

@@ -206,7 +206,7 @@ func (b *book) flatten(steps []Step, block *Rolling) {
 		case *Task:
 			n := &node{task: s, spec: s.Module.Spec(), index: len(b.nodes), block: block, calls: map[callKey]*call{}}
 			for _, gate := range s.Gates {
-				n.gates = append(n.gates, &node{task: gate, spec: gate.Module.Spec(), index: n.index, guards: n, calls: map[callKey]*call{}})
+				n.gates = append(n.gates, n.newGate(gate))
 			}
 			b.nodes = append(b.nodes, n)
 			b.byTask[s] = n

@@ -45,16 +45,45 @@ func (t *target) gateCalls(gate *node) (all []gateCall, _ error) {
 // Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
 // item. One with invalid hosts or items always fails.
 func (t *target) Gates() (all []module.Gate) {
-	for _, gate := range t.n.gates {
+	gates, err := t.gateNodes()
+	if err != nil {
+		return []module.Gate{t.invalidGate("", err)}
+	}
+	for _, gate := range gates {
 		calls, err := t.gateCalls(gate)
 		if err != nil {
-			all = append(all, module.Gate{Name: gate.task.Label, Host: t.Host().Name, Ask: func(context.Context) error { return err }})
+			all = append(all, t.invalidGate(gate.task.Label, err))
 		}
 		for _, g := range calls {
 			all = append(all, module.Gate{Name: gate.task.Label, Host: g.Host().Name, Tag: g.guestTag(), HasBefore: gate.task.Before != nil, Ask: g.ask})
 		}
 	}
 	return all
+}
+
+func (t *target) invalidGate(name string, err error) module.Gate {
+	return module.Gate{Name: name, Host: t.Host().Name, Invalid: true, Ask: func(context.Context) error { return err }}
+}
+
+// gateNodes returns the task's gates. Any task may come to restart a guest, but few do. So only the tasks that take nodes out of
+// service have their gates from the start, and the others get them when they ask.
+func (t *target) gateNodes() ([]*node, error) {
+	if len(t.n.gates) > 0 || t.e.cfg.BuildGates == nil || t.Cluster() == nil {
+		return t.n.gates, nil
+	}
+	gates, err := t.e.cfg.BuildGates(t.n.task.Path, t.Cluster().Name)
+	return lists.Map(gates, t.n.newGate), err
+}
+
+// newGate returns the node of a gate of task n.
+func (n *node) newGate(gate *Task) *node {
+	return &node{task: gate, spec: gate.Module.Spec(), index: n.index, guards: n, calls: map[callKey]*call{}}
+}
+
+// Occupy implements sitegate.Queue.
+func (t *target) Occupy(ctx context.Context, slots map[string]int) (leave func(), err error) {
+	defer t.e.dropAllCachedReads() // They may be older than the restart that held the slots.
+	return t.run.occupy(ctx, t.n, module.Change{Slots: slots})
 }
 
 // GateQuestion implements sitegate.Informed.

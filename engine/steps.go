@@ -137,7 +137,7 @@ type Task struct {
 	// Checks must let the task begin, Before and After are done around its changes; nil where there is none.
 	Checks        []*Hook
 	Before, After *Hook
-	// Gates are the site's gate blocks, for a task that takes nodes out of service or returns them: see module.Gated.
+	// Gates are the site's gate blocks, for a task that takes nodes out of service or returns them. Config.BuildGates serves the others.
 	Gates []*Task
 	// Gate is the label of the gate block that the task stands for, or "".
 	Gate string

@@ -59,7 +59,7 @@ type Document struct {
 	// secretText are the secrets that were read, by name.
 	secretText map[string]secret.String
 	late       func(ctx context.Context, name string) (secret.String, error) // reads one that the files declare
-	guard      func(t *engine.Task, cluster string) diag.List
+	buildLater func(path, cluster string, build func(*builder)) diag.List
 	seen       *filesSeen
 	around     surroundings
 	texts      *sync.Map                   // see hashOfTexts
@@ -98,7 +98,7 @@ func (l *loader) document() *Document {
 		Runbooks:    l.infos, Schedules: l.schedules, Notifies: l.notifies, ModuleDecls: l.modules, Modules: l.tasks, built: l.runbooks,
 		defaults: l.defaults, clusterDefaults: l.clusterDefaults, pending: l.pending,
 		reads: l.around.seen.snapshot(), inputs: l.around.inputs.snapshot(), secretText: l.secretText, base: l.src.base, late: l.secretByName(),
-		Waves: l.waves, further: l.further, guard: l.guard, seen: l.around.seen, around: l.around, texts: l.texts,
+		Waves: l.waves, further: l.further, buildLater: l.buildLater, seen: l.around.seen, around: l.around, texts: l.texts,
 		Libraries: l.libraries.all, LibraryRunbooks: l.libraryInfos, libraryOf: l.libraries.byFile,
 	}
 }

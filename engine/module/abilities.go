@@ -106,9 +106,11 @@ type Gate struct {
 	HasBefore bool
 	// Ask is nil if the run may go on. Like a gate task, it waits only while the plan is carried out.
 	Ask func(context.Context) error
+	// Invalid says that the gate's block has an error, so its guests are unknown. Ask returns that error.
+	Invalid bool
 }
 
-// Gated is a Target that has the site's gate blocks. A task with Urgency gets them, and decides itself what a closed one means.
+// Gated is a Target that has the site's gate blocks. A task with Urgency decides itself what a closed one means.
 type Gated interface{ Gates() []Gate }
 
 // GatesOf returns the gates of a target.

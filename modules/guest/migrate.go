@@ -12,10 +12,13 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -179,7 +182,24 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	return w.changes(steps, args, coming), nil
+	changes := w.changes(steps, args, coming)
+	for i := range changes {
+		c := &changes[i]
+		err = sitegate.Join(err, sitegate.GuardRestart(ctx, t, c, c, w.restartedBy(c.ID, steps)...))
+	}
+	return changes, err
+}
+
+// restartedBy lists the containers that restart during a change: its own guest, and those that HA migrates along with that guest.
+func (w *world) restartedBy(change string, steps []step) (guests []sitegate.Guest) {
+	own, _ := lists.Find(steps, func(s step) bool { return changeID(s.guest.ID) == change })
+	together := ha.Together(w.HA.Rules, w.Site.Names(), own.guest.SID())
+	for _, s := range steps {
+		if s.Way == guest.Restart && (s.guest.ID == own.guest.ID || slices.Contains(together, s.guest.SID())) {
+			guests = append(guests, moves.Gated(s.guest))
+		}
+	}
+	return guests
 }
 
 // routes are the ways that are to be tried. Containers and HA guests always use the datacenter's network.

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
@@ -137,6 +138,9 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	changes := w.diskChanges(g, v, args)
 	for i := range changes {
 		changes[i].Predicted = w.plannedStorage(t, args.Storage)
+	}
+	if last := len(changes) - 1; last > 0 { // The container stops for the move.
+		return changes, sitegate.GuardRestart(ctx, t, &changes[0], &changes[last], moves.Gated(g))
 	}
 	return changes, nil
 }

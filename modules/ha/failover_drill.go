@@ -10,11 +10,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
@@ -25,6 +27,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 //go:embed failover_drill.md
@@ -126,8 +129,11 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 			Fix:  "add the node to --limit and to the \"hosts\" argument",
 		}}
 	}
+	if err := sitegate.Ask(ctx, t, node, sitegate.Leaving, ""); err != nil { // the gates without guests
+		return nil, err
+	}
 	if forecast.Of(t).Any() {
-		return planOutage(ctx, t, drillChange(args, nil, "earlier tasks change the cluster first", turns))
+		return planGuardedOutage(ctx, t, drillChange(args, nil, "earlier tasks change the cluster first", turns))
 	}
 	w, err := look(ctx, t)
 	if err != nil {
@@ -159,7 +165,26 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	return planOutage(ctx, t, drillChange(args, w.startedOn(node), "", turns))
+	return planGuardedOutage(ctx, t, drillChange(args, w.startedOn(node), "", turns))
+}
+
+// planGuardedOutage is planOutage for a change that obeys the gates of its host's guests.
+func planGuardedOutage(ctx context.Context, t module.Target, c module.Change) ([]module.Change, error) {
+	if len(module.GatesOf(t)) == 0 {
+		return planOutage(ctx, t, c)
+	}
+	site, err := moves.Again(ctx, t, c.Host, c.Host)
+	if err != nil {
+		return nil, err
+	}
+	running := lists.Filter(site.Guests, func(g guest.Guest) bool {
+		runs, known := site.Runs(g)
+		return g.Node == c.Host && (runs || !known)
+	})
+	if err := sitegate.GuardRestart(ctx, t, &c, &c, lists.Map(running, moves.Gated)...); err != nil {
+		return nil, err
+	}
+	return planOutage(ctx, t, c)
 }
 
 // fenceRefuses says what speaks against cutting a node off by its controller: it does not answer, or may be another's.

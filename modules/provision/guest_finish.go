@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -253,6 +254,7 @@ func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Ed
 
 // finish does what is left of a creation. It can be cut off anywhere: the mark goes last.
 func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
+	sitegate.RecordCreation(t, l.ID)
 	if resumed {
 		if err := l.awaitTasks(ctx, t); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -157,7 +158,11 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 			Apply: p.withGuest(makeTemplate),
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
-		changes = append(changes, p.restarting(d.Guest, env, edit.Empty()))
+		restart := p.restarting(d.Guest, env, edit.Empty())
+		if err := sitegate.GuardRestart(p.ctx, p.t, &restart, &restart, moves.Gated(d.Guest)); err != nil {
+			return nil, err
+		}
+		changes = append(changes, restart)
 	case env.Running && len(edit.Pending) > 0:
 		text := fmt.Sprintf("%s applies the changes to %s only at its next start", d, strings.Join(edit.Pending, ", "))
 		if len(edit.Unplugged) > 0 && settled {

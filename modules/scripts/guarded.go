@@ -107,7 +107,7 @@ func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdic
 	}
 	if moment != sitegate.Anytime {
 		var held guest.Guest
-		held, g.isHeldUp = lists.Find(all, func(one guest.Guest) bool { return isKeptStopped(ctx, t, one) })
+		held, g.isHeldUp = findKeptStopped(ctx, t, all)
 		// The gate is asked when that guest's node is back. Until then, it still decides whether another node may stop a guest.
 		if g.isHeldUp && (moment == sitegate.Back || held.Node == g.host) {
 			return passf("%s stays stopped until %s is back, so the gate is not asked", held, held.Node)
@@ -117,11 +117,14 @@ func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdic
 	return nil
 }
 
-// isKeptStopped reports whether a drain has stopped the guest until its node returns to service.
-func isKeptStopped(ctx context.Context, t module.Target, g guest.Guest) bool {
-	if !isStopped(g) {
-		return false
-	}
-	entry, _ := readDrain(ctx, t, g.Node).Find(g.SID())
-	return entry.DownWithNode()
+// findKeptStopped finds a guest that a drain has stopped until its node returns to service. It reads each node at most once.
+func findKeptStopped(ctx context.Context, t module.Target, guests []guest.Guest) (guest.Guest, bool) {
+	records := map[string]*drainrecord.Record{}
+	return lists.Find(lists.Filter(guests, isStopped), func(g guest.Guest) bool {
+		if _, isRead := records[g.Node]; !isRead {
+			records[g.Node] = readDrain(ctx, t, g.Node)
+		}
+		entry, _ := records[g.Node].Find(g.SID())
+		return entry.DownWithNode()
+	})
 }

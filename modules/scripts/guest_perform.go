@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -24,6 +25,14 @@ type actor interface {
 type guestChange struct {
 	module.Change
 	apply func(ctx context.Context, a actor) error
+	// restarts is the guest, if the change restarts it.
+	restarts sitegate.Guest
+}
+
+// bind sets Apply for a task, in which the site's gates guard a restart.
+func (c *guestChange) bind(ctx context.Context, t module.Target) error {
+	c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, t) }
+	return sitegate.GuardRestart(ctx, t, &c.Change, &c.Change, c.restarts)
 }
 
 // guestPlan reads a guest and returns what to do; nil for nothing.
@@ -44,7 +53,7 @@ func asTask(t module.Target, h Hands) performer {
 		}
 		spec := module.Spec{Name: "guest", Summary: "Change a guest for a script"}
 		return h.Perform(ctx, node, name, module.Define(spec, module.Funcs[guestMethodArgs, struct{}]{
-			Plan: func(ctx context.Context, _ module.Target, _ guestMethodArgs) ([]module.Change, error) {
+			Plan: func(ctx context.Context, t module.Target, _ guestMethodArgs) ([]module.Change, error) {
 				c, err := plan(ctx)
 				switch {
 				case c == nil || err != nil:
@@ -52,8 +61,8 @@ func asTask(t module.Target, h Hands) performer {
 				case c.Host != node:
 					return nil, fmt.Errorf("the guest migrated to %s after the change was planned; run the script again", c.Host)
 				}
-				c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, t) }
-				return []module.Change{c.Change}, nil
+				err = c.bind(ctx, t)
+				return []module.Change{c.Change}, err
 			},
 		}))
 	}
@@ -70,7 +79,18 @@ func inPlace(a actor) performer {
 			return false, excludedNode(c.Host)
 		}
 		a.Log(c.Host, c.Summary)
-		return true, c.apply(ctx, a)
+		t, isTask := a.(module.Target)
+		if !isTask {
+			return true, c.apply(ctx, a)
+		}
+		if err := c.bind(ctx, t); err != nil {
+			return false, err
+		}
+		err = c.Apply(ctx, t)
+		if untouched, ok := errors.AsType[*module.UntouchedError](err); ok { // The script may have made other changes.
+			return false, untouched.Cause
+		}
+		return true, err
 	}
 }
 

@@ -68,11 +68,15 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		if err := g.refuseRestart(ctx, task, d); err != nil {
 			return nil, err
 		}
-		return &guestChange{Change: task.change(d, step), apply: func(ctx context.Context, a actor) error {
+		c := &guestChange{Change: task.change(d, step), apply: func(ctx context.Context, a actor) error {
 			err := g.applyRestart(ctx, a, task, d, step)
 			done = err == nil
 			return err
-		}}, nil
+		}}
+		if d.Running() && task.Predict(d).Running() {
+			c.restarts = moves.Gated(d.Guest)
+		}
+		return c, nil
 	})
 	if changed && err == nil && g.c.preview != nil {
 		g.c.preview.add(g.id, task.Predict)

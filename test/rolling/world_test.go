@@ -27,18 +27,12 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
-	"github.com/pxrun/pxrun/modules/ceph"
-	"github.com/pxrun/pxrun/modules/cluster"
-	"github.com/pxrun/pxrun/modules/ha"
-	"github.com/pxrun/pxrun/modules/major"
-	"github.com/pxrun/pxrun/modules/scripts"
-	"github.com/pxrun/pxrun/modules/system"
-	"github.com/pxrun/pxrun/modules/upgrade"
+	"github.com/pxrun/pxrun/modules"
 	"github.com/stretchr/testify/require"
 )
 
 // builtIn are the modules that an upgrade and its hooks use. With all of them, each change of any module would run these tests anew.
-var builtIn = module.NewRegistry(slices.Concat(cluster.All(), system.All(), upgrade.All(), major.All(), ha.All(), ceph.All(), scripts.All())...)
+var builtIn = module.NewRegistry(modules.All()...)
 
 // world is a cluster in a lab that pxrun's command line upgrades, over a network in memory and in no time but the lab's.
 type world struct {

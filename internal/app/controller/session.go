@@ -124,6 +124,7 @@ func (s *session) startPlanEngine(signals *Interrupts) {
 func (s *session) startEngine(cfg engine.Config, bus *event.Bus, signals *Interrupts) {
 	s.trackConnections(&cfg)
 	cfg.SiteTasks = s.siteTasks()
+	cfg.BuildGates = s.doc.BuildGates
 	s.bus = bus
 	s.signals = signals
 	s.setEngineServices(&cfg)

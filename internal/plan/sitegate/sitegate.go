@@ -2,6 +2,7 @@
 //
 // A gate must pass before a node leaves service and after it is back. A module declares its Role in that. From the roles,
 // package runbooks decides where the gates are asked, and the module gate decides what their answer means at each Moment.
+// A gate must also pass before one of its guests restarts: see GuardRestart.
 package sitegate
 
 import (

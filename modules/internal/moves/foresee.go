@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -39,7 +40,7 @@ var hopeless = []guest.Code{
 
 // Foresee adds the moves that an edit causes to its change: to the impact, and as a wait to Apply. Unless the change has
 // an Intent, they become that. It refuses a move that is sure to fail, since the manager would repeat it without end.
-// A container's replica is synced before the edit.
+// A container's replica is synced before the edit, and the container's gates are asked.
 func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) error {
 	manager := rolling.Manager{Nodes: e.Nodes, RebalanceOnStart: true} // whether anything can move is known without a read
 	if len(manager.Settle(e.After)) == 0 && !e.starts() {
@@ -61,18 +62,22 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 		return nil
 	}
 	wait := &settling{host: c.Host, manager: manager, others: others, timeout: e.Timeout}
+	first := cmp.Or(e.First, c)
+	var restarts []sitegate.Guest
 	for _, r := range moves {
-		delete(others, r.Guest.SID())
 		wait.moves = append(wait.moves, r.Guest.SID())
 		if err := note(t, site, r, c); err != nil {
 			return err
 		}
 		if g, _ := site.Guest(r.Guest.ID); r.Way == guest.Restart {
-			first := cmp.Or(e.First, c)
+			if !others[r.Guest.SID()] { // No gate can hold a move that is due already.
+				restarts = append(restarts, Gated(g))
+			}
 			first.Apply = members.InOrder(func(ctx context.Context, t module.Target) error {
 				return module.Untouched(SyncReplica(ctx, t, site, g, r.To, FirstSyncLimit))
 			}, first.Apply)
 		}
+		delete(others, r.Guest.SID())
 	}
 	forecast.Add(c, moves)
 	if e.After.Manager != nil && e.After.Manager.Disarmed != "" {
@@ -80,7 +85,7 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 		return nil
 	}
 	c.Apply = members.InOrder(c.Apply, wait.await)
-	return nil
+	return sitegate.GuardRestart(ctx, t, first, c, restarts...)
 }
 
 // starts reports whether the edit starts a guest, which a scheduler may then place anew.

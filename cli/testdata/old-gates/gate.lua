@@ -1,0 +1,4 @@
+if host("pve3"):read("/root/closed") then
+  fail("a member is missing")
+end
+pass("all members run")

@@ -1,0 +1,172 @@
+package sitegate
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/ability"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+)
+
+// Guest is a running guest that a change restarts.
+type Guest struct {
+	ID   int
+	Node string
+	Tags []string
+}
+
+// Queue is a module.Target that makes the restarts of a run wait for each other.
+type Queue interface {
+	// Occupy waits until it can take all slots at once, so that two callers cannot block each other. leave may be called twice.
+	Occupy(ctx context.Context, slots map[string]int) (leave func(), err error)
+}
+
+// member is a guest with one of its gates.
+type member struct {
+	Guest
+	gate module.Gate
+	// last is the ID of the gate's guest that the run has restarted last. It is negative until that restart has succeeded.
+	last *atomic.Int64
+}
+
+// GuardRestart makes the changes from first to last, which restart guests, obey the gates of these guests. first and last may be
+// the same change. Before first is applied, it waits until no other guest of these gates restarts, and until the gates pass.
+// The next guest can restart after last. The error is the refusal of a gate that is already closed while the plan is made.
+func GuardRestart(ctx context.Context, t module.Target, first, last *module.Change, guests ...Guest) error {
+	members := findMembers(t, guests)
+	if len(members) == 0 {
+		return nil
+	}
+	var leave func()
+	finish := last.Apply
+	last.Apply = func(ctx context.Context, t module.Target) error {
+		defer leave()
+		err := finish(ctx, t)
+		if err == nil {
+			recordRestart(members, 1)
+		}
+		return err
+	}
+	begin := first.Apply
+	first.Apply = func(ctx context.Context, t module.Target) (err error) {
+		if leave, err = takeTurn(ctx, t, members); err != nil {
+			// The guest has not stopped, so the undo that would start it is dropped.
+			return &module.RevertedError{Cause: module.Untouched(err), By: &module.Change{Host: first.Host, Undoes: []string{first.ID}}}
+		}
+		return begin(ctx, t)
+	}
+	names := lists.SortedSet(lists.Map(members, func(m member) string { return m.gate.Name }))
+	first.Shown = first.Text() + " (guarded by the gate " + strings.Join(names, " and the gate ") + ")"
+	if module.Performing(t) {
+		return nil
+	}
+	return askMembers(ctx, t, members, Leaving)
+}
+
+// RecordCreation exempts a new guest from its gates for the rest of the run, because its service may need the restart to begin.
+func RecordCreation(t module.Target, id int) { isNew(t, id).Store(1) }
+
+func isNew(t module.Target, id int) *atomic.Int64 { return counter(t, "created "+strconv.Itoa(id)) }
+
+func counter(t module.Target, name string) *atomic.Int64 {
+	if keeper, ok := t.(ability.CounterKeeper); ok {
+		return keeper.Counter("gate " + name)
+	}
+	return new(atomic.Int64)
+}
+
+// findMembers pairs guests with their gates. A gate is asked for the guest's node. If it does not run there, as with --limit, it
+// is asked for its other hosts.
+func findMembers(t module.Target, guests []Guest) (members []member) {
+	for _, g := range guests {
+		if len(g.Tags) == 0 || isNew(t, g.ID).Load() != 0 || module.SituationOf(t).Comparing {
+			continue
+		}
+		gates := lists.Filter(module.GatesOf(t), func(gate module.Gate) bool { return gate.Invalid || slices.Contains(g.Tags, gate.Tag) })
+		for _, gate := range gates {
+			runsOnNode := slices.ContainsFunc(gates, func(o module.Gate) bool { return o.Name == gate.Name && o.Host == g.Node })
+			if gate.Host == g.Node || !runsOnNode {
+				members = append(members, member{g, gate, counter(t, "tag "+gate.Tag)})
+			}
+		}
+	}
+	return members
+}
+
+// takeTurn waits until the guests may stop.
+func takeTurn(ctx context.Context, t module.Target, members []member) (leave func(), err error) {
+	slots := map[string]int{}
+	for _, m := range members {
+		slots["gate/"+m.gate.Tag] = 1
+	}
+	if leave, err = t.(Queue).Occupy(ctx, slots); err != nil {
+		return nil, err
+	}
+	if err := askMembers(ctx, t, members, Between); err != nil {
+		leave()
+		return nil, err
+	}
+	context.AfterFunc(ctx, leave) // The task may fail before its last change.
+	recordRestart(members, -1)
+	return leave, nil
+}
+
+func recordRestart(members []member, sign int) {
+	for _, m := range members {
+		m.last.Store(int64(sign * m.ID))
+	}
+}
+
+func askMembers(ctx context.Context, t module.Target, members []member, moment Moment) (err error) {
+	for _, m := range members {
+		if int(m.last.Load()) == m.ID {
+			continue
+		}
+		closed := m.refuseSecondStop(t, members)
+		if closed == nil {
+			closed = m.gate.Ask(context.WithValue(ctx, momentKey{}, moment))
+		}
+		err = Join(err, closed)
+	}
+	return err
+}
+
+// Join puts the refusals of gates into one list, so that the advised command accepts all of them. Any other error replaces that list.
+func Join(errs ...error) error {
+	var all module.Refusals
+	for _, err := range errs {
+		if refusals, ok := errors.AsType[module.Refusals](err); ok {
+			all = append(all, refusals...)
+		} else if refusal, ok := errors.AsType[*module.Refusal](err); ok {
+			all = append(all, refusal)
+		} else if err != nil {
+			return err
+		}
+	}
+	if all == nil {
+		return nil
+	}
+	return all
+}
+
+// refuseSecondStop refuses a restart during which another guest of the gate is down too.
+func (m member) refuseSecondStop(t module.Target, together []member) error {
+	r := &module.Refusal{Host: m.Node, Gate: "the gate " + m.gate.Name, Want: "one stopped guest at a time", Look: "pxrun status"}
+	switch last := int(m.last.Load()); {
+	case slices.ContainsFunc(together, func(o member) bool { return o.gate.Tag == m.gate.Tag && o.ID != m.ID }):
+		r.Saw = "several of the gate's guests would restart at once"
+		r.Fix = `first move all but one of these guests with a "migrate" task`
+	case last < 0 && last != -m.ID:
+		r.Saw = "the restart of another of the gate's guests has failed"
+		r.Fix = "make sure that the other guest runs, then apply again"
+	default:
+		return nil
+	}
+	return Join(accept.RefuseProblem(t, accept.PolicyOf(t), Problem(m.gate.Host, m.gate.Name), r))
+}

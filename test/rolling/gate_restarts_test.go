@@ -1,0 +1,363 @@
+package rolling_test
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/modules"
+	"github.com/stretchr/testify/require"
+)
+
+// restartRow is a runbook that restarts guests of the gate "db".
+type restartRow struct {
+	shape shape
+	// tasks are the runbook's body, and script is the file own.lua.
+	tasks, script string
+	// restarts is how many guests restart.
+	restarts int
+	// losesQuorum says that the run isolates a node with running guests. The watch of these tests forbids that, so the gate stays closed.
+	losesQuorum bool
+}
+
+func inRunbook(tasks string) string {
+	return "runbook \"own\" {\ncluster = cluster.lab\n" + tasks + "\n}\n"
+}
+
+// underHA is oneMemberEach with HA guests.
+func underHA(kind, pve string) shape {
+	s := oneMemberEach(kind)
+	s.pve = pve
+	for i := range s.guests {
+		s.guests[i].ha = true
+	}
+	return s
+}
+
+// forEachMember is a task for all three members, whose items run in parallel.
+func forEachMember(module, arguments string) string {
+	return fmt.Sprintf("task %q \"members\" {\nfor_each = { db201 = 201, db202 = 202, db203 = 203 }\n%s\n}", module, arguments)
+}
+
+func moveDisk(id int) string {
+	return fmt.Sprintf("task \"move_disk\" \"db%[1]d\" {\nguest = %[1]d\ndisk = \"rootfs\"\nstorage = \"tank\"\nrestart = true\n}\n", id)
+}
+
+// neverReady is a gate about which a plan only warns, so that the run must refuse.
+const neverReady = `retry("a member is rejoining")`
+
+// thenMigrate gives a plan a summary, which says that the effects of a lua task are unknown.
+const thenMigrate = "\ntask \"migrate\" \"live\" {\nguests = [203]\ntarget = cluster.lab.pve1\n}"
+
+const resizeMember = "id = each.value\nname = each.key\nrestart = true\n"
+
+// restartRows are named after their module.
+func restartRows() map[string]restartRow {
+	vms, containers := oneMemberEach("qemu"), oneMemberEach("lxc")
+	withPool := containers
+	withPool.zfs = true
+	onPool := oneMemberEach("qemu")
+	onPool.zfs = true
+	onPool.guests[0].Disks[0].Storage = "tank"
+	const inScript = `script = "own.lua"`
+	return map[string]restartRow{
+		"vm":        {shape: vms, restarts: 3, tasks: forEachMember("vm", resizeMember+"cores = 3")},
+		"container": {shape: containers, restarts: 3, tasks: forEachMember("container", resizeMember+`options = { features = "nesting=1" }`)},
+		"migrate": {
+			shape: containers, restarts: 2,
+			tasks: "task \"migrate\" \"all\" {\nwith_tags = [\"db\"]\ntarget = cluster.lab.pve3\nrestart = true\nparallel = 2\n}",
+		},
+		"move_disk": {shape: withPool, restarts: 3, tasks: "parallel {\n" + moveDisk(201) + moveDisk(202) + moveDisk(203) + "}"},
+		"ha_rule": {
+			shape: underHA("lxc", nine), restarts: 1,
+			tasks: "task \"ha_rule\" \"moved\" {\ntype = \"node-affinity\"\nnodes = { pve2 = 1 }\nresources = [\"ct:201\"]\n}",
+		},
+		"ha_group": {
+			shape: underHA("lxc", eight), restarts: 1, tasks: "task \"ha_group\" \"moved\" {\nnodes = { pve2 = 1 }\nresources = [\"ct:201\"]\n}",
+		},
+		"ha_resource": {
+			shape: containers, restarts: 1,
+			tasks: "task \"ha_resource\" \"stays\" {\nresources = [\"ct:201\"]\nfailback = false\n}\n" +
+				"task \"ha_rule\" \"moved\" {\ntype = \"node-affinity\"\nnodes = { pve1 = 1, pve2 = 2 }\nresources = [\"ct:201\"]\n}\n" +
+				"task \"ha_resource\" \"moves\" {\nresources = [\"ct:201\"]\nfailback = true\n}",
+		},
+		"api_object": {
+			shape: underHA("lxc", nine), restarts: 1,
+			tasks: "task \"api_object\" \"moved\" {\npath = \"/cluster/ha/rules/moved\"\nkey = \"rule\"\n" +
+				"values = { type = \"node-affinity\", nodes = \"pve2\", resources = \"ct:201\" }\n}",
+		},
+		"failover_drill": {
+			shape: underHA("qemu", nine), losesQuorum: true,
+			tasks: "task \"failover_drill\" \"it\" {\nnode = cluster.lab.pve1\nconfirm = \"pve1\"\n}",
+		},
+		"lua": {
+			shape: vms, restarts: 3, tasks: "task \"lua\" \"each\" {\n" + inScript + "\n}" + thenMigrate,
+			script: `cluster():guest(200 + tonumber(self.name:sub(4))):reboot()`,
+		},
+		"a script that reboots":  {shape: containers, restarts: 3, tasks: inScript, script: `for id = 201, 203 do cluster():guest(id):reboot() end`},
+		"a script that migrates": {shape: containers, restarts: 1, tasks: inScript, script: `cluster():guest(201):migrate("pve2", {restart = true})`},
+		"a script that rolls back": {
+			shape: onPool, restarts: 1, tasks: inScript, script: `local g = cluster():guest(201) g:snapshot("old") g:rollback("old", {start = true})`,
+		},
+	}
+}
+
+// withoutRestartRow lists all other modules, by the reason why they need no row. If a new module can restart a guest, it calls
+// sitegate.GuardRestart and gets a row.
+var withoutRestartRow = map[string]string{
+	"it stops guests with their node, and gateRows has its runbooks": "drain reboot release old_code_restart",
+	"it stops all guests at once, and asks the gates itself":         "power_off",
+	"it must be able to cut the power of a failed node":              "fence_device",
+	"it stops only the copies that it has restored":                  "recovery restore_drill",
+	"it only starts guests":                                          "power_on power_restore",
+	"it runs the user's commands, whose effects are unknown":         "command script",
+	"it refuses to stop what guests need, or stops them for good":    "service ceph_flag",
+	"HA restarts guests later, when their load changes":              "datacenter",
+	"it restarts no guest": `access_complete account accounts_complete acl acme api_token apt_repository assert backup_job boot_ready
+		ceph_config ceph_crush ceph_fs ceph_init ceph_install ceph_keys ceph_mds ceph_mgr ceph_mgr_module ceph_mon ceph_node ceph_osd
+		ceph_pool ceph_restart ceph_upgrade_daemons ceph_upgrade_finish ceph_upgrade_packages certificate cluster_create corosync_link
+		debug downgrade file firewall gate guests_running ha_groups_save ha_migrated handover health image kernel line local_disk
+		major_check major_download major_install major_prepare mapping_dir mapping_pci mapping_usb metric_server mount multipath network
+		network_check node_healthy node_join node_options node_remove notification_matcher notification_target old_code package
+		packages_download pause pool preflight qdevice realm replacement replication repository role sdn_apply storage sysctl syslog
+		template time_sync upgrade upgrade_check user user_group wait_for watchdog zfs_dataset`,
+}
+
+func TestEachModuleHasARestartRow(t *testing.T) {
+	others := strings.Fields(strings.Join(slices.Collect(maps.Values(withoutRestartRow)), " "))
+	rows := restartRows()
+	for _, m := range modules.All() {
+		name := m.Spec().Name
+		_, hasRow := rows[name]
+		require.NotEqual(t, hasRow, slices.Contains(others, name), "module %s needs either a row or an exemption", name)
+	}
+}
+
+var acceptFlag = regexp.MustCompile(`--accept '?([^ '\n]+)`)
+
+// acceptAdvised returns the acceptances that a refusal prints.
+func acceptAdvised(out string) (flags string) {
+	for _, match := range acceptFlag.FindAllStringSubmatch(out, -1) {
+		flags += " --accept " + match[1]
+	}
+	return flags
+}
+
+func (row restartRow) inService(t *testing.T, test func(*testing.T, service)) {
+	t.Helper()
+	row.shape.current = row.shape.nodes
+	inService(t, row.shape, membersGate+inRunbook(row.tasks), func(t *testing.T, v service) {
+		v.write("own.lua", row.script)
+		test(t, v)
+	})
+}
+
+func TestScenarioAClosedGateHoldsEveryRestart(t *testing.T) {
+	t.Parallel()
+	for name, row := range restartRows() {
+		t.Run(name, func(t *testing.T) {
+			row.inService(t, func(t *testing.T, v service) {
+				v.closeGate()
+				require.Contains(t, acceptAdvised(v.fail("apply own")), "gate:pve1:db")
+				require.Empty(t, v.stops())
+				if row.losesQuorum {
+					return
+				}
+
+				v.recovering()
+				v.beside(v.rejoin, func() { v.succeed("apply own") })
+				require.Len(t, v.stops(), row.restarts)
+				v.requireOneStopAtATime()
+			})
+		})
+	}
+}
+
+func TestScenarioTheAdvisedCommandRepairsAGatesGuests(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"vm", "migrate"} {
+		t.Run(name, func(t *testing.T) {
+			row := restartRows()[name]
+			row.inService(t, func(t *testing.T, v service) {
+				v.closeGate()
+				v.succeed("apply own" + acceptAdvised(v.fail("apply own")))
+				require.Len(t, v.stops(), row.restarts)
+				v.succeed("apply own") // Nothing restarts, so the closed gate is not asked.
+			})
+		})
+	}
+}
+
+func TestScenarioWhatAClosedGateDoesNotHold(t *testing.T) {
+	t.Parallel()
+	const create = `task "vm" "new" {
+  id    = 204
+  name  = "db204"
+  tags  = ["db"]
+  state = "running"
+  disk "scsi0" {
+    storage = "san"
+    size    = "1G"
+  }
+}
+task "lua" "restart" {
+  hosts  = ["pve1"]
+  script = "own.lua"
+}`
+	vms := oneMemberEach("qemu")
+	for name, row := range map[string]restartRow{
+		"a stop and a start": {shape: vms, restarts: 1, tasks: `script = "own.lua"`, script: `local g = cluster():guest(201) g:shutdown() g:start()`},
+		"a live migration":   {shape: vms, tasks: "task \"migrate\" \"all\" {\nwith_tags = [\"db\"]\ntarget = cluster.lab.pve3\n}"},
+		"a new guest":        {shape: vms, restarts: 1, tasks: create, script: `cluster():guest(204):reboot()`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			row.inService(t, func(t *testing.T, v service) {
+				v.closeGate()
+				v.succeed("apply own")
+				require.Len(t, v.stops(), row.restarts)
+			})
+		})
+	}
+}
+
+func TestScenarioOnlyTheLastRestartedGuestIsExempt(t *testing.T) {
+	row := restartRow{shape: oneMemberEach("lxc"), tasks: `script = "own.lua"`, script: `cluster():guest(201):reboot()
+host("nas"):run("touch ` + closedFile + `")
+cluster():guest(201):reboot()
+cluster():guest(202):reboot()`}
+	row.inService(t, func(t *testing.T, v service) {
+		v.fail("apply own")
+		require.Equal(t, []int{201, 201}, lists.Map(v.stops(), func(o guest.Outage) int { return o.Guest }))
+	})
+}
+
+// A gate without a script cannot see that a guest is down, so only the turns keep the restarts apart.
+func TestScenarioGuestsWithTwoGatesRestartInTurn(t *testing.T) {
+	row := restartRows()["move_disk"]
+	row.shape = oneMemberEach("lxc")
+	row.shape.zfs = true
+	for i, tags := range [][]string{{"a", "b"}, {"b", "c"}, {"c", "a"}} {
+		row.shape.guests[i].Tags = tags
+	}
+	row.inService(t, func(t *testing.T, v service) {
+		const gate = "gate %[1]q { guests = tag(%[1]q) }\n"
+		v.declare(fmt.Sprintf(gate, "a") + fmt.Sprintf(gate, "b") + fmt.Sprintf(gate, "c") + inRunbook(row.tasks))
+		require.Contains(t, v.succeed("apply own"), "the gate b")
+		stops := v.stops()
+		require.Len(t, stops, 3)
+		for i, stop := range stops[1:] {
+			require.GreaterOrEqual(t, stop.Start, stops[i].Start+stops[i].Duration)
+		}
+	})
+}
+
+func TestScenarioWhatAnOpenGateRefuses(t *testing.T) {
+	t.Parallel()
+	const rule = "task \"ha_rule\" \"moved\" {\ntype = \"node-affinity\"\nnodes = { pve3 = 1 }\nresources = [\"ct:201\", \"ct:202\"]\n}"
+	t.Run("two restarts at once", func(t *testing.T) {
+		restartRow{shape: underHA("lxc", nine), tasks: rule}.inService(t, func(t *testing.T, v service) {
+			out := v.fail("apply own")
+			require.Empty(t, v.stops())
+			v.succeed("apply own" + acceptAdvised(out))
+		})
+	})
+	t.Run("a restart after a failed one", func(t *testing.T) {
+		row := restartRow{
+			shape: oneMemberEach("lxc"), tasks: "task \"lua\" \"both\" {\nhosts = [\"pve1\"]\nscript = \"own.lua\"\n}" + thenMigrate,
+			script: `pcall(function() cluster():guest(201):reboot({allow = {"cannot_start"}}) end) cluster():guest(202):reboot()`,
+		}
+		row.shape.guests[2] = member("pve3", 203, "qemu")
+		row.inService(t, func(t *testing.T, v service) {
+			v.must("pve1", "echo 'hookscript: local:snippets/missing' >>/etc/pve/lxc/201.conf")
+			out := v.fail("apply own")
+			require.Contains(t, acceptAdvised(out), "gate:pve2:db")
+			require.NotContains(t, out, "nothing was changed")
+			require.False(t, slices.ContainsFunc(v.stops(), func(o guest.Outage) bool { return o.Guest == 202 }))
+		})
+	})
+	t.Run("a gate with an error", func(t *testing.T) {
+		restartRows()["vm"].inService(t, func(t *testing.T, v service) {
+			v.write("gate.lua", "pass(")
+			code, _ := v.command("apply own")
+			require.NotEqual(t, done, code)
+			require.Empty(t, v.stops())
+		})
+	})
+}
+
+func TestScenarioADrillAsksTheGatesOfItsNode(t *testing.T) {
+	row := restartRows()["failover_drill"]
+	row.inService(t, func(t *testing.T, v service) {
+		v.declare("gate \"service\" { script = \"gate.lua\" }\n" + inRunbook(row.tasks))
+		v.closeGate()
+		require.Contains(t, acceptAdvised(v.fail("apply own")), "gate:pve1:service")
+		require.Empty(t, v.stops())
+	})
+}
+
+func TestScenarioALimitDoesNotSkipAGate(t *testing.T) {
+	restartRows()["ha_rule"].inService(t, func(t *testing.T, v service) {
+		v.closeGate()
+		require.Contains(t, acceptAdvised(v.fail("apply own --limit pve3,nas")), "gate:pve3:db")
+		require.Empty(t, v.stops())
+	})
+}
+
+func TestScenarioAFailedTaskGivesUpItsTurn(t *testing.T) {
+	row := restartRows()["move_disk"]
+	row.inService(t, func(t *testing.T, v service) {
+		for _, node := range v.shape.names() {
+			_, err := v.lab.AddFault(lab.Fault{Kind: "fail", Target: node, Match: "pct move-volume"})
+			require.NoError(t, err)
+		}
+		v.fail("apply own")
+		require.Len(t, v.stops(), 1)
+	})
+}
+
+func TestScenarioARefusedStopLeavesNothingToRevert(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"move_disk", "failover_drill"} {
+		t.Run(name, func(t *testing.T) {
+			restartRows()[name].inService(t, func(t *testing.T, v service) {
+				v.write("gate.lua", neverReady)
+				v.fail("apply own")
+				require.Empty(t, v.stops())
+				require.Empty(t, v.c.pending())
+			})
+		})
+	}
+}
+
+func TestScenarioAGateGuardsAContainerThatFollows(t *testing.T) {
+	row := restartRow{shape: underHA("lxc", nine), tasks: "task \"migrate\" \"vm\" {\nguests = [202]\ntarget = cluster.lab.pve3\nrestart = true\n}"}
+	row.shape.guests[1] = member("pve1", 202, "qemu")
+	row.shape.guests[1].ha = true
+	row.inService(t, func(t *testing.T, v service) {
+		v.must("pve1", "ha-manager rules add resource-affinity together --affinity positive --resources ct:201,vm:202")
+		v.write("gate.lua", neverReady)
+		v.fail("apply own")
+		require.Empty(t, v.stops())
+	})
+}
+
+func TestScenarioAGateReadsEachNodeOnce(t *testing.T) {
+	inService(t, oneMemberEach("qemu"), apartGate, func(t *testing.T, v service) {
+		countCommands := func(stopped int) int {
+			for id := 1000; id < 1000+stopped; id++ {
+				v.must("pve1", fmt.Sprintf(`printf 'memory: 16\ntags: db\n' >/etc/pve/qemu-server/%d.conf`, id))
+			}
+			code, out := v.c.run("plan", "rolling_reboot", "--arg", "reboot=always", "-vv", "-i", v.path("site.hcl"))
+			require.Equal(t, done, code, out)
+			return strings.Count(out, " $ ")
+		}
+		few := countCommands(1)
+		require.Less(t, countCommands(30), few+30)
+	})
+}
