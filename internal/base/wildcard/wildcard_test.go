@@ -25,7 +25,8 @@ const few, many = "pve1 pve2 pve3 pve4 pve5", "pve1 pve2 pve3 pve8 pve9 pve10 pv
 
 func TestBracketsMatchOneCharacter(t *testing.T) {
 	for _, c := range []struct{ pattern, names, want string }{
-		{"pve[12]", many, "pve1 pve2"},
+		{"pve[12]", few + " pve10", "pve1 pve2"},
+		{"pve[1-3]", many, "pve1 pve2 pve3"},
 		{"pve[2-9]", many, "pve2 pve3 pve8 pve9"},
 		{"pve1[0-2]", many, "pve10 pve11 pve12"},
 		{"pve[1-28-9]", many, "pve1 pve2 pve8 pve9"},
@@ -34,7 +35,7 @@ func TestBracketsMatchOneCharacter(t *testing.T) {
 		{"[a-z]*2", many, "pve2 pve12"},
 		{"pve[!3]", few, "pve1 pve2 pve4 pve5"},
 		{"pve[^1-3]", few, "pve4 pve5"},
-		{"pve[1-35]", few, "pve1 pve2 pve3 pve5"},
+		{"pve[1-3|5]", few, "pve1 pve2 pve3 pve5"},
 		{"pve[13-5]", few, "pve1 pve3 pve4 pve5"},
 	} {
 		got, err := selected(c.pattern, c.names)
@@ -52,4 +53,18 @@ func TestARangeOfNumbersIsNotMisread(t *testing.T) {
 	}
 	_, err := selected("pve[1", many)
 	require.Error(t, err)
+}
+
+func TestARangeToALongerNumberIsAnErrorInASmallCluster(t *testing.T) {
+	for _, set := range []string{"1-20", "1-24", "2-31", "1-35", "!1-20", "1-200", "1-20|5"} {
+		_, err := selected("pve["+set+"]", few)
+		require.Error(t, err, set)
+	}
+}
+
+func TestTheNumberOfANameIsNotReadAsDigits(t *testing.T) {
+	for _, set := range []string{"10", "12", "24", "!10", "3|10", "35|24"} {
+		_, err := selected("pve["+set+"]", many+" pve24")
+		require.Error(t, err, set)
+	}
 }
