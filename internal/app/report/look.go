@@ -102,8 +102,11 @@ func pad(text string, columns int) string {
 	return text + strings.Repeat(" ", max(columns-textWidth(text), 0))
 }
 
+// inShellQuotes matches a word in a shell's quotes, with its flag. An apostrophe within a word opens no quote.
+const inShellQuotes = `(?:\S*--[a-z-]+ )?(?:\S+=)?(?:'[^']*'\S*)+`
+
 // unbreakable matches a command or a word. A line break would be copied with a command, and a shell would run its parts.
-var unbreakable = lazy.Compile(suggest.AnyCommand + `|\S+`)
+var unbreakable = lazy.Compile(suggest.AnyCommand + `|` + inShellQuotes + `|\S+`)
 
 // wrap breaks a text at spaces. Words and commands that are longer than a line stay whole, and the terminal breaks them.
 func wrap(text string, columns int) []string {

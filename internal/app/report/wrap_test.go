@@ -20,6 +20,8 @@ func TestNoWidthBreaksACommand(t *testing.T) {
 		"qm set 210 --ide2 none,media=cdrom",
 		"ha-manager crm-command node-maintenance disable pve2",
 		"systemctl stop pve-cluster corosync; pmxcfs -l",
+		`--arg guests='{ "207" = "shutdown", "208" = "leave" }'`,
+		`--arg 'hold=["a", "b"]'`,
 		"cd ../node && pxrun init",
 		`pvesh set /nodes/pve1/config --description "Rack 1. Top"`,
 	}
@@ -42,4 +44,5 @@ func TestNoWidthBreaksACommand(t *testing.T) {
 func TestTheTextAroundACommandIsStillWrapped(t *testing.T) {
 	require.Equal(t, []string{"pxrun stops", "here. Run", "qm start 100,", "and then try", "it again"},
 		wrap("pxrun stops here. Run qm start 100, and then try it again", 13))
+	require.Equal(t, []string{"the node's", "disks and the", "guests' data"}, wrap("the node's disks and the guests' data", 13))
 }
