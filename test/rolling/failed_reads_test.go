@@ -21,8 +21,8 @@ import (
 var everyRead = flag.Bool("every-read", false, "TestScenarioFailedReadsAreReported lets each read fail")
 
 // withoutProblemInPlan are the reads whose failure is at most a warning, followed by those that only a run judges.
-var withoutProblemInPlan = strings.Fields(`boot_ceph boot_needrestart esps exposure nics offered qemu_flags speeds summary unattended uris wayback
-	ceph_conf ceph_dirs ceph_notes f_requests replicating version well_failed well_network well_storages workers`)
+var withoutProblemInPlan = strings.Fields(`boot_ceph boot_needrestart configured esps exposure nics offered qemu_flags speeds summary unattended uris
+	wayback ceph_conf ceph_dirs ceph_notes f_requests replicating version well_failed well_network well_storages workers`)
 
 // withFailedRead returns a report in which one read fails on all nodes, so that no node can answer for another.
 func withFailedRead(report doctor.Report, name string, exit int, output string) doctor.Report {

@@ -37,7 +37,7 @@ const (
 var formless = map[string]string{
 	"pxrun wrote the file, and its parser handles damage": "h_stop h_service rejected rejected_shared baseline sent policy_owners",
 	"the text is only compared or searched, and any line is valid": `keys hostkeys h_watchdog h_osds u_keys rejected_pins stock
-		fingerprint sshd_limits secure_boot f_scripts`,
+		fingerprint sshd_limits secure_boot f_scripts configured`,
 	"only the exit status or a match counts": "keyring firewall f_wait",
 }
 

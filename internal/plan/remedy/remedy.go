@@ -44,7 +44,7 @@ type Option struct {
 	Kind string `json:"kind"`
 	// Risks have one line for each consequence.
 	Risks []string `json:"risks,omitempty"`
-	// Accept, Arguments, Flags and Command are as in Remedy, and include those of the earlier option.
+	// Accept, Arguments, Flags and Command are as in Remedy, and include what is still needed of the earlier option.
 	Accept    []string `json:"accept,omitempty"`
 	Arguments []string `json:"arguments,omitempty"`
 	Flags     string   `json:"flags,omitempty"`
@@ -78,7 +78,7 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 		return nil
 	}
 	var r Remedy
-	var choices []module.Choice
+	var choices, safer []module.Choice
 	var names []string
 	hasOutageRisk := false
 	for _, refusal := range refused {
@@ -88,6 +88,9 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 		}
 		toAccept := namesToAccept(refusal)
 		choices = append(choices, preferred...)
+		if len(preferred) > 0 && preferred[0].Kind == "overcommit" {
+			safer = append(safer, lists.Filter(*refusal.Choices, setsGuestPolicy)...)
+		}
 		names = lists.AppendNew(names, toAccept...)
 		obstacle := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}
 		if hasOverride := len(preferred)+len(toAccept) > 0; hasOverride {
@@ -107,7 +110,7 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 		r.Obstacles = appendObstacle(r.Obstacles, failure)
 	}
 	if len(r.Fixes) > 0 {
-		in.addOptions(&r, names, choices)
+		in.addOptions(&r, names, choices, safer)
 	}
 	return &r
 }

@@ -134,3 +134,12 @@ func TestARemedyOfAnEarlierReleaseIsOfferedOnlyIfItIsSafe(t *testing.T) {
 		require.Len(t, r.Offers(), offers, name)
 	}
 }
+
+func TestAShutdownIsOfferedBeforeOvercommit(t *testing.T) {
+	const stop = `guests={ "206" = "shutdown" }`
+	short := offering("overcommit", "overcommit=true")
+	*short.Choices = append(*short.Choices, module.Choice{Kind: "shutdown", Arguments: stop})
+	r := remedy.Merge(module.Refusals{short}, nil, remedy.Invocation{Runbook: "up", BuiltIn: true})
+	require.Equal(t, [][]string{{stop}, {"overcommit=true"}}, lists.Map(r.Options, func(o remedy.Option) []string { return o.Arguments }))
+	require.Equal(t, r.Site, r.Options[1].Site, "the second option does not build on the first")
+}

@@ -52,7 +52,8 @@ type Invocation struct {
 }
 
 // addOptions gives a remedy those of the two options that it needs. The remedy's own fields get everything combined.
-func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choice) {
+// safer are the guest policies that the second option does not need, because it overcommits memory instead.
+func (in Invocation) addOptions(r *Remedy, names []string, choices, safer []module.Choice) {
 	combined := in.buildOption(KindAccept, names, choices)
 	r.Accept, r.Arguments = combined.Accept, combined.Arguments
 	r.Flags, r.Command = combined.Flags, combined.Command
@@ -61,8 +62,10 @@ func (in Invocation) addOptions(r *Remedy, names []string, choices []module.Choi
 	policies := lists.Filter(choices, setsGuestPolicy)
 	otherChoices := slices.DeleteFunc(slices.Clone(choices), setsGuestPolicy)
 	second := combined
+	if all := slices.Concat(policies, safer); len(all) > 0 {
+		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, all))
+	}
 	if len(policies) > 0 {
-		r.Options = append(r.Options, in.buildOption(KindPolicy, nil, policies))
 		// The second option keeps the complete command, but does not repeat the HCL and the risks of the first.
 		rest := in.afterPolicyOption().buildOption(KindAccept, names, otherChoices)
 		second.Site, second.Risks = rest.Site, rest.Risks

@@ -77,6 +77,7 @@ func (d *decision) checkPrivateBridges(from, to *Node) {
 			saw := fmt.Sprintf("a migration would put the guest on another network: the bridge %s %s", card.Bridge, why)
 			r := d.no(PrivateBridge, saw, "a bridge that connects the nodes", "ip link show master "+card.Bridge,
 				"connect "+card.Bridge+" between the nodes, for example with a VLAN or VXLAN")
+			r.MayPass = here != there // one node's port may only be down
 			r.Ignorable, r.Override = true, permit.List("ignore_options", own)
 		} else if len(from.privateBridges[card.Bridge]) > 0 {
 			d.note(PrivateBridge, "the bridge "+card.Bridge+" has no ports: open connections and port forwardings do not move with the guest")

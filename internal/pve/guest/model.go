@@ -203,6 +203,9 @@ type Node struct {
 	// NotUnderstood is the unread output that has not been accepted.
 	NotUnderstood forms.List
 
+	// Configured are the words of the iface lines in /etc/network; empty if they could not be read.
+	Configured []string
+
 	// privateBridges are the bridges without an uplink, each with the node's addresses on it.
 	privateBridges map[string][]netip.Addr
 	ovs            ovsFailure

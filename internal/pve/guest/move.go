@@ -72,6 +72,8 @@ type Reason struct {
 	Override permit.Permission
 	// Ignorable says that Options.Ignore can lift it.
 	Ignorable bool
+	// MayPass says that the configuration may be right, and that something is only down, not mounted or unread.
+	MayPass bool
 	// Drive, if set, is the CD drive whose medium is the cause. Ejecting the medium removes the reason.
 	Drive string
 }

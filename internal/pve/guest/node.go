@@ -48,6 +48,7 @@ var nodeReads = []frame.Read{
 	{Name: "cpu", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(cpuScript)},
 	{Name: "qemu_flags", Seconds: readSeconds, Command: "cat " + qemuFlagsFile},
 	{Name: "interfaces", Seconds: readSeconds, Command: "cat /proc/net/dev"},
+	{Name: "configured", Seconds: readSeconds, Command: "grep -Rh '^[[:space:]]*iface' /etc/network"},
 	{Name: "speeds", Seconds: readSeconds, Command: `sh -c 'for f in /sys/class/net/*/speed; do s=; read -r s <"$f"; f=${f%/speed}; echo "${f##*/} $s"; done 2>/dev/null; :'`},
 	{Name: "addresses", Seconds: readSeconds, Command: "ip -j addr"},
 	{Name: "bridges", Seconds: readSeconds, Command: listBridges},
@@ -166,6 +167,7 @@ func ParseNode(name string, answers frame.Answers) *Node {
 			n.Interfaces = append(n.Interfaces, key)
 		}
 	})
+	n.Configured = strings.Fields(string(answers.Text("configured")))
 	links, _ := pve.ParseInterfaces(answers.Get("addresses").Text) // without them, speeds and MTUs are not known
 	n.privateBridges = parsePrivateBridges(string(answers.Text("bridges")), links)
 	n.ovs = parseOVSFailure(string(answers.Text("bridges")))

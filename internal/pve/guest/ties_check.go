@@ -57,9 +57,12 @@ func (d *decision) check(t Tie) Reason {
 	if lacks == "" {
 		return Reason{}
 	}
+	to := d.s.Nodes[d.to]
+	isShared := t.need == needPathIfHere && t.Option != "lxc.mount.entry" // shared=1 declares that all nodes have the path
 	return Reason{
 		Code: TargetLacks, Saw: fmt.Sprintf("%s %s, which its option %s needs", d.to, lacks, t.Option),
 		Want: "a node that supports the guest's options", Fix: "add the missing resource to the target node, or change the option",
+		MayPass: isShared || to != nil && (to.FilesErr != nil || t.need == needInterface && to.mayConfigure(t.what)),
 	}
 }
 

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"errors"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -155,4 +156,32 @@ func TestTheNodeSendsWhatIsNeededAndNoSecret(t *testing.T) {
 	require.NoError(t, err)
 	require.NotContains(t, string(out), "S3CRET")
 	require.Equal(t, ParseConfigs([]byte(whole)), ParseConfigs([]byte(strings.ReplaceAll(string(out), root, "/etc/pve"))))
+}
+
+func TestWhatIsOnlyDownOrNotMountedMayPass(t *testing.T) {
+	configured := func(to *Node) { to.Configured = []string{"iface", "vmbr9", "iface", "eno2"} }
+	for _, c := range []struct {
+		option  string
+		target  func(*Node)
+		mayPass bool
+	}{
+		{"net0: name=eth0,bridge=vmbr9", configured, true},
+		{"net0: name=eth0,bridge=vmbr8", configured, false},
+		{"net0: name=eth0,bridge=vmbr8", func(to *Node) { to.Configured = nil }, true},
+		{"net0: name=eth0,bridge=vmbr0", func(to *Node) { to.privateBridges = map[string][]netip.Addr{"vmbr0": nil} }, true},
+		{"lxc.net.1.link: eno2", configured, true},
+		{"lxc.net.1.link: eno3", configured, false},
+		{"mp0: /mnt/all,mp=/all,shared=1", configured, true},
+		{"mp0: /mnt/all,mp=/all", configured, false},
+		{"dev0: /dev/dri/renderD128", configured, false},
+		{"dev0: /dev/dri/renderD128", func(to *Node) { to.FilesErr = errors.New("timeout") }, true},
+		{"lxc.mount.entry: /dev/nvidia0 dev/nvidia0 none bind,optional", configured, false},
+	} {
+		g := ct(c.option)
+		s := equipped(g)
+		c.target(s.Nodes["pve2"])
+		reasons := CanMove(s, g, "pve2", Options{Restart: true}).Reasons
+		require.Len(t, reasons, 1, c.option)
+		require.Equal(t, c.mayPass, reasons[0].MayPass, c.option)
+	}
 }

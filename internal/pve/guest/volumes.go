@@ -292,9 +292,14 @@ func (d *decision) bridges(to *Node) {
 		if !slices.Contains(to.Interfaces, bridge) {
 			d.no(BridgeMissing, fmt.Sprintf("%s has no bridge %s", d.to, bridge), "all bridges that the guest's network devices use",
 				"ip link show "+bridge,
-				"create the bridge").orElsewhere()
+				"create the bridge").orElsewhere().MayPass = to.mayConfigure(bridge)
 		}
 	}
+}
+
+// mayConfigure reports whether a missing interface may only be down.
+func (n *Node) mayConfigure(name string) bool {
+	return len(n.Configured) == 0 || slices.Contains(n.Configured, name)
 }
 
 // namedModel reports whether a CPU type is a vendor's model or a custom one. Their flags are not known here.

@@ -30,6 +30,7 @@ func (l *leaving) advise(b *Block) {
 	move, stay := l.wayBy(b.moveBy), l.wayBy(b.stayBy)
 	onlyByHand := l.permanent && b.stayBy == Shutdown && b.Override.IsZero() && move.IsZero()
 	switch {
+	case onlyByHand && len(l.plan.Blocks) > 0: // the guest's first block has that advice
 	case onlyByHand:
 		b.Fix = permit.Join("; or ", permit.Text(b.Fix), stay).String()
 	case l.permanent, b.Gate == MemoryGate: // overcommit causes no downtime

@@ -34,7 +34,7 @@ func (m *sim) isHeld(r *resident) bool {
 		return false
 	}
 	lasts := func(why guest.Reason) bool {
-		return slices.Contains(configured, why.Code) || why.Code == guest.OlderTarget && m.s.Rollback
+		return slices.Contains(configured, why.Code) && !why.MayPass || why.Code == guest.OlderTarget && m.s.Rollback
 	}
 	for to := range m.places {
 		if to == r.at {
@@ -51,10 +51,11 @@ func (m *sim) isHeld(r *resident) bool {
 	return true
 }
 
-// tooSlow is the reason against copying the disks of an Auto guest, if the migration would be cancelled before its end.
+// tooSlow is the reason against copying the disks of a guest under Auto, if the migration would be cancelled before its end.
 func (m *sim) tooSlow(r *resident, move guest.Move) (why guest.Reason, slow bool) {
 	takes, limit := move.Duration(m.s.Speeds.each()), m.s.Speeds.Limit
-	if r.policy != Auto || len(move.New) == 0 || limit == 0 || takes <= limit {
+	usesAuto := r.policy == Auto || m.s.Policies.Default == Auto
+	if !usesAuto || len(move.New) == 0 || limit == 0 || takes <= limit {
 		return guest.Reason{}, false
 	}
 	enough := fmt.Sprintf("%dh", 2*takes/time.Hour+1)

@@ -3,6 +3,7 @@ package rolling
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,6 +56,14 @@ func TestAutoTakesTheWayWithTheLeastDowntime(t *testing.T) {
 		w.s.Space = map[string]map[string]int64{"pve2": {"local-zfs": gib}, "pve3": {"local-zfs": gib}}
 	}
 	failedCheck := func(w *world) { w.s.Preconditions = map[int]guest.Preconditions{100: {Refused: "timeout"}} }
+	configure := func(bridge string) func(*world) {
+		return func(w *world) {
+			for _, n := range w.s.Site.Nodes {
+				n.Configured = []string{"iface", bridge}
+			}
+		}
+	}
+	critical := func(w *world) { w.s.Policies.Tags = map[string]Policy{"critical": Migrate} }
 	for name, c := range map[string]struct {
 		guest   traits
 		cluster func(*world)
@@ -71,12 +80,13 @@ func TestAutoTakesTheWayWithTheLeastDowntime(t *testing.T) {
 		"a lock":                      {guest: traits{local, func(g *guest.Guest) { g.Lock = "backup" }}, fate: Moves, way: guest.Live},
 		"a node that does not return": {guest: traits{local}, cluster: permanent, fate: Moves, way: guest.Live},
 		"no disks to copy in time":    {cluster: func(w *world) { w.s.Speeds.Limit = time.Second }, fate: Moves, way: guest.Live},
+		"local disks, and a tag":      {guest: traits{local, tagged("critical")}, cluster: critical, fate: Moves, way: guest.Live},
 
 		"a device":                  {guest: traits{device}, fate: StopsIt},
 		"a container with a device": {guest: traits{container, device}, fate: StopsIt},
 		"a snapshot on local disks": {guest: traits{local, withSnapshot}, fate: StopsIt},
 		"a CD":                      {guest: traits{withLocalCD}, fate: StopsIt},
-		"a bridge of its node":      {guest: traits{onBridge("vmbr9")}, fate: StopsIt},
+		"a bridge of its node":      {guest: traits{onBridge("vmbr9")}, cluster: configure("vmbr0"), fate: StopsIt},
 		"a device, and no memory":   {guest: traits{device}, cluster: (*world).fillOtherNodes, fate: StopsIt},
 		"a device, and no time":     {guest: traits{local, device}, cluster: shortLimit, fate: StopsIt},
 		"a device, and a node off":  {guest: traits{device}, cluster: func(w *world) { w.takeOffline("pve2") }, fate: StopsIt},
@@ -89,12 +99,15 @@ func TestAutoTakesTheWayWithTheLeastDowntime(t *testing.T) {
 		"no disk space":          {guest: traits{local}, cluster: noSpace, fate: Blocked},
 		"no time":                {guest: traits{local}, cluster: shortLimit, fate: Blocked},
 		"older nodes":            {cluster: (*world).ageOtherNodes, fate: Blocked},
+		"a bridge that is down":  {guest: traits{onBridge("vmbr9")}, cluster: configure("vmbr9"), fate: Blocked},
 		"a failed check":         {cluster: failedCheck, fate: Blocked},
 		"its replica's node off": {guest: traits{replicatedTo("pve2")}, cluster: func(w *world) { w.takeOffline("pve2") }, fate: Blocked},
 		"the only node with its bridge is unread": {guest: traits{onBridge("vmbr9")}, cluster: func(w *world) {
+			configure("vmbr0")(w)
 			w.s.Site.Nodes["pve2"].Err = errors.New("timeout")
 		}, fate: Blocked},
 		"the only node with its bridge is full": {guest: traits{onBridge("vmbr9")}, cluster: func(w *world) {
+			configure("vmbr0")(w)
 			w.s.Site.Nodes["pve2"].Interfaces = []string{"vmbr9"}
 			w.fillOtherNodes()
 		}, fate: Blocked},
@@ -104,8 +117,15 @@ func TestAutoTakesTheWayWithTheLeastDowntime(t *testing.T) {
 		}, fate: Blocked},
 		"a device under HA":                       {guest: traits{device}, cluster: underHA, fate: Blocked},
 		"a device on a node that does not return": {guest: traits{device}, cluster: permanent, fate: Blocked},
-		"a CD, and a tag that forbids a stop": {guest: traits{withLocalCD, tagged("critical")}, cluster: func(w *world) {
-			w.s.Policies.Tags = map[string]Policy{"critical": Migrate}
+		"a CD, and a tag that forbids a stop":     {guest: traits{withLocalCD, tagged("critical")}, cluster: critical, fate: Blocked},
+		"a container, and a tag":                  {guest: traits{container, local, tagged("critical")}, cluster: critical, fate: Blocked},
+		"no time, and a tag": {guest: traits{local, tagged("critical")}, cluster: func(w *world) {
+			critical(w)
+			shortLimit(w)
+		}, fate: Blocked},
+		"local disks, and a tag without auto": {guest: traits{local, tagged("critical")}, cluster: func(w *world) {
+			critical(w)
+			w.s.Policies.Default = MigrateWithDisks
 		}, fate: Blocked},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -188,4 +208,12 @@ func TestAutoIsOfferedOnlyWhereItHelps(t *testing.T) {
 	displacing := newWorld("pve1", "pve2", "pve3").guest(100, "pve1", 40*gib, local).guest(101, "pve1", 30*gib).guest(102, "pve3", 60*gib)
 	displacing.s.Nodes = displacing.s.Nodes[:1]
 	assert.Empty(t, autoOffers(displacing.s))
+}
+
+func TestAManualShutdownIsAdvisedOnceForAGuest(t *testing.T) {
+	w := newWorld("pve1", "pve2", "pve3").guest(100, "pve1", gib, local, withSnapshot, device)
+	w.s.Policies.Permanent = true
+	blocks := ByGuest(BlocksOf(Targets(w.s, "pve1", nil)))
+	require.Len(t, blocks, 1)
+	assert.Equal(t, 1, strings.Count(blocks[0].Fix, "manually"), blocks[0].Fix)
 }

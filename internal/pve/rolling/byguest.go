@@ -29,21 +29,16 @@ func (b Block) goesWith(o Block) bool {
 }
 
 func merged(group []Block) Block {
-	each := func(field func(Block) string) (texts []string) {
-		texts = lists.AppendNew(texts, lists.Map(group, field)...)
-		return lists.Without(texts, "")
+	joined := func(field func(Block) string) string {
+		return strings.Join(lists.Without(lists.AppendNew([]string{}, lists.Map(group, field)...), ""), "; ")
 	}
 	one := group[0]
-	one.Saw = strings.Join(each(func(b Block) string { return b.Saw }), "; ")
-	one.Want = strings.Join(each(func(b Block) string { return b.Want }), "; ")
-	one.Look = strings.Join(each(func(b Block) string { return b.Look }), "; ")
-	one.Fix = strings.Join(each(func(b Block) string { return b.Fix }), "; ")
-	if len(each(func(b Block) string { return b.Override.String() })) > 1 {
+	one.Saw = joined(func(b Block) string { return b.Saw })
+	one.Want = joined(func(b Block) string { return b.Want })
+	one.Look = joined(func(b Block) string { return b.Look })
+	one.Fix = joined(func(b Block) string { return b.Fix })
+	if joined(func(b Block) string { return b.Override.String() }) != one.Override.String() {
 		one.Override = permit.Join(", or ", one.stay, ignoringAll(group))
-	}
-	if one.Gate == MemoryGate && !one.stay.IsZero() { // a remedy shows only the first override, which is overcommit
-		one.Advice = one.stay.After(one.Fix + "; or let pxrun shut the guest down until its node is back, with ")
-		one.Fix = one.Advice.String()
 	}
 	one.Override = one.overrides()
 	return one

@@ -361,7 +361,7 @@ var policyRemedies = map[guest.Code]string{
 	guest.MoveRefused:       "fix the cause on the guest's node and try again, or migrate or shut down the guest yourself",
 	guest.TargetLacks:       "provide a node that can run the guest, or change the guest's config",
 	guest.MappingMissing:    "add the device of another node to the mapping, if the device supports live migration",
-	guest.BridgeMissing:     "create the bridge on another node",
+	guest.BridgeMissing:     "create or start the bridge on another node",
 	guest.NotReplicated:     "replicate the guest to a node that is in service",
 	guest.PreconditionsSaid: "resolve the problem that Proxmox VE reports",
 	guest.NoTarget:          "bring another node into service",

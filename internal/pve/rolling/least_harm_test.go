@@ -172,6 +172,7 @@ func TestNeedlessDowntimeIsReported(t *testing.T) {
 		"the reason is gone":    {nil, byID, "^remove 100"},
 		"only an ISO":           {traits{iso}, byID, "^remove 100.*" + eject},
 		"an ISO, by default":    {traits{iso}, Policies{Default: Shutdown}, "^eject.*" + eject},
+		"an ISO, auto by tag":   {traits{iso, tagged("web")}, Policies{Tags: map[string]Policy{"web": Auto}}, "^eject.*" + eject},
 		"only a disk":           {traits{local}, byID, "migrate_with_disks"},
 		"a small container":     {traits{container}, byID, "restart_container"},
 		"a container has grown": {traits{container, localData(400)}, Policies{Containers: RestartContainer}, "shutdown"},

@@ -74,15 +74,16 @@ func TestPendingChangesAreNamedIfTheGuestRestarts(t *testing.T) {
 	}
 }
 
-func TestTheFixForTooLittleMemoryOffersAShutdown(t *testing.T) {
+func TestTheOverrideForTooLittleMemoryOffersAShutdown(t *testing.T) {
 	w := newWorld("pve1", "pve2", "pve3")
 	w.guest(100, "pve1", 40*gib).guest(101, "pve2", 40*gib).guest(102, "pve3", 40*gib)
 	w.s.Nodes = w.s.Nodes[:1]
 	offered := func() []string {
 		b := ByGuest(w.prove().Blocks)[0]
 		require.Equal(t, MemoryGate, b.Gate)
-		require.Contains(t, b.Fix, b.Advice.String())
-		return lists.Map(b.Advice.Settings(), func(s permit.Setting) string { return s.Value })
+		require.Zero(t, b.Advice, "init shows the fix as the way to do without a policy")
+		stops := lists.Filter(b.Override.Settings(), func(s permit.Setting) bool { return s.Attribute == "guests" })
+		return lists.Map(stops, func(s permit.Setting) string { return s.Value })
 	}
 	w.s.Policies.Guests = map[int]Policy{101: Leave}
 	require.Equal(t, []string{`{ "100" = "shutdown", "101" = "leave" }`}, offered())

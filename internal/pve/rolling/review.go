@@ -50,7 +50,7 @@ func (p *Proof) needlessStops(s Situation, m *sim) map[int]pve.Finding {
 			continue
 		}
 		policy, media := m.policyToMove(r)
-		reviewed := m.named[id] != "" || (!r.named && len(media) > 0) // a tag is always the admin's own decision
+		reviewed := m.named[id] != "" || (!r.named || r.policy == Auto) && len(media) > 0 // a tag's shutdown is the admin's own decision
 		if policy != "" && reviewed {
 			moves[id], drives[id] = policy, media
 			s.ejected[id] = len(media) > 0

@@ -218,7 +218,9 @@ func (p Policies) of(g *guest.Guest) (policy Policy, named bool) {
 	tags := slices.Clone(g.Tags)
 	slices.Sort(tags)
 	for _, tag := range tags {
-		if said := p.Tags[tag]; said != "" {
+		if said := p.Tags[tag]; said == Migrate && p.Default == Auto {
+			return MigrateWithDisks, true // the tag only forbids the stops of Auto
+		} else if said != "" {
 			return said, true
 		}
 	}
