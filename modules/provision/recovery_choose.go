@@ -32,7 +32,7 @@ type candidate struct {
 	fallback storage.Backup
 	// own are the backups under its ID, from its own newest one back.
 	own []storage.Backup
-	// foreign says that it is another cluster's guest. passedOver tells of the other guests under its ID.
+	// foreign says that it is another cluster's guest, or a drill's copy. passedOver tells of the other guests under its ID.
 	foreign    bool
 	passedOver []string
 	retired    bool
@@ -99,6 +99,10 @@ func (r *recovery) examine(c *catalog, one *candidate, begun *restoreNote, other
 		return err
 	}
 	one.archived = conf.Guest(one.ID, "")
+	if strings.HasPrefix(conf.Next["description"], drillMark) && !r.wanted(one.ID) {
+		one.foreign = true
+		one.passedOver = []string{one.gate + " is skipped, because it was the temporary copy of a restore drill"}
+	}
 	one.own = newestFirst(c.byGuest[one.ID])
 	for reads := 0; reads < sampleMost && one.isOther(c, one.own[0], conf.Identity(one.ID)); reads++ {
 		one.own = one.own[1:] // it ends at the chosen backup

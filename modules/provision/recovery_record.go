@@ -25,6 +25,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // readRecord is nil if no recovery is open.
@@ -59,8 +60,14 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	record.Sources = map[int]held.Source{}
 	maps.Copy(record.Sources, known)
 	for _, one := range chosen {
+		var lacks []string
+		for _, v := range one.archived.Volumes {
+			if v.NotBackedUp {
+				lacks = append(lacks, v.Key)
+			}
+		}
 		record.Sources[one.ID] = held.Source{
-			Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired,
+			Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired, Lacks: strings.Join(lacks, ", "),
 		}
 	}
 	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
@@ -259,6 +266,12 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 			refusals = append(refusals, r.refuse(g.String()+" is not fully recovered", "fully recovered guests", "run pxrun apply recover again"))
 		case there:
 			refusals = append(refusals, r.admitRelease(g, record.Sources[id])...)
+			for _, node := range r.Names() {
+				if job, _ := g.JobTo(node); job.Disabled && node != g.Node { // the completion enables the job
+					_, more := moves.AdmitFirstSync(r.ctx, r.t, g, node)
+					refusals = append(refusals, more...)
+				}
+			}
 		case r.of(id).Ensure == "absent":
 		case r.declared[id] != nil:
 			refusals = append(refusals, r.refuse(fmt.Sprintf("the site declares %s, which has not been recovered", r.declared[id]),
@@ -285,6 +298,8 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 	return []module.Change{{
 		ID: held.RecoveryChange + "/complete", Host: node, Action: module.Delete, After: shown, Facts: []any{storages},
 		Summary: "end the recovery: backup jobs, pruning and replication may change the backups on " + storages,
+		Impact: module.Impact{Permanent: fmt.Sprintf("the loss of old backups and replicas of the guests %v: pruning may delete even "+
+			"the backup that a guest was restored from, unless you protect that backup first", record.Guests)},
 		Apply: func(ctx context.Context, t module.Target) error {
 			for _, s := range back {
 				if err := put(ctx, t, node, s); err != nil && !removedSince.MatchString(err.Error()) {
@@ -317,7 +332,7 @@ func (r *recovery) admitRelease(g guest.Guest, from held.Source) module.Refusals
 		}
 		saw := fmt.Sprintf("the task %s would make HA start %s, which the recovery has left stopped", task, g)
 		stopped := arrival{blueprint: blueprint{g, guestconf.Parse(g.Kind, r.texts[g.ID])}}
-		w := r.addressTaken(stopped, r.addressesInUse())
+		w := cmp.Or(r.addressTaken(stopped, r.addressesInUse()), r.lacksData(g, from))
 		if w.Saw == "" && from.Retired && !r.wanted(g.ID) {
 			w.Saw = string(stopAbandoned)
 			w.Fix = fmt.Sprintf("start the guest yourself on %s: %s start %d", g.Node, g.Kind.Tool(), g.ID)

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -64,7 +63,7 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 		var clash checks.Diagnosis
 		if mayRun {
 			w = cmp.Or(w, r.foreign(a, others))
-			clash = r.addressTaken(a, users)
+			clash = cmp.Or(r.addressTaken(a, users), r.lacksData(a.Guest, a.source))
 		}
 		if a.starts || r.declared[a.ID] != nil { // its task may turn onboot on again
 			w = cmp.Or(w, clash)
@@ -157,13 +156,24 @@ func (r *recovery) misfit(g guest.Guest, from held.Source) checks.Diagnosis {
 	return checks.Diagnosis{Saw: why, Fix: destroyAdvice(g) + ", then run the recovery again", Override: keep}
 }
 
+// lacksData withholds a guest whose backup lacks a volume, until a person starts it. A service that finds its folder
+// empty may initialize it, and pass the empty state on to its peers.
+func (r *recovery) lacksData(g guest.Guest, from held.Source) (w checks.Diagnosis) {
+	if _, now := r.nodeOf(g); from.Lacks != "" && r.Start != "all" && !now.Running() {
+		w.Saw = "its backup does not contain the data of " + from.Lacks
+		w.Fix = fmt.Sprintf("if the guest needs that data, restore it from another source. Then start the guest on %s (%s start %d)",
+			g.Node, g.Kind.Tool(), g.ID)
+		w.Override = permit.Set("start", "all").Then(", to start the guests without that data")
+	}
+	return w
+}
+
 // destroyAdvice spares the volumes that no backup holds. A restore adds those that have survived to the config as
 // unused, and Proxmox VE deletes such a volume both with its guest and when asked to remove the line.
 func destroyAdvice(g guest.Guest) string {
 	var spared []string
 	for _, v := range g.Volumes {
-		backup, set := config.ParseProperties(v.Option, "file")["backup"]
-		if v.Unused || (set && !config.Bool(backup)) {
+		if v.Unused || v.NotBackedUp {
 			spared = append(spared, "-e '/^"+v.Key+":/d'")
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -26,6 +27,8 @@ type drillBackup struct {
 	agent, template bool
 	// dropped are the options that a copy must not have; unsized the disks for which size has that of the archive.
 	dropped, unsized []string
+	// outside are the slots whose data the backup does not hold.
+	outside []string
 }
 
 var (
@@ -55,6 +58,7 @@ func (b *drillBackup) read(text string) {
 	}
 	parsed := guest.Parse(b.kind, b.Guest, "", text)
 	b.memory, b.template = parsed.Memory, parsed.Template
+	b.outside = guestconf.Restore(b.kind, b.Guest, text, guestconf.Want{}, guestconf.Redirect{}).Outside
 	for _, option := range drillOption.FindAllStringSubmatch(text, -1) {
 		key, value := option[1], option[2]
 		volume, properties := diskOf(value)
@@ -93,8 +97,11 @@ func (b *drillBackup) restores(text, key, volume string) bool {
 	return strings.Contains("\n"+text, "\n#qmdump#map:"+key+":")
 }
 
-// drillName begins the name of a copy.
-const drillName = "restore-drill-"
+// drillName begins the name of a copy, and drillMark its description.
+const (
+	drillName = "restore-drill-"
+	drillMark = "pxrun restore drill "
+)
 
 // parameters are those of the restore. They take effect with the first configuration that can be started, so the copy is
 // never connected and never starts at boot. Neither force nor unique is among them: the one overwrites a guest, the

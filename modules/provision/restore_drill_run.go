@@ -88,6 +88,9 @@ func (d *drill) perform(ctx context.Context, t module.Target) (drillOut, error) 
 		return out, err
 	}
 	report := fmt.Sprintf("guest %d: backup %s old", d.Guest, humanize.Span(d.age()))
+	if d.backup.outside != nil {
+		report += fmt.Sprintf(" (missing from the backup: all data of %s)", strings.Join(d.backup.outside, ", "))
+	}
 	defer func() { module.Tell(t, d.copy.node, report) }()
 	var took time.Duration
 	for _, step := range []struct {
@@ -133,7 +136,7 @@ func (d *drill) stillFits(ctx context.Context, t module.Target, conn transport.C
 }
 
 func (d *drill) restore(ctx context.Context, t module.Target, conn transport.Conn) error {
-	d.copy.mark = "pxrun restore drill " + rand.Text()
+	d.copy.mark = drillMark + rand.Text()
 	parameters := d.backup.parameters(d.copy)
 	if d.Limit > 0 {
 		parameters.Set("bwlimit", strconv.Itoa(d.Limit))

@@ -334,6 +334,18 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 	}
 	switch {
 	case !d.exists:
+		if change.Predicted == "" { // otherwise the run plans the task again
+			site, err := readReplicatedGuests(ctx, t, w.Actors[0])
+			if err != nil {
+				return nil, err
+			}
+			g, _ := site.Guest(a.Guest)
+			loss, refusals := moves.AdmitFirstSync(ctx, t, g, d.target)
+			if refusals != nil {
+				return nil, refusals
+			}
+			change.Final = loss
+		}
 		after := map[string]any{"job": id, "source": d.source, "target": d.target}
 		for option, value := range a.wanted() {
 			after[option] = value
@@ -412,9 +424,7 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 		}
 	}
 	w.warnUnscheduled(t, d.source)
-	site, err := module.Remember(t, "replicated guests", module.UntilWrite, func() (*guest.Site, error) {
-		return members.Read(ctx, t, d.source, guest.Read)
-	})
+	site, err := readReplicatedGuests(ctx, t, d.source)
 	if err != nil {
 		return err
 	}
@@ -426,6 +436,12 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 		})
 	}
 	return nil
+}
+
+func readReplicatedGuests(ctx context.Context, t module.Target, node string) (*guest.Site, error) {
+	return module.Remember(t, "replicated guests", module.UntilWrite, func() (*guest.Site, error) {
+		return members.Read(ctx, t, node, guest.Read)
+	})
 }
 
 // syncOf is how a job went last.

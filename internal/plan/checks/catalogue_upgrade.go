@@ -25,6 +25,7 @@ var upgradeChecks = []Entry{
 		FailsRunAnyway: []string{"*"}, OutageRisk: everyProblem,
 	},
 	{Name: "unreplicated_data", Forms: []string{"unreplicated_data:GUEST"}, Accept: ByFullName}, // HA would recover it from a replica
+	{Name: "sole_replica", Forms: []string{"sole_replica:NODE:GUEST"}, Accept: ByFullName},      // a first sync would destroy it
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},
 	{Name: "apt", Forms: []string{"apt:NODE", "apt:NODE:TOPIC"}},
 	{Name: "time_limit", Forms: []string{"time_limit:GUEST", "time_limit:NODE:PHASE"}, Accept: ByPattern},

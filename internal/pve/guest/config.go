@@ -272,6 +272,8 @@ func (g *Guest) volume(key, value string) (Volume, bool) {
 	if g.Kind == VM {
 		v.Option = value
 	}
+	skipped := !config.Bool(options["backup"]) && (options["backup"] != "" || strings.HasPrefix(key, "mp"))
+	v.NotBackedUp = skipped && !strings.HasPrefix(v.File, "/")
 	v.CloudInit = strings.HasSuffix(v.Name(), "-cloudinit")
 	if !strings.HasPrefix(v.File, "/") {
 		v.Storage, _, _ = strings.Cut(v.File, ":")

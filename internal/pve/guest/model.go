@@ -129,7 +129,9 @@ type Volume struct {
 	// Declared mount points are said to be there on all nodes.
 	Declared  bool
 	Replicate bool
-	Format    string
+	// NotBackedUp is a volume of a storage that vzdump skips.
+	NotBackedUp bool
+	Format      string
 	// Option is the whole value of a VM's drive.
 	Option string
 }

@@ -39,6 +39,8 @@ type Source struct {
 	Time   int64  `json:"time"`
 	// Retired says that the guest's backups had ended long before the others.
 	Retired bool `json:"retired,omitempty"`
+	// Lacks lists the slots of the volumes that are not in the backup.
+	Lacks string `json:"lacks,omitempty"`
 }
 
 // Setting is an option of an object of the API.

@@ -1,11 +1,17 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -53,4 +59,33 @@ func DescribeReplica(ctx context.Context, t module.Target, storages []config.Sec
 		text += fmt.Sprintf(" (%s: %s)", r.State, r.Why)
 	}
 	return text
+}
+
+// AdmitFirstSync refuses to start the replication of a guest to a node that may have the only copy of a volume.
+// A sync deletes the replicas of volumes that the guest does not have (pve-manager, pvesr.pm, prepare_local_job),
+// and a restored guest has no data in a volume that backups skip. It also returns the loss, for a plan that accepts it.
+func AdmitFirstSync(ctx context.Context, t module.Target, g guest.Guest, node string) (string, module.Refusals) {
+	replicas := readReplicas(ctx, t, node)
+	var lost []string
+	for dataset := range replicas.Taken {
+		name := path.Base(dataset)
+		restored := slices.ContainsFunc(g.Volumes, func(v guest.Volume) bool { return v.Name() == name && !v.NotBackedUp })
+		if strings.Contains(name, fmt.Sprintf("-%d-", g.ID)) && !restored {
+			lost = append(lost, dataset)
+		}
+	}
+	if lost == nil && !replicas.Now.IsZero() {
+		return "", nil
+	}
+	slices.Sort(lost)
+	loss := fmt.Sprintf("the sync destroys replicas that may be the only copy of data of %s: %s",
+		g, cmp.Or(strings.Join(lost, ", "), "the node's replicas cannot be listed"))
+	problem := checks.Problem{Check: "sole_replica", Node: node, Subject: fmt.Sprint(g.Kind, g.ID)}
+	return loss, accept.RefuseProblem(t, accept.PolicyOf(t), problem, &module.Refusal{
+		Host: node,
+		Gate: "first sync",
+		Saw:  loss,
+		Want: "only replicas whose data the guest has",
+		Fix:  "to keep a replica, give it a name without the guest's ID (zfs rename). Otherwise remove it (zfs destroy -r)",
+	})
 }
