@@ -16,7 +16,7 @@ func (a *app) controller(o networkOptions) *controller.Controller {
 	c := &controller.Controller{
 		StateDir: a.stateDir, Modules: a.Modules, Secrets: &a.secrets, Environ: a.Environ, Home: a.Home, Version: buildInfo().Version, Release: buildInfo().Release,
 		Owner: a.owner(), Flags: a.stateFlag(), IsLabRunning: a.labRuns, View: v, Now: a.Now, Clock: o.clock, InTest: a.practice != nil,
-		Send: a.Send, LoadCache: a.loads, Labs: a.labIDs, ShowResume: v.showResume, PollPause: a.PollPause,
+		Send: a.Send, LoadCache: a.loads, Labs: a.labIDs, ShowResume: v.showResume, PollPause: a.PollPause, OnApproval: a.OnApproval,
 	}
 	c.Connect = func(ctx context.Context, doc *runbooks.Document, r controller.Request, warn func(string)) (controller.Network, error) {
 		o := o

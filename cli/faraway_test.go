@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
@@ -136,9 +137,10 @@ func (f *faraway) pxrun(rtt, interrupt time.Duration, args ...string) (code int,
 	log := filepath.Join(f.t.TempDir(), "log")
 	var both bytes.Buffer
 	began := time.Now()
+	judge := admin.Watch(f.t, args, f.lab)
 	code = cli.Main(append(args, "--state-dir", f.path("state"), "--log", log), cli.Streams{
 		Modules: module.NewRegistry(modules.All()...),
-		In:      strings.NewReader(""), Out: &both, Err: &both, Now: time.Now, Dial: f.dial,
+		In:      strings.NewReader(""), Out: &both, Err: &both, Now: time.Now, Dial: f.dial, OnApproval: judge.AddPlan,
 		Signals: func(to chan<- os.Signal) (stop func()) {
 			if interrupt == 0 {
 				return func() {}
@@ -147,6 +149,7 @@ func (f *faraway) pxrun(rtt, interrupt time.Duration, args ...string) (code int,
 			return func() { timer.Stop() }
 		},
 	})
+	judge.Finish(code)
 	done = steps{{step: "all", took: time.Since(began)}}
 	for _, c := range f.open {
 		_ = c.Close() // what led to a machine that was restarted meanwhile

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/service"
@@ -56,6 +57,8 @@ type Streams struct {
 	Boot service.Booter
 	// Hostname names this machine in leases and records; "" means the system's name.
 	Hostname string
+	// OnApproval gets each plan before it is applied, and must not change it. Unlike the journal, it sees Impact. May be nil.
+	OnApproval func(*engine.Plan)
 	// SurviveBrokenPipe makes writes to a closed Out or Err fail instead of ending the process; may be nil.
 	SurviveBrokenPipe func()
 

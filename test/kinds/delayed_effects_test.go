@@ -160,13 +160,13 @@ func (c clusterInUse) declareEdit(edit, accepted string) {
 func (c clusterInUse) apply(t *testing.T, edit string) (plan string, harmed bool) {
 	c.declareEdit(edit, "")
 	before, outages := admin.Observe(c.lab), len(c.lab.Guests().Outages())
+	announced := admin.Plans(c.lab)
 	code, plan := c.run("apply", "site", "--auto-approve", "-i", c.dir)
 	assert.Zero(t, code, "%s\n%s", edit, plan)
 	c.runJobs()
-	var announced admin.Announced
-	announced.AddPlan(plan)
-	assert.Empty(t, announced.Unnamed(before), "%s\n%s", edit, plan)
-	harmed = len(before.Lost())+len(admin.Downtimes(c.lab.Guests().Outages()[outages:])) > 0
+	assert.Empty(t, announced().Unnamed(before), "%s\n%s", edit, plan)
+	lost, _ := before.Lost()
+	harmed = len(lost)+len(admin.Downtimes(c.lab.Guests().Outages()[outages:])) > 0
 	c.shell("cd /srv/shared-disks/vault/dump; rm -f *.vma *.tar") // the next edit's jobs would prune today's backups
 	assert.Empty(t, c.restartGuests(), "%s\n%s", edit, plan)
 	return plan, harmed

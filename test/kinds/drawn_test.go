@@ -19,11 +19,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
-	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -156,9 +155,7 @@ func (s *drawnSite) pxrun(end int, args ...string) (int, string) {
 		return mortal{conn, s}, nil
 	}
 	defer labkit.Limit(s.t)()
-	judge := admin.Watch(s.t, args, s.lab)
-	code := cli.Main(args, streams)
-	judge(code, out.String())
+	code := judged.Main(s.t, args, streams, s.lab)
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }

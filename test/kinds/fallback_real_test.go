@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/pxrun/pxrun/test/internal/vm"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -144,7 +144,7 @@ func (f fallbackStory) apply(console string, then func(kill func())) (code int, 
 		})
 		return func() {}
 	}
-	code = cli.Main([]string{"apply", "site", "--auto-approve", "-i", f.dir}, streams)
+	code = judged.Main(f.t, []string{"apply", "site", "--auto-approve", "-i", f.dir}, streams, f.lab)
 	ended()
 	beside.Wait()
 	require.Contains(f.t, f.m.Console()[printed:], console, out.String())

@@ -368,7 +368,7 @@ func TestScenarioANodeStaysDead(t *testing.T) {
 func TestNeitherALeaseNorASecretHoldsUpADeadline(t *testing.T) {
 	onPlant(t, 2, nil, func(p *plant) {
 		p.declare(`task "command" "long" { run = "sleep 100" }`)
-		other := &site{t: p.t, lab: p.lab, dir: p.dir, home: p.home, disturbed: true}
+		other := &site{t: p.t, lab: p.lab, dir: p.dir, home: p.home}
 		defer other.pipes.Wait()
 		other.pipes.Go(func() { other.run("apply", "site", "-i", p.dir, "--auto-approve") })
 		p.pass(5 * time.Second)

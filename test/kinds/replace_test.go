@@ -15,11 +15,11 @@ import (
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/ssh"
 )
@@ -95,13 +95,11 @@ func (s *site) watched(modules module.Registry, on func(text string, stop func()
 		out.on = func(text string) { on(text, stop) }
 	}
 	defer labkit.Limit(s.t)()
-	judge := admin.Watch(s.t, args, s.lab)
-	code := cli.Main(append(args, "-i", s.dir), cli.Streams{
+	code := judged.Main(s.t, append(args, "-i", s.dir), cli.Streams{
 		Modules: modules, In: strings.NewReader(""), Out: out, Err: out, Home: s.home, Now: time.Now, Dial: s.dial,
 		Signals: func(to chan<- os.Signal) func() { signals = to; return func() {} },
 		Environ: []string{"USER=ann", "PXRUN_STATE_DIR=" + s.state()}, PollPause: s.pollPause(),
-	})
-	judge(code, out.String())
+	}, s.lab)
 	return code, out.String()
 }
 

@@ -15,12 +15,12 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
@@ -67,7 +67,6 @@ type site struct {
 	inventory string
 	modules   []module.Module  // in place of the built-in ones of the same names
 	env       []string         // NAME=SECRET
-	disturbed bool             // another run changes the cluster meanwhile, so the lab cannot judge the plans
 	eager     bool             // pxrun polls at its real pace
 	cutAfter  int              // see cutOff
 	cutBy     func() int       // what cutAfter counts instead of requests
@@ -152,11 +151,7 @@ func (s *site) run(args ...string) (int, string) {
 	var out testkit.Transcript
 	streams := s.streams(&out)
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
-	judge := admin.Watch(s.t, args, s.lab)
-	code := cli.Main(args, streams)
-	if !s.disturbed {
-		judge(code, out.String())
-	}
+	code := judged.Main(s.t, args, streams, s.lab)
 	s.noSecretIn("the output of "+args[0], out.String())
 	return code, out.String()
 }
@@ -180,7 +175,7 @@ func (s *site) streams(out *testkit.Transcript) cli.Streams {
 		},
 		Spawn: func(args []string, _ string) (func() error, error) {
 			return func() error {
-				if code := cli.Main(args, s.streams(out)); code != 0 {
+				if code := judged.Main(s.t, args, s.streams(out), s.lab); code != 0 {
 					return fmt.Errorf("exit status %d", code)
 				}
 				return nil

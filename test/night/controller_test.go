@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/modules/ceph"
 	"github.com/pxrun/pxrun/modules/cluster"
@@ -27,6 +26,7 @@ import (
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/modules/system"
 	"github.com/pxrun/pxrun/modules/upgrade"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -101,8 +101,6 @@ func (c *controller) must(args ...string) string {
 }
 
 func (c *controller) main(args []string, out io.Writer) int {
-	var output testkit.Transcript
-	out = io.MultiWriter(out, &output)
 	streams := cli.Streams{
 		Modules: builtIn, In: strings.NewReader(""), Out: out, Err: out,
 		Environ: []string{"USER=" + c.user, "PXRUN_STATE_DIR=" + c.state, "PAGER_URL=generic://mail.invalid/pager", "CHAT_URL=generic://mail.invalid/chat", "PING_URL=https://ping.invalid/monitor"},
@@ -117,10 +115,7 @@ func (c *controller) main(args []string, out io.Writer) int {
 	if !slices.Contains(args, "serve") {
 		defer labkit.Limit(c.n.t)()
 	}
-	judge := admin.Watch(c.n.t, args, c.n.labs...)
-	code := cli.Main(args, streams)
-	judge(code, output.String())
-	return code
+	return judged.Main(c.n.t, args, streams, c.n.labs...)
 }
 
 // Write adds to the log that a failed test prints.

@@ -33,7 +33,7 @@ type story struct {
 	subject *resident
 
 	lastCommand []string
-	announced   admin.Announced
+	announced   func() admin.Announced
 	stranded    map[int]bool // by the index of the outage
 	repaired    bool
 	rolledBack  bool
@@ -61,6 +61,7 @@ func (s *story) play(n *night) {
 	s.prepare = s.drawClusterWithSubject
 	s.cluster("pve", pickOne(s.year, 2, 2, 2, 2, 3, 3, 4))
 	s.lab = s.labs[0]
+	s.announced = admin.Plans(s.lab)
 	s.watchPower()
 	s.initSite()
 	s.lastCommand = []string{"apply", "rolling_upgrade", "-i", s.timer.site}
@@ -115,10 +116,10 @@ func (s *story) startUpgrade() (text string, ok bool) {
 	s.tick()
 	s.idleUntil(1, 0, "02:00")
 	began := time.Now()
-	mail, output := s.runSchedule(1)
+	mail := s.runSchedule(1)
 	slices.Reverse(mail) // an alert may precede the result
 	text = lists.First(mail, func(text string) bool { return strings.Contains(text, "Started by schedule") })
-	s.recordRun(output, text)
+	s.recordRun(text)
 	outcome, ended := s.outcomeSince(began)
 	return text, ended && outcome.Succeeded()
 }
@@ -195,17 +196,14 @@ func (s *story) paste(words []string) (output string, ok bool) {
 	code := s.timer.main(words, &out)
 	s.atTerminal = false
 	s.count("admin: pxrun "+words[0], words[1:], "exit", code, "\n", &out)
-	s.recordRun(out.String(), out.String())
+	s.recordRun(out.String())
 	require.NotContains(s.t, []int{2, 3}, code, "the command does not work as pasted")
 	return out.String(), code == 0
 }
 
-// recordRun notes what a run's plan has announced, and which guests the fault keeps down. A guest counts as stranded only
-// if the plan has shut it down on the node that has then failed. The report must name every such guest.
-func (s *story) recordRun(output, report string) {
-	if strings.Contains(output, nodeStarted) { // a plan that was not applied announces nothing
-		s.announced.AddPlan(output)
-	}
+// recordRun notes which guests the fault keeps down. A guest counts as stranded only if the plan has shut it down on the
+// node that has then failed. The report must name every such guest.
+func (s *story) recordRun(report string) {
 	if at := strings.LastIndex(report, nodeStarted); at >= 0 {
 		report = report[at:]
 	}
@@ -214,7 +212,7 @@ func (s *story) recordRun(output, report string) {
 			continue
 		}
 		onFailedNode := s.hasStruck() && s.hasUpdate(o.Node) && s.nodeOf(o.Guest) == o.Node
-		s.stranded[i] = s.stranded[i] || (onFailedNode && s.announced.Names(o.Guest))
+		s.stranded[i] = s.stranded[i] || (onFailedNode && s.announced().Names(o.Guest))
 		assert.True(s.t, s.stranded[i], "the run has left guest %d down, which ran on %s", o.Guest, o.Node)
 		assert.Contains(s.t, admin.GuestsIn(report), o.Guest, "the report omits a guest that is down")
 	}
@@ -246,8 +244,8 @@ func (s *story) checkOutages() {
 		}
 	}
 	downtimes := admin.Downtimes(outages)
-	s.count("stories", "downtimes:", downtimes, "announced:", s.announced)
-	assert.Empty(s.t, s.announced.Violations(outages))
+	s.count("stories", "downtimes:", downtimes, "announced:", s.announced())
+	assert.Empty(s.t, s.announced().Violations(outages))
 	if s.fault.leastHarm > 0 {
 		assert.LessOrEqual(s.t, downtimes[s.subject.ID], s.fault.leastHarm, "guest %d had a way with less downtime", s.subject.ID)
 	}

@@ -58,9 +58,7 @@ func (y *year) requireUnharmed() {
 }
 
 // checkDowntimes compares the outages of a night with its plan. No fault of a year stops a guest.
-func (y *year) checkDowntimes(output string, outages []guest.Outage) {
-	var announced admin.Announced
-	announced.AddPlan(output)
+func (y *year) checkDowntimes(announced admin.Announced, outages []guest.Outage) {
 	assert.Empty(y.t, announced.Violations(outages))
 	for id, downtime := range admin.Downtimes(outages) {
 		y.count("guests down in a night", id, downtime.Round(time.Second))

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/modules"
@@ -190,10 +190,11 @@ func (y *year) playWeek(week int) {
 	earlier := len(y.lab.Guests().Outages())
 	before := y.observeEve()
 	backup := y.startBackup(week)
-	mail, output := y.runSchedule(week)
+	announced := admin.Plans(y.lab)
+	mail := y.runSchedule(week)
 	outlasted := y.finishBackup(backup, began)
 	outages := y.lab.Guests().Outages()[earlier:]
-	y.checkDowntimes(output, outages)
+	y.checkDowntimes(announced(), outages)
 	if y.auto {
 		y.checkWays(before, outages)
 	}
@@ -202,18 +203,16 @@ func (y *year) playWeek(week int) {
 	y.checkGrowth(week)
 }
 
-// runSchedule plays the upgrade that is due, and returns its notifications and its output.
-func (y *year) runSchedule(week int) (mail []string, output string) {
-	began, logged := time.Now(), len(y.log.String())
+// runSchedule plays the upgrade that is due, and returns its notifications.
+func (y *year) runSchedule(week int) (mail []string) {
+	began := time.Now()
 	mail = y.tick()
 	if _, ended := y.outcomeSince(began); !ended { // the timer tries again until the window closes
 		y.idleUntil(week, 0, "07:30")
 		mail = append(mail, y.tick()...)
 	}
-	return mail, logPrefix.ReplaceAllString(y.log.String()[logged:], "")
+	return mail
 }
-
-var logPrefix = regexp.MustCompile(`(?m)^\S+ \w+ \| `)
 
 // initSite runs pxrun init without a terminal, and adds the schedule.
 func (y *year) initSite() {

@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/testkit/distance"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -59,11 +60,11 @@ func (s *site) pxrun(state string, args ...string) *process {
 
 func (p *process) run(args []string) {
 	_, _ = fmt.Fprintln(&p.site.log, "$ pxrun", args)
-	p.exit = cli.Main(append(slices.Clone(args), "--json"), cli.Streams{
+	p.exit = judged.Main(p.site.t, append(slices.Clone(args), "--json"), cli.Streams{
 		In: strings.NewReader(""), Out: p, Err: &p.site.log, Home: p.site.dir,
 		Environ: []string{"USER=root", "PXRUN_STATE_DIR=" + p.state, "WEB_TOKEN=" + webToken},
 		Now:     time.Now, Dial: p.dial, Signals: p.machine.Listen,
-	})
+	}, p.site.lab)
 	p.disconnect()
 	p.machine.Processes.Wait()
 	_, _ = fmt.Fprintln(&p.site.log, "exit", p.exit)

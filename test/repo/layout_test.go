@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -153,7 +154,7 @@ func TestEachFolderOfInternalHasASide(t *testing.T) {
 const testPackage = "internal/testkit/labkit"
 
 // simulating are the packages that may know of the lab.
-var simulating = []string{"cli", "internal/app/labsite", "internal/app/testbench", "internal/testkit/admin", testPackage}
+var simulating = []string{"cli", "internal/app/labsite", "internal/app/testbench", "internal/testkit/admin", "test/internal/judged", testPackage}
 
 func TestOnlyCommandsAndTestsUseTheLab(t *testing.T) {
 	for _, p := range packages(t) {
@@ -168,6 +169,25 @@ func TestOnlyCommandsAndTestsUseTheLab(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestStoriesRunUnderTheJudgeOfPlans(t *testing.T) {
+	exempt := map[string]string{
+		"test/failures/status_test.go": "status applies no plan",
+		"test/screens/status_test.go":  "status applies no plan",
+		"test/repo/compat_test.go":     "it only lists modules",
+		"test/kinds/growth_test.go":    "a benchmark of processor time",
+		"cli/faraway_test.go":          "it cannot import package judged, and calls admin.Watch itself",
+		"cli/script_test.go":           "the lab is another process",
+	}
+	call := regexp.MustCompile(`\bcli\.Main\(`)
+	var callers []string
+	texts(t, func(path, text string) {
+		if strings.HasSuffix(path, "_test.go") && call.MatchString(text) {
+			callers = append(callers, path)
+		}
+	})
+	require.ElementsMatch(t, slices.Collect(maps.Keys(exempt)), callers, "use judged.Main, or add the reason for an exemption")
 }
 
 // texts calls f for every text file of the repository.

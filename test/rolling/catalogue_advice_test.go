@@ -101,11 +101,10 @@ func (r exampleRun) paste(words ...string) (int, string) { return r.c.asked("yes
 // measure runs a command, and compares the outages on the lab with the command's plan.
 func (r exampleRun) measure(command func(...string) (int, string), args ...string) (int, string) {
 	earlier := len(r.w.lab.Guests().Outages())
+	announced := admin.Plans(r.w.lab)
 	code, out := command(args...)
 	r.t.Log(args, out)
-	var announced admin.Announced
-	announced.AddPlan(out)
-	assert.Empty(r.t, announced.Violations(slices.DeleteFunc(r.w.lab.Guests().Outages()[earlier:], r.isCausedByFault)))
+	assert.Empty(r.t, announced().Violations(slices.DeleteFunc(r.w.lab.Guests().Outages()[earlier:], r.isCausedByFault)))
 	return code, out
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,7 +23,7 @@ func (c *controller) notified(args ...string) (int, map[string][]string) {
 	var mu sync.Mutex
 	var out bytes.Buffer
 	sent := map[string][]string{}
-	code := cli.Main(append(args, "--state-dir", c.state), cli.Streams{
+	code := judged.Main(c.w.t, append(args, "--state-dir", c.state), cli.Streams{
 		Modules: builtIn, Out: &out, Err: &out, Now: c.now, Dial: c.Dial, Environ: []string{"PAGER_URL=to://pager", "CHAT_URL=to://chat"},
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, url secret.String, subject, body string) error {
@@ -31,7 +32,7 @@ func (c *controller) notified(args ...string) (int, map[string][]string) {
 			sent[url.Reveal()] = append(sent[url.Reveal()], subject+"\n"+body)
 			return nil
 		},
-	})
+	}, c.w.lab)
 	c.Processes.Wait()
 	c.w.t.Log(out.String(), "\nsent:", sent)
 	return code, sent

@@ -19,6 +19,7 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -47,14 +48,14 @@ func (h *leakHunt) add(place, text string) {
 func (h *leakHunt) do(want int, args ...string) string {
 	h.w.t.Helper()
 	var out, errs bytes.Buffer
-	code := cli.Main(append([]string{args[0], "--state-dir", h.state, "-i", h.w.path("site.hcl")}, args[1:]...), cli.Streams{
+	code := judged.Main(h.w.t, append([]string{args[0], "--state-dir", h.state, "-i", h.w.path("site.hcl")}, args[1:]...), cli.Streams{
 		Modules: builtIn, Out: &out, Err: &errs, Now: h.now, Dial: h.Dial, Environ: h.environ,
 		Signals: func(chan<- os.Signal) func() { return func() {} },
 		Send: func(_ context.Context, _ secret.String, subject, body string) error {
 			h.add("notifications", subject+"\n"+body)
 			return nil
 		},
-	})
+	}, h.w.lab)
 	h.Processes.Wait()
 	both := out.String() + errs.String()
 	require.Equal(h.w.t, want, code, "%s: %s", args, both)

@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +27,7 @@ import (
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/vfs"
 	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -42,8 +42,6 @@ type world struct {
 	folder string
 	watch  *watch
 	states int // state folders made
-	// stopsByHand counts the scripts with which the test itself has stopped a guest.
-	stopsByHand atomic.Int64
 }
 
 func newWorld(t *testing.T, s shape, seed uint64) *world {
@@ -79,7 +77,7 @@ var stopsGuest = regexp.MustCompile(`\b(qm|pct) (shutdown|stop|reboot)\b`)
 // on runs a script on a host as somebody who sits there does.
 func (w *world) on(host, script string) (string, int) {
 	if stopsGuest.MatchString(script) {
-		w.stopsByHand.Add(1)
+		admin.Excuse(w.lab)
 	}
 	var both bytes.Buffer
 	within, done := context.WithTimeout(w.t.Context(), 5*time.Minute)
@@ -132,16 +130,11 @@ func (c *controller) run(args ...string) (int, string) { return c.asked("", args
 func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
 	flags := slices.Index(append(slices.Clone(args), "--"), "--")
-	judge := admin.Watch(c.w.t, args, c.w.lab)
-	stopsByHand := c.w.stopsByHand.Load()
-	code := cli.Main(slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
+	code := judged.Main(c.w.t, slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
 		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
 		Modules: builtIn, Send: c.send, Signals: c.Listen, PollPause: c.w.shape.pollPause(),
-	})
+	}, c.w.lab)
 	c.Processes.Wait()
-	if c.w.stopsByHand.Load() == stopsByHand {
-		judge(code, both.String())
-	}
 	return code, both.String()
 }
 

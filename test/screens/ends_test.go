@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -165,7 +165,7 @@ func TestStopsOnEightNodes(t *testing.T) {
 		streams := s.streams(&out)
 		streams.InTerminal = true
 		streams.In = lateApproval(func() { assert.NoError(t, s.lab.Machine("pve1").FS.Remove("/root/kept")) })
-		require.Equal(t, engine.ExitPartly, cli.Main([]string{"apply", "stale"}, streams), out.String())
+		require.Equal(t, engine.ExitPartly, judged.Main(t, []string{"apply", "stale"}, streams, s.lab), out.String())
 		screen{s, out.String()}.from(`^. file "kept`).withoutTimes().expect("end-stale")
 
 		s.breakLab(lab.Fault{Kind: "osd-down", Target: "pve1", Value: "0"})

@@ -13,11 +13,11 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/labsite"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/runbooks"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -103,9 +103,7 @@ func (s *site) run(status int, line string) screen {
 func (s *site) runOn(out *terminal, status int, line string) screen {
 	s.t.Helper()
 	defer labkit.Limit(s.t)()
-	judge := admin.Watch(s.t, strings.Fields(line), s.lab)
-	got := cli.Main(strings.Fields(line), s.streams(out))
-	judge(got, out.String())
+	got := judged.Main(s.t, strings.Fields(line), s.streams(out), s.lab)
 	require.Equal(s.t, status, got, "pxrun %s\n%s", line, out)
 	return screen{s, out.String()}
 }

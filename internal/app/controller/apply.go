@@ -109,6 +109,7 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 			return err
 		}
 	}
+	s.reportApproval(plan)
 	// Take over what other runs have left unfinished.
 	s.inheritPendingUndos(ctx, run)
 	s.adoptRollback(ctx, plan)
@@ -217,5 +218,12 @@ func (s *session) askForApproval(ctx context.Context, plan *engine.Plan) error {
 func (s *session) reviewLatePlan(plan *engine.Plan) (approved bool, err error) {
 	// HandsOver also covers the web server's runs, whose requests are not unattended because a person has started them.
 	approved = s.req.approvesAnyPlan() && !s.req.unattended() && !s.signals.HandsOver.Load()
+	s.reportApproval(plan)
 	return approved, s.showPlan(plan)
+}
+
+func (s *session) reportApproval(plan *engine.Plan) {
+	if s.c.OnApproval != nil {
+		s.c.OnApproval(plan)
+	}
 }

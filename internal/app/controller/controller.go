@@ -55,6 +55,8 @@ type Controller struct {
 	WarnAlways func(text string)
 	// ShowResume shows the decisions of a resume that has no plan to show. It may be nil.
 	ShowResume func(items []resume.Item) error
+	// OnApproval may be nil.
+	OnApproval func(*engine.Plan)
 	// Prompter and AskSecret are nil when nobody can be asked.
 	Prompter  Prompter
 	AskSecret func(ctx context.Context, question string) (string, error)

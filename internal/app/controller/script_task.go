@@ -361,6 +361,9 @@ func (s *scriptRun) runSteps(ctx context.Context, path string, steps []engine.St
 			return err
 		}
 		approved = true
+		if s.approvedPlan == nil || s.approvedPlan.incomplete {
+			s.reportApproval(p)
+		}
 		return call.BeginChange(ctx, runsCommands(p.Tasks))
 	}
 	result, err := s.series.Do(ctx, steps, beforeChanges)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -9,7 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/lab/guest"
 )
 
@@ -21,76 +25,115 @@ const (
 )
 
 var (
-	stopsRow  = regexp.MustCompile(`What stops +(.*(?:\n {20}.*)*)`)
-	lossesRow = regexp.MustCompile(`Cannot be undone +(.*(?:\n {20}.*)*)`)
-	rawRow    = regexp.MustCompile(`Not known +whether the commands in|This plan is incomplete from`)
-	stopGroup = regexp.MustCompile(`([^;]*?) for (?:at most )?(?:about ((?:\d+ (?:h|min|s)\b ?)+)|an unknown time)`)
 	guestName = regexp.MustCompile(`\b(?:vm|ct) (\d+)`)
-	moreStops = regexp.MustCompile(`(\d+) more$`)
-	toGoUnits = strings.NewReplacer(" ", "", "min", "m")
+	// guestList matches "vm 100", "ct:101", "guest 100, 101 and 102" and "100 on pve1", but not the name of a volume or any other number.
+	guestList = regexp.MustCompile(`\b(?:vm|ct|guests?)[ :]\d+(?:(?:, | and )\d+)*\b| \d+ on\b`)
+	number    = regexp.MustCompile(`\d+`)
 )
 
-// Announced is what plans have shown in their rows "What stops" and "Cannot be undone".
+// Announced is what plans have said about stops and losses. It is made of the fields behind the rows "What stops",
+// "Cannot be undone" and "Not known".
 type Announced struct {
-	named map[int]time.Duration
-	// unnamed has an entry for each guest that a shortened row only counts.
-	unnamed []time.Duration
+	plans int
+	// stops has the estimated downtime of each guest; 0 is unknown.
+	stops map[int]time.Duration
 	// allStop says that a plan has announced the stop of all guests, without their names.
 	allStop bool
-	losses  string
-	// rawCommands says that a plan has commands or script code of the site, whose effects pxrun cannot know.
-	rawCommands bool
+	losses  []string
+	// removals are the undos that remove something, such as the copy of a restore drill.
+	removals []string
+	// rawHosts run commands or script code of the site, whose effects pxrun cannot know.
+	rawHosts []string
 }
 
-// AddPlan adds the plan in the output of a run, and the plan of its automatic rollback.
-func (a *Announced) AddPlan(output string) {
-	for _, row := range stopsRow.FindAllStringSubmatch(output, -1) {
-		a.addRow(strings.Join(strings.Fields(row[1]), " "))
-	}
-	for _, row := range lossesRow.FindAllStringSubmatch(output, -1) {
-		a.losses += strings.Join(strings.Fields(row[1]), " ") + "\n"
-	}
-	a.rawCommands = a.rawCommands || rawRow.MatchString(output)
+func (a Announced) String() string {
+	return fmt.Sprintf("%d plans; stops %v; losses %q; raw commands on %v", a.plans, a.stops, a.losses, a.rawHosts)
 }
 
-// AddChanges adds the plan of one module, from the fields of which those rows are made.
-func (a *Announced) AddChanges(changes []module.Change) {
+// announcedBy reads one plan. A blocked plan is not applied, and so announces nothing.
+func announcedBy(p *engine.Plan) Announced {
+	a := Announced{plans: 1}
+	if p.Blocked() != nil {
+		return a
+	}
+	for _, b := range p.Blocks {
+		if len(b.Order) > 0 {
+			a.addStops(b.Impact)
+		}
+	}
+	for _, t := range p.Tasks {
+		for _, h := range t.Hosts {
+			a.addChanges(h.Host, h.Changes)
+		}
+	}
+	return a
+}
+
+func (a *Announced) addChanges(host string, changes []module.Change) {
 	for _, c := range changes {
-		for _, stop := range c.Impact.Stops {
-			a.addRow(stop.Guest + " for an unknown time")
+		if reboot, _ := c.Intent.(expect.Reboot); reboot.Likelihood != expect.NotExpected { // the summary omits such a reboot
+			a.addStops(c.Impact)
 		}
-		a.allStop = a.allStop || slices.Contains(c.Impact.Outages, "all guests")
-		a.losses += c.Loss() + "\n"
-		a.rawCommands = a.rawCommands || c.Impact.Opaque
+		if loss := c.Loss(); loss != "" {
+			a.losses = lists.AppendNew(a.losses, loss)
+		}
+		if c.Undo != nil && strings.HasPrefix(c.Undo.Summary, "remove ") {
+			a.removals = append(a.removals, c.Undo.Summary)
+		}
+		if c.Impact.Opaque {
+			a.rawHosts = lists.AppendNew(a.rawHosts, cmp.Or(c.Host, host))
+		}
 	}
 }
 
-func (a *Announced) addRow(row string) {
-	if a.named == nil {
-		a.named = map[int]time.Duration{}
+// addStops keeps the longer or unknown time of a guest that one plan names twice, as the plan's summary does.
+func (a *Announced) addStops(impact module.Impact) {
+	if a.stops == nil {
+		a.stops = map[int]time.Duration{}
 	}
-	a.allStop = a.allStop || strings.HasPrefix(row, "all guests")
-	for _, group := range stopGroup.FindAllStringSubmatch(row, -1) {
-		estimate, _ := time.ParseDuration(toGoUnits.Replace(group[2])) // an unknown time is 0
-		for _, id := range GuestsIn(group[1]) {
-			a.named[id] += estimate
-		}
-		if more := moreStops.FindStringSubmatch(group[1]); more != nil {
-			count, _ := strconv.Atoi(more[1])
-			a.unnamed = append(a.unnamed, slices.Repeat([]time.Duration{estimate}, count)...)
+	a.allStop = a.allStop || slices.Contains(impact.Outages, "all guests")
+	for _, stop := range impact.Stops {
+		for _, id := range GuestsIn(stop.Guest) {
+			earlier, named := a.stops[id]
+			a.stops[id] = max(earlier, stop.For)
+			if stop.For == 0 || (named && earlier == 0) {
+				a.stops[id] = 0
+			}
 		}
 	}
+}
+
+// add adds other plans. Each of them may stop a guest once more.
+func (a *Announced) add(other Announced) {
+	if a.stops == nil {
+		a.stops = map[int]time.Duration{}
+	}
+	for id, estimate := range other.stops {
+		a.stops[id] += estimate
+	}
+	a.plans += other.plans
+	a.allStop = a.allStop || other.allStop
+	a.losses = lists.AppendNew(a.losses, other.losses...)
+	a.rawHosts = lists.AppendNew(a.rawHosts, other.rawHosts...)
+}
+
+// lossNamesGuest reports whether something that cannot be undone names a guest.
+func (a Announced) lossNamesGuest(id int) bool {
+	names := guestList.FindAllString(strings.Join(a.losses, "\n"), -1)
+	return slices.Contains(number.FindAllString(strings.Join(names, " "), -1), strconv.Itoa(id))
+}
+
+// lossHasWord reports whether something that cannot be undone has a name as a whole word.
+func (a Announced) lossHasWord(name string) bool {
+	words := strings.Fields(strings.Join(a.losses, " "))
+	return slices.ContainsFunc(words, func(word string) bool { return strings.Trim(word, `.,;:()"`) == name })
 }
 
 // Violations lists the guests that were down without an announcement, were down much longer than announced, or are still down.
-func (a *Announced) Violations(outages []guest.Outage) (violations []string) {
-	unnamed := a.unnamed
+func (a Announced) Violations(outages []guest.Outage) (violations []string) {
 	downtimes := Downtimes(outages)
 	for _, id := range slices.Sorted(maps.Keys(downtimes)) {
-		estimate, named := a.named[id]
-		if !named && len(unnamed) > 0 {
-			estimate, unnamed = unnamed[0], unnamed[1:]
-		}
+		estimate := a.stops[id]
 		if downtimes[id] > estimateFactor*estimate {
 			violations = append(violations, fmt.Sprintf("guest %d was down for %s; announced: %s", id, downtimes[id].Round(time.Second), estimate))
 		}
@@ -104,7 +147,7 @@ func (a *Announced) Violations(outages []guest.Outage) (violations []string) {
 }
 
 // Names reports whether a plan has said that a guest stops.
-func (a *Announced) Names(id int) bool { return a.named[id] > 0 }
+func (a Announced) Names(id int) bool { return a.stops[id] > 0 }
 
 // Downtimes adds up the outages of each guest, without live migrations.
 func Downtimes(outages []guest.Outage) map[int]time.Duration {

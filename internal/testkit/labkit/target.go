@@ -22,7 +22,6 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -193,16 +192,7 @@ func (t *Target) Plan(m module.Module, src string) ([]module.Change, error) {
 // Apply makes changes one after the other. The test fails if they stop a guest or lose data that they have not named.
 func (t *Target) Apply(changes []module.Change) error {
 	t.TB.Helper()
-	var before admin.Baseline
-	if !t.Disturbed {
-		before = admin.Observe(t.Lab)
-	}
-	defer func() {
-		t.TB.Helper()
-		var announced admin.Announced
-		announced.AddChanges(changes)
-		assert.Empty(t.TB, announced.Unnamed(before), "the plan did not announce this: %q", testkit.Summaries(changes))
-	}()
+	defer admin.Observe(t.Lab).JudgeChanges(t.TB, changes, t.Disturbed)
 	for _, c := range changes {
 		if err := c.Apply(t.TB.Context(), t); err != nil {
 			return err
