@@ -8,15 +8,12 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/inventory"
 )
 
 // attempt is one try of a task for one subject and item. Its method perform lists the phases.
 type attempt struct {
-	r       *run
-	n       *node
-	subject string // the host for which the task is evaluated
-	item    *Item
+	assignment
+	item *Item
 
 	// The module plans with the target readOnly, and makes its changes with writable.
 	readOnly, writable *target
@@ -36,14 +33,14 @@ type attempt struct {
 	doneEarlier int
 }
 
-// newAttempt prepares task n for a subject. The task's module acts on the given machines.
-func (r *run) newAttempt(n *node, subject string, machines []inventory.Host, item *Item, o *outcome) *attempt {
+// newAttempt prepares the task for one item, and adds its changes to o.
+func (s assignment) newAttempt(item *Item, o *outcome) *attempt {
 	a := &attempt{
-		r: r, n: n, subject: subject, item: item, outcome: o, doneEarlier: len(o.done),
-		readOnly: r.newTarget(n, machines), writable: r.newTarget(n, machines), canaryTest: r.pendingCanaryTest(n, subject),
+		assignment: s, item: item, outcome: o, doneEarlier: len(o.done),
+		readOnly: s.r.newTarget(s.n, s.machines), writable: s.r.newTarget(s.n, s.machines), canaryTest: s.r.pendingCanaryTest(s.n, s.subject),
 	}
-	a.readOnly.key = taskHostItem{n.task.Path, subject, cmp.Or(item, &Item{}).Key}
-	a.readOnly.block = r.blockOf(n.block, machines[0].Name)
+	a.readOnly.key = taskHostItem{s.n.task.Path, s.subject, cmp.Or(item, &Item{}).Key}
+	a.readOnly.block = s.r.blockOf(s.n.block, s.machines[0].Name)
 	a.readOnly.output = &commandOutput{}
 	a.writable.acts = true
 	a.writable.block = a.readOnly.block
@@ -133,11 +130,11 @@ func (a *attempt) resume(ctx context.Context) (isDecided bool, _ error) {
 	if !r.b.resumesByJournal() {
 		resumed = r.e.resumeInScript(ctx, r.b, a.n, a.call)
 	}
-	if refusal := r.checkResumedCall(ctx, a.n, a.call, scope, resumed); refusal != nil {
+	if refusal := a.checkResumedCall(ctx, scope, resumed); refusal != nil {
 		return true, refusal
 	}
 	a.readOnly.resumed = resumed
-	a.writable.identity = r.recordPerformedCall(a.outcome, a.readOnly, a.call, a.item)
+	a.writable.identity = a.recordPerformedCall(resumed)
 	if failure := resumed.replayedFailure; failure != nil {
 		a.outcome.result.Outputs = failure.outputs()
 		return true, failure
@@ -147,7 +144,7 @@ func (a *attempt) resume(ctx context.Context) (isDecided bool, _ error) {
 		if resumed.result.Status != event.Skipped {
 			a.outcome.status = event.OK // This process changes nothing.
 		}
-		r.recordCompletion(ctx, a.n, a.call, a.readOnly.Host().Name)
+		a.recordCompletion(ctx)
 	}
 	return resumed.skipped, nil
 }
@@ -155,7 +152,7 @@ func (a *attempt) resume(ctx context.Context) (isDecided bool, _ error) {
 // abandon records what a failed pass leaves behind, and returns its error.
 func (a *attempt) abandon(ctx context.Context, err error) error {
 	if isUntouched(err) && !a.hasChanged() {
-		a.r.withdrawChanges(ctx, a.n, a.call, a.changes)
+		a.writable.withdrawChanges(ctx, a.changes...)
 	}
 	a.outcome.notDone = append(a.outcome.notDone, promises(a.after)...)
 	return err
@@ -179,7 +176,7 @@ func (a *attempt) finish(ctx context.Context) error {
 		err = a.storeResult(ctx)
 	}
 	if a.hasChanged() || err == nil { // A read is complete only when it has its result.
-		a.r.recordCompletion(ctx, a.n, a.call, a.readOnly.Host().Name)
+		a.recordCompletion(ctx)
 	}
 	return err
 }
@@ -204,7 +201,7 @@ func (a *attempt) storeResult(ctx context.Context) error {
 	}
 	if !footprintOf(args).IsCommand {
 		a.r.saveOutputs(ctx, a.n, a.readOnly.key, args, outputs)
-		a.r.recordChecksum(a.n, args, o)
+		a.recordChecksum()
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func (a *attempt) admit(ctx context.Context, kind passKind) error {
 		return safeguardError{err}
 	}
 	a.reportPass(ctx, kind)
-	return a.r.recordChanges(ctx, a.n, a.call, a.changes) // The notes keep the task's follow-ups pending, even after a crash.
+	return a.recordChanges(ctx) // The notes keep the task's follow-ups pending, even after a crash.
 }
 
 // reopen does for further changes what open has done for the first ones. It asks the task's check blocks, and adds the gates'
@@ -40,7 +40,7 @@ func (a *attempt) admit(ctx context.Context, kind passKind) error {
 func (a *attempt) reopen(ctx context.Context) error {
 	a.r.e.dropAllCachedReads()  // The checks and gates also read other hosts than the task's.
 	if a.n.task.Before == nil { // A check may refuse what the task's before script has done, such as taking the host out of rotation.
-		if err := a.n.runCheckBlocks(ctx, a.readOnly, a.call, a.changes); err != nil {
+		if err := a.readOnly.runCheckBlocks(ctx, a.call, a.changes); err != nil {
 			return err
 		}
 	}
@@ -49,26 +49,17 @@ func (a *attempt) reopen(ctx context.Context) error {
 	return err
 }
 
-// approvedPlan is what the user has approved for the attempt's call, or nil.
-func (a *attempt) approvedPlan() *HostPlan { return a.r.approval(a.n, a.subject, a.call.item) }
-
 // checkApproval fails if the approved plan lacks one of the changes, or has shown other values.
 func (a *attempt) checkApproval(kind passKind) error {
 	approved, changes := a.approvedPlan(), a.changes
 	if kind == laterPass { // Only here may the task's own changes have caused the implied ones.
 		changes = slices.DeleteFunc(slices.Clone(changes), isImplied)
 	}
-	err := cmp.Or(a.n.rejectUnapproved(approved, changes), a.n.rejectChangedValues(approved, a.call.args, changes))
-	return approved.addVolatileAdvice(err)
-}
-
-// rejectUnapproved refuses changes that are not in the approved plan. Supporting tasks of a rolling block, such as the
-// drain, are exempt, because their work depends on the other tasks.
-func (n *node) rejectUnapproved(hp *HostPlan, changes []module.Change) error {
-	if n.isSupportingTask() && n.isInRollingBlock() {
-		return nil
+	var unapproved error
+	if dependsOnOtherTasks := a.n.isSupportingTask() && a.n.isInRollingBlock(); !dependsOnOtherTasks { // A drain, for example, is exempt.
+		unapproved = approved.refuse(changes)
 	}
-	return hp.refuse(changes)
+	return approved.addVolatileAdvice(cmp.Or(unapproved, a.n.rejectChangedValues(approved, a.call.args, changes)))
 }
 
 // isImplied reports whether the approval of a task covers the change even if the plan has not shown it, such as a wait for HA.

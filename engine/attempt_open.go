@@ -13,13 +13,13 @@ func (a *attempt) open(ctx context.Context) error {
 	if a.r.readsOtherHosts(a.approvedPlan()) {
 		a.r.e.links.forgetReads(func(host string) bool { return host == a.readOnly.Host().Name })
 	}
-	a.r.prefetchReads(ctx, a.n, a.call, a.readOnly.hosts)
+	a.readOnly.prefetchReads(ctx, a.call)
 	changes, err := a.readOnly.planAndCheck(ctx, a.call)
 	if err != nil {
 		return err
 	}
 	// A task without changes may still have an after script pending.
-	before, after, err := a.n.enclose(ctx, a.readOnly, a.call, changes, a.r.owes(a.n))
+	before, after, err := a.readOnly.enclose(ctx, a.call, changes, a.r.owes(a.n))
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (a *attempt) setChanges(changes []module.Change) {
 // planAndCheck plans the task's own changes, and fails unless the site's gates and the task's check blocks allow them. The
 // planner uses it too. A task without changes asks nothing.
 func (t *target) planAndCheck(ctx context.Context, c *call) ([]module.Change, error) {
-	changes, err := t.n.planPastHook(ctx, t, c)
+	changes, err := t.planPastHook(ctx, c)
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
@@ -48,12 +48,12 @@ func (t *target) planAndCheck(ctx context.Context, c *call) ([]module.Change, er
 	if err := t.checkGates(ctx, c); err != nil {
 		return nil, err
 	}
-	if err := t.n.runCheckBlocks(ctx, t, c, changes); err != nil {
+	if err := t.runCheckBlocks(ctx, c, changes); err != nil {
 		return nil, err
 	}
 	mayHaveWaited := askedClosedGate || len(t.n.task.Checks) > 0 || t.gateRole(c)&sitegate.Leaves != 0
 	if mayHaveWaited && !t.isPlanning() { // The hosts may have changed during the wait.
-		return t.n.planPastHook(ctx, t, c)
+		return t.planPastHook(ctx, c)
 	}
 	return changes, nil
 }

@@ -16,7 +16,7 @@ import (
 // changes have carried out.
 func (a *attempt) prove(ctx context.Context, applied, remaining []module.Change) error {
 	a.outcome.notDone = nil
-	remaining = slices.DeleteFunc(remaining, func(c module.Change) bool { return c.Imperative })
+	remaining = lists.Filter(remaining, isVerifiable)
 	if len(remaining) > 0 && a.readOnly.Incomplete() {
 		a.readOnly.LeaveOut("the check that the change took effect")
 	} else if len(remaining) > 0 {
@@ -59,7 +59,7 @@ func (a *attempt) dropUndosAfterFailure(attempted []module.Change) {
 	}
 	ctx, cancel := a.r.limitFinalReads(a.withoutTimeout)
 	defer cancel()
-	a.r.prefetchReads(ctx, a.n, a.call, a.readOnly.hosts)
+	a.readOnly.prefetchReads(ctx, a.call)
 	remaining, err := a.n.plan(ctx, a.readOnly, a.call)
 	if err != nil {
 		return // The undos stay pending, which is safe.

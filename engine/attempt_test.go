@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,14 +13,26 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // planning returns a module that consists of its plan.
 func planning(spec module.Spec, plan func(context.Context, module.Target) ([]module.Change, error)) module.Module {
 	return module.Define(spec, module.Funcs[kv, kvOut]{
 		Plan: func(ctx context.Context, t module.Target, _ kv) ([]module.Change, error) { return plan(ctx, t) },
+	})
+}
+
+// prefetching returns a module that leaves answers about a key in the read cache of its host.
+func prefetching(key string, changes ...module.Change) module.Module {
+	return module.Define(module.Spec{Name: "prefetch"}, module.Funcs[kv, kvOut]{
+		Probes: func(t module.Target, _ kv) []module.Probe {
+			return slices.Repeat(kv{Key: key}.probes(t.Host().Name), 9)
+		},
+		Plan: func(context.Context, module.Target, kv) ([]module.Change, error) { return slices.Clone(changes), nil },
 	})
 }
 
@@ -94,9 +107,7 @@ func reoccupied(f *fleet, editDrain ...func(*engine.Task)) *engine.Rolling {
 		return module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}})
 	}
 	b := f.upgrade(backwards, nil)
-	b.Steps[1].(*engine.Task).Module = planning(module.Spec{Name: "work"}, func(context.Context, module.Target) ([]module.Change, error) {
-		return []module.Change{{ID: "work", Summary: "work", Imperative: true, Apply: work}}, nil
-	})
+	b.Steps[1].(*engine.Task).Module = prefetching("out", module.Change{ID: "work", Summary: "work", Imperative: true, Apply: work})
 	for _, edit := range editDrain {
 		edit(b.Steps[0].(*engine.Task))
 	}
@@ -171,7 +182,8 @@ func TestALaterPassAsksTheCheck(t *testing.T) {
 		}
 		return module.Refusals{{Gate: "closed"}}
 	})
-	_, err := w.engine(t).apply(t, w.runbook(growing(on("a"), checkedBy(requireOpenOnB))))
+	readB := task("read", kv{}, on("b"), using(prefetching("open")))
+	_, err := w.engine(t).apply(t, w.runbook(readB, growing(on("a"), checkedBy(requireOpenOnB))))
 	require.Error(t, err)
 	require.Equal(t, []string{"set a x=1"}, w.notes())
 }
@@ -371,6 +383,78 @@ func TestOnlyADrainThatHasRunIsRepeated(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASkippedDrainDoesNotFailATaskWhoseHostIsEmptyAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newTurns(1)
+		refusal := module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}, EmptyAgain: true})
+		refuseOnce := func(context.Context, module.Target) (err error) {
+			err, refusal = refusal, nil
+			return err
+		}
+		b := f.upgrade(backwards, nil)
+		b.Steps[0].(*engine.Task).When = func(engine.Scope) (bool, *engine.Unknown, diag.List) { return false, nil, nil }
+		b.Steps[1].(*engine.Task).Module = prefetching("out", module.Change{ID: "work", Imperative: true, Apply: refuseOnce})
+		_, err := f.engine(t).apply(t, f.runbook(b))
+		require.NoError(t, err)
+		require.NoError(t, refusal, "the task has run")
+		require.Empty(t, f.turns())
+	})
+}
+
+// sharedFileArgs stand for those of a module whose files other hosts may see.
+type sharedFileArgs struct{}
+
+func (sharedFileArgs) Footprint() traits.Footprint {
+	return traits.Footprint{Reads: traits.Anything, Writes: traits.Anything}
+}
+
+func setShared(key string, edit ...func(*engine.Task)) *engine.Task {
+	want := kv{Key: key, Value: "1"}
+	return task(key, want, append(edit, func(t *engine.Task) {
+		t.Args = func(engine.Scope) (any, *engine.Unknown, diag.List) { return &sharedFileArgs{}, nil, nil }
+		t.Module = module.Define(module.Spec{Name: "share"}, module.Funcs[sharedFileArgs, struct{}]{
+			Probes: func(t module.Target, _ sharedFileArgs) []module.Probe { return want.probes(t.Host().Name) },
+			Plan: func(ctx context.Context, t module.Target, _ sharedFileArgs) ([]module.Change, error) {
+				return want.plan(ctx, t, t.Host().Name)
+			},
+		})
+	})...)
+}
+
+// The second task's reads are fetched with the change of a. The slower change of b then alters a file that both hosts share.
+func TestATaskSeesTheEarlierChangesOfOtherHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld("a", "b")
+		w.machines["b"].onSet = func(_ context.Context, key, value string) error {
+			<-time.After(time.Second)
+			w.machines["b"].put(key, value)
+			w.machines["a"].put("shared", "1")
+			return nil
+		}
+		_, err := w.engine(t).apply(t, w.runbook(setShared("x"), setShared("shared", on("a"))))
+		require.NoError(t, err)
+		require.NotContains(t, w.notes(), "set a shared=1")
+	})
+}
+
+func TestNoCheckIsAskedAfterAnInterrupt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld("a")
+		slow(w.machines["a"], time.Minute)
+		interrupts, stop := interruptAt(time.Second)
+		defer stop()
+		asked := 0
+		count := askedInRun(func(context.Context, module.Target) error { asked++; return nil })
+		loop := task("loop", kv{Key: "x", Value: "1", Imperative: true}, checkedBy(count))
+		loop.Items = func(engine.Scope) ([]engine.Item, *engine.Unknown, diag.List) {
+			return []engine.Item{{Key: "first", Value: cty.True}, {Key: "second", Value: cty.True}}, nil, nil
+		}
+		_, err := w.engine(t, func(c *engine.Config) { c.Interrupts = interrupts }).apply(t, w.runbook(loop))
+		require.Error(t, err)
+		require.Equal(t, 1, asked)
+	})
 }
 
 func TestARetryRunsTheAfterHookOfAnEarlierChange(t *testing.T) {

@@ -76,11 +76,11 @@ func (c *runningChange) recordStart(ctx context.Context, shown module.Change) (c
 	hookDue := n.task.After != nil || c.writable.gateRole(call)&sitegate.Returns != 0
 	started := event.ChangeStarted{Change: shown, HookDue: hookDue, Raw: c.Impact.Opaque, Identities: c.writable.identity}
 	if call != nil {
-		c.receipt = r.newReceipt(n, call, c.Change)
+		c.receipt = c.newReceipt(call)
 		started.Receipt = c.receipt
 		ctx = context.WithValue(ctx, receiptKey{}, c.receipt)
 		r.fresh.add(n, call.host)
-		r.warnOfRepeatedCommand(ctx, n, call.host, c.Change)
+		c.warnOfRepeatedCommand(ctx, call.host)
 		if n.isDelegated() {
 			started.For = call.host
 		}
@@ -102,16 +102,16 @@ func (c *runningChange) callModule(ctx context.Context) (event.ChangeDone, error
 	}
 	over()
 	done := event.ChangeDone{ID: c.ID, Duration: r.e.cfg.Clock.Now().Sub(start), Waited: n.onlyWaits(c.Change)}
-	done.Unchanged = r.discountChange(ctx, c.writable, c.Change)
+	done.Unchanged = c.discount(ctx)
 	return done, err
 }
 
 // recordSuccess writes the end of the change to the journal. An after script also settles the undos of its before script.
 func (c *runningChange) recordSuccess(ctx context.Context, done event.ChangeDone) error {
 	c.r.owe(c.n, c.Change, true)
-	c.r.saveCommandOutput(ctx, c.writable)
-	c.r.recordScriptCommand(ctx, c.writable, c.Change)
-	c.r.disconnectRestartedGuest(c.Change)
+	c.writable.saveCommandOutput(ctx)
+	c.recordScriptCommand(ctx)
+	c.disconnectRestartedGuest()
 	if call := c.writable.currentCall(); call != nil && c.Action == module.Create {
 		c.r.b.ledger.NoteCreated(call.args)
 	}

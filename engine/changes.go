@@ -12,8 +12,8 @@ import (
 // makeChanges makes changes in their order; those that belong together run at once on their hosts. Between two of them the
 // run may be stopped.
 func (a *attempt) makeChanges(ctx context.Context, changes []module.Change) error {
-	r, n, o := a.r, a.n, a.outcome
-	if n.spec.Scope == module.PerCluster && len(changes) > 0 {
+	r, o := a.r, a.outcome
+	if a.n.spec.Scope == module.PerCluster && len(changes) > 0 {
 		defer r.e.links.forgetReads(everyHost) // what one host reads may come from another, also when a change has failed
 	}
 	var failed []error // of independent changes
@@ -25,9 +25,9 @@ func (a *attempt) makeChanges(ctx context.Context, changes []module.Change) erro
 			return err
 		}
 		if to == len(changes) {
-			r.followUp(n, a.call, a.writable.hosts, changes)
+			a.followUp(changes)
 		}
-		done, left, err := r.atOnce(ctx, n, a.writable, changes[from:to])
+		done, left, err := a.atOnce(ctx, changes[from:to])
 		o.done = append(o.done, done...)
 		unmade = append(unmade, left...)
 		if partial, ok := errors.AsType[partialError](err); ok {
@@ -78,12 +78,12 @@ func together(changes []module.Change) int {
 // atOnce makes changes of one group beside each other, as far as their slots allow: those of a host one after the other where
 // they say nothing else. After a failure none is begun any more, unless that change is independent.
 // left are the changes that were not made, in their order.
-func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module.Change) (done, left []made, err error) {
+func (a *attempt) atOnce(ctx context.Context, changes []module.Change) (done, left []made, err error) {
 	if len(changes) == 1 && !changes[0].Independent {
-		if err := r.change(ctx, n, act, changes[0]); err != nil {
+		if err := a.r.change(ctx, a.n, a.writable, changes[0]); err != nil {
 			return nil, promises(changes), err
 		}
-		return []made{n.made(changes[0])}, nil, nil
+		return []made{a.n.made(changes[0])}, nil, nil
 	}
 	var failed []error
 	halted := false
@@ -107,47 +107,44 @@ func (r *run) atOnce(ctx context.Context, n *node, act *target, changes []module
 		if i < 0 || first {
 			return i
 		}
-		if err := r.goOn(ctx); err != nil {
+		if err := a.r.goOn(ctx); err != nil {
 			end(i, err)
 			halted = true
 			return -1
 		}
 		return i
 	}
-	if w.single() { // most tasks: no goroutine more
-		for i := begin(); i >= 0; i = begin() {
-			first = false
-			end(i, r.change(ctx, n, act, changes[i]))
-		}
-	} else {
-		type result struct {
-			i   int
-			err error
-		}
-		ended := make(chan result, len(changes))
-		var work conc.WaitGroup
-		for under := 0; ; {
-			for under < r.e.cfg.Parallelism {
-				i := begin()
-				if i < 0 {
-					break
-				}
-				under++
-				work.Go(func() { ended <- result{i, r.change(ctx, n, act, changes[i])} })
-			}
-			if under == 0 {
+	type result struct {
+		i   int
+		err error
+	}
+	ended := make(chan result, len(changes))
+	var work conc.WaitGroup
+	for under := 0; ; {
+		for under < a.r.e.cfg.Parallelism {
+			i := begin()
+			if i < 0 {
 				break
 			}
-			one := <-ended
-			under--
-			first = false
-			end(one.i, one.err)
+			under++
+			work.Go(func() {
+				one := result{i, errors.New("pxrun has crashed during the change")}
+				defer func() { ended <- one }() // also after a panic, which work.Wait raises again
+				one.err = a.r.change(ctx, a.n, a.writable, changes[i])
+			})
 		}
-		work.Wait()
+		if under == 0 {
+			break
+		}
+		one := <-ended
+		under--
+		first = false
+		end(one.i, one.err)
 	}
+	work.Wait()
 	for i, c := range changes {
 		if isDone[i] {
-			done = append(done, n.made(c))
+			done = append(done, a.n.made(c))
 		} else {
 			left = append(left, promises(changes[i:i+1])...)
 		}

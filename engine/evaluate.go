@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/zclconf/go-cty/cty"
@@ -31,11 +30,10 @@ type call struct {
 	unknownCondition bool
 	problems         diag.List
 	args             any
-	hooks            map[*Hook]any // the evaluated arguments of each hook
-	facts            cty.Value     // the host facts used in the evaluation
-	loopItem         cty.Value     // the value of Task.LoopItem
-	probes           []module.Probe
-	probed           bool
+	hooks            map[*Hook]any        // the evaluated arguments of each hook
+	facts            cty.Value            // the host facts used in the evaluation
+	loopItem         cty.Value            // the value of Task.LoopItem
+	probes           map[string][]command // by host; nil until the module was asked
 }
 
 func (c *call) known() bool { return c.unknown == "" && !c.problems.HasErrors() }

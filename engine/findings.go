@@ -132,7 +132,7 @@ func (r *run) recheckFindings(ctx context.Context) {
 		if s := all.last[key]; s.changesBegunAtPlan < all.changesBegun.Load() && ctx.Err() == nil {
 			readOnly := r.newTarget(s.node, s.hosts)
 			readOnly.key = key
-			r.prefetchReads(ctx, s.node, s.evaluated, s.hosts)
+			readOnly.prefetchReads(ctx, s.evaluated)
 			_, _ = s.node.plan(ctx, readOnly, s.evaluated) // This calls collectFindings. After an error, the old findings stay.
 		}
 	}

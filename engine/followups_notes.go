@@ -27,19 +27,19 @@ import (
 // where only the retry of that call finds them.
 
 // recordChanges writes one note for each host that the call will change. After an error, the changes must not be made.
-func (r *run) recordChanges(ctx context.Context, n *node, c *call, changes []module.Change) error {
-	followers := r.b.followUps.followers[n.task.Path]
-	if len(followers) == 0 || n.neverChanges(c) {
+func (a *attempt) recordChanges(ctx context.Context) error {
+	followers := a.r.b.followUps.followers[a.n.task.Path]
+	if len(followers) == 0 || a.n.neverChanges(a.call) {
 		return nil
 	}
 	follower := followers[0].task.Path // only for the messages
-	itemValue, listLength := r.b.listItem(n, c)
-	for _, host := range hostsToNote(changes) {
-		note := r.addChangeNote(n, c, host, itemValue, listLength)
-		if err := r.writeNotes(ctx, host, note); errors.Is(err, errNoHostConnected) { // The task may be the one that powers hosts on.
+	itemValue, listLength := a.r.b.listItem(a.n, a.call)
+	for _, host := range hostsToNote(a.changes) {
+		note := a.r.addChangeNote(a.n, a.call, host, itemValue, listLength)
+		if err := a.r.writeNotes(ctx, host, note); errors.Is(err, errNoHostConnected) { // The task may be the one that powers hosts on.
 			text := fmt.Sprintf("cannot record the pending follow-up task %s, so that task will not run if this run is interrupted: %v",
 				follower, err)
-			r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
+			a.r.e.tell(ctx, a.n.task.Path, host, event.Warning{Text: text})
 		} else if err != nil {
 			return fmt.Errorf("nothing was changed, because the pending follow-up task %s cannot be recorded: %w", follower, err)
 		}
@@ -78,17 +78,17 @@ func (r *run) addChangeNote(n *node, c *call, changedHost string, itemValue cty.
 }
 
 // withdrawChanges cancels what recordChanges has noted, after the task has failed without changing anything.
-func (r *run) withdrawChanges(ctx context.Context, n *node, c *call, changes []module.Change) {
+func (t *target) withdrawChanges(ctx context.Context, changes ...module.Change) {
 	hosts := hostsToNote(changes)
 	slices.Sort(hosts)
 	for _, host := range hosts {
-		withdrawal, wasNoted := r.b.followUps.withdrawOwnNote(n, c, host)
+		withdrawal, wasNoted := t.b.followUps.withdrawOwnNote(t.n, t.currentCall(), host)
 		if !wasNoted {
 			continue
 		}
-		if err := r.writeNotes(context.WithoutCancel(ctx), host, withdrawal); err != nil {
+		if err := t.run.writeNotes(context.WithoutCancel(ctx), host, withdrawal); err != nil {
 			text := "cannot record that nothing was changed, so a later apply may run the follow-up tasks: " + err.Error()
-			r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
+			t.e.tell(ctx, t.n.task.Path, host, event.Warning{Text: text})
 		}
 	}
 }
@@ -109,18 +109,18 @@ func (f *followUpState) withdrawOwnNote(n *node, c *call, changedHost string) (w
 	return withdrawal, true
 }
 
-// recordCompletion notes on a machine that a call has succeeded, and so has followed up all changes that came before.
-func (r *run) recordCompletion(ctx context.Context, n *node, c *call, machine string) {
-	if len(n.followedPaths()) == 0 {
+// recordCompletion notes on the task's machine that the call has succeeded, and so has followed up all changes that came before.
+func (a *attempt) recordCompletion(ctx context.Context) {
+	if len(a.n.followedPaths()) == 0 {
 		return
 	}
-	completions := r.addCompletionNotes(n, c)
+	completions := a.r.addCompletionNotes(a.n, a.call)
 	if len(completions) == 0 {
 		return
 	}
-	if err := r.writeNotes(context.WithoutCancel(ctx), machine, completions...); err != nil {
+	if err := a.r.writeNotes(context.WithoutCancel(ctx), a.readOnly.Host().Name, completions...); err != nil {
 		text := "cannot record that the task succeeded, so a later apply may repeat it: " + err.Error()
-		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: text})
+		a.r.e.tell(ctx, a.n.task.Path, a.call.host, event.Warning{Text: text})
 	}
 }
 

@@ -145,7 +145,7 @@ func (g gateCall) planAfterAsUndo(guests string) []module.Change {
 
 // planSide makes one script a change of the guarded task. The script itself runs as the gate, so that its undos belong to the gate.
 func (g gateCall) planSide(ctx context.Context, script *Hook, side module.Hook, guests string) ([]module.Change, error) {
-	changes, err := g.n.hookChanges(ctx, g.target, g.asked, script, g.hosts, side)
+	changes, err := g.hookChanges(ctx, g.asked, script, g.hosts, side)
 	for i, c := range slices.Clone(changes) {
 		changes[i].ID += "/" + g.n.task.Gate
 		changes[i].Hook = "" // It is no hook of the guarded task.

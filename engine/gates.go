@@ -218,9 +218,7 @@ func (g gateCall) ask(ctx context.Context) error {
 func (g gateCall) evaluate(ctx context.Context) (*call, error) {
 	host := &g.hosts[0]
 	if g.n.task.NeedsFacts {
-		if k, err := g.e.links.get(ctx, g.b.rb.Site, host.Name); err == nil {
-			_ = g.e.gather(ctx, k) // gather emits a warning, and an expression that needs the facts fails
-		}
+		_ = g.e.refreshFacts(ctx, g.b, host.Name) // That emits a warning, and an expression that needs the facts fails.
 	}
 	scope := g.e.scope(g.b, g.n, host, g.item, nil)
 	g.e.gatherOtherFacts(ctx, g.b, g.n, scope)

@@ -69,17 +69,17 @@ func (t *target) connectWhenBooted(ctx context.Context, h inventory.Host) error 
 
 // disconnectRestartedGuest closes the connection to a guest that the change has started or restarted, because its
 // address and host key may have changed.
-func (r *run) disconnectRestartedGuest(c module.Change) {
+func (c *runningChange) disconnectRestartedGuest() {
 	// The ID has the form guest/100/start, followed by [KEY] in a for_each.
 	id, what, _ := strings.Cut(strings.TrimPrefix(c.ID, "guest/"), "/")
 	if what, _, _ = strings.Cut(what, "["); what != "start" && what != "restart" {
 		return
 	}
-	for _, h := range r.b.rb.Site.Hosts {
-		if h.Guest == nil || strconv.Itoa(h.Guest.ID) != id || h.Guest.Cluster != r.b.clusterOf(c.Host) {
+	for _, h := range c.r.b.rb.Site.Hosts {
+		if h.Guest == nil || strconv.Itoa(h.Guest.ID) != id || h.Guest.Cluster != c.r.b.clusterOf(c.Host) {
 			continue
 		}
-		r.e.links.drop(h.Name)
+		c.r.e.links.drop(h.Name)
 	}
 }
 

@@ -74,11 +74,11 @@ func (t *target) changing(changes []module.Change) []inventory.Host {
 
 // runCheckBlocks asks the checks of a task that is going to change something. While planning, a check that is closed for now, or that
 // looks at what will change first, is left to the run.
-func (n *node) runCheckBlocks(ctx context.Context, t *target, asked *call, changes []module.Change) error {
-	for _, h := range n.task.Checks {
+func (t *target) runCheckBlocks(ctx context.Context, asked *call, changes []module.Change) error {
+	for _, h := range t.n.task.Checks {
 		for _, host := range t.changing(changes) {
 			before := len(t.gates.said())
-			later, err := n.planHook(ctx, t.at(host), h, asked)
+			later, err := t.at(host).planHook(ctx, h, asked)
 			if err != nil {
 				return err
 			}
@@ -94,27 +94,27 @@ func (n *node) runCheckBlocks(ctx context.Context, t *target, asked *call, chang
 	return nil
 }
 
-func (n *node) planHook(ctx context.Context, t *target, h *Hook, asked *call) (changes []module.Change, err error) {
+func (t *target) planHook(ctx context.Context, h *Hook, asked *call) (changes []module.Change, err error) {
 	ctx, cancel := h.within(ctx)
 	defer cancel()
 	err = guard(h.Module.Spec().Name, func() error {
 		changes, err = h.Module.Plan(ctx, t, asked.hooks[h])
-		return n.conceal(err)
+		return t.n.conceal(err)
 	})
 	return changes, cause(ctx, err)
 }
 
 // planPastHook plans a task. If that fails for lack of what its before hook may create, its changes are a forecast,
 // and the run plans it again after the hook.
-func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]module.Change, error) {
+func (t *target) planPastHook(ctx context.Context, asked *call) ([]module.Change, error) {
 	t.needsHook = false
-	changes, err := n.planSettled(ctx, t, asked)
-	if n.task.Before == nil || err == nil || len(awayOf(err)) > 0 || n.spec.Purpose != module.State || t.e.cfg.Compare {
+	changes, err := t.planSettled(ctx, asked)
+	if t.n.task.Before == nil || err == nil || len(awayOf(err)) > 0 || t.n.spec.Purpose != module.State || t.e.cfg.Compare {
 		return changes, err
 	}
 	deferred, sheet := t.deferred, t.sheet // which has the task's claims already
-	t.deferred, t.sheet = deferred.with(n.task.hookModule()), nil
-	changes, still := n.plan(ctx, t, asked)
+	t.deferred, t.sheet = deferred.with(t.n.task.hookModule()), nil
+	changes, still := t.n.plan(ctx, t, asked)
 	t.deferred, t.sheet = deferred, sheet
 	if t.needsHook = len(changes) > 0; !t.needsHook {
 		return nil, cmp.Or(still, err)
@@ -127,10 +127,10 @@ func (n *node) planPastHook(ctx context.Context, t *target, asked *call) ([]modu
 }
 
 // enclose returns what precedes and what follows a task's changes: its own hooks, and outside of those, its gates.
-func (n *node) enclose(
-	ctx context.Context, t *target, asked *call, changes []module.Change, owed func(host string) bool,
+func (t *target) enclose(
+	ctx context.Context, asked *call, changes []module.Change, owed func(host string) bool,
 ) (before, after []module.Change, err error) {
-	if before, after, err = n.around(ctx, t, asked, changes, owed); err != nil {
+	if before, after, err = t.around(ctx, asked, changes, owed); err != nil {
 		return nil, nil, err
 	}
 	hasChanges := len(changes) > 0
@@ -140,8 +140,10 @@ func (n *node) enclose(
 
 // around makes what the hooks of a task do before and after its changes. owed are hosts that were changed earlier in the run and
 // for which what comes afterwards has not been done yet.
-func (n *node) around(ctx context.Context, t *target, asked *call, changes []module.Change, owed func(host string) bool) (before, after []module.Change, err error) {
-	if n.task.Before == nil && n.task.After == nil {
+func (t *target) around(
+	ctx context.Context, asked *call, changes []module.Change, owed func(host string) bool,
+) (before, after []module.Change, err error) {
+	if t.n.task.Before == nil && t.n.task.After == nil {
 		return nil, nil, nil
 	}
 	var begun []inventory.Host
@@ -152,23 +154,23 @@ func (n *node) around(ctx context.Context, t *target, asked *call, changes []mod
 		return !owed(h.Name) && !t.isAfterHookPending(asked, h.Name) &&
 			!slices.ContainsFunc(begun, func(b inventory.Host) bool { return b.Name == h.Name })
 	})
-	if before, err = n.hookChanges(ctx, t, asked, n.task.Before, begun, module.Before); err != nil {
+	if before, err = t.hookChanges(ctx, asked, t.n.task.Before, begun, module.Before); err != nil {
 		return nil, nil, err
 	}
 	if t.needsHook && len(before) > 0 {
 		before[len(before)-1].Invalidates = func() bool { return true }
 	}
-	after, err = n.hookChanges(ctx, t, asked, n.task.After, ended, module.After)
+	after, err = t.hookChanges(ctx, asked, t.n.task.After, ended, module.After)
 	return before, after, err
 }
 
-func (n *node) hookChanges(ctx context.Context, t *target, asked *call, h *Hook, hosts []inventory.Host, side module.Hook) ([]module.Change, error) {
+func (t *target) hookChanges(ctx context.Context, asked *call, h *Hook, hosts []inventory.Host, side module.Hook) ([]module.Change, error) {
 	if h == nil {
 		return nil, nil
 	}
 	var all []module.Change
 	for _, host := range hosts {
-		changes, err := n.planHook(ctx, t.at(host), h, asked)
+		changes, err := t.at(host).planHook(ctx, h, asked)
 		if err != nil {
 			return nil, err
 		}

@@ -17,36 +17,43 @@ import (
 // tolerates the failure. Items that already run in parallel still finish. This file runs the items for one host, and joins
 // their outcomes into the outcome of the task. A task without for_each has a single item, which is nil.
 //
-// subject is the host for which the task runs. machines are the hosts on which it acts: the subject, its delegate, or all
-// hosts of a cluster-wide task.
-//
 // Some modules let items run concurrently. They compete for slots (Change.Slots), whose capacity run.occupy enforces. slotLimits
 // only decides when an item starts, and later items may overtake one that waits.
 
+// assignment is the work of task n for one host.
+type assignment struct {
+	r *run
+	n *node
+	// subject is the host for which the task is evaluated.
+	subject string
+	// machines are the hosts on which the task acts: the subject, its delegate, or all hosts of a cluster-wide task.
+	machines []inventory.Host
+}
+
 // performItems runs the items and returns their joined outcome.
-func (r *run) performItems(ctx context.Context, n *node, subject string, machines []inventory.Host, items []*Item) *outcome {
+func (s assignment) performItems(ctx context.Context, items []*Item) *outcome {
 	var outcomes []*outcome
-	if n.runsItemsInParallel() {
-		outcomes = r.runItemsInParallel(ctx, n, subject, machines, items)
+	if s.n.runsItemsInParallel() {
+		outcomes = s.runItemsInParallel(ctx, items)
 	} else {
-		outcomes = r.runItemsInOrder(ctx, n, subject, machines, items)
+		outcomes = s.runItemsInOrder(ctx, items)
 	}
-	joined := r.joinItems(n, subject, items, outcomes)
+	joined := s.joinItems(items, outcomes)
 	// A resume may reuse the stored failures of these items instead of running them again. One more entry, without an item, tells
 	// the resume that the stored failures are complete.
-	if n.task.Items != nil && n.isInBlockOrIgnored() {
+	if s.n.task.Items != nil && s.n.isInBlockOrIgnored() {
 		var wholeTask *Item
-		r.updateStoredFailure(n, subject, wholeTask, joined)
+		s.r.updateStoredFailure(s.n, s.subject, wholeTask, joined)
 	}
 	return joined
 }
 
 // runItemsInOrder returns the outcome of each item, or nil for one that was not begun.
-func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, machines []inventory.Host, items []*Item) []*outcome {
+func (s assignment) runItemsInOrder(ctx context.Context, items []*Item) []*outcome {
 	outcomes := make([]*outcome, len(items))
 	for i, item := range items {
-		outcomes[i] = r.runItemToOutcome(ctx, n, subject, machines, item)
-		if !n.allowsMoreItemsAfter(outcomes[i]) {
+		outcomes[i] = s.runItemToOutcome(ctx, item)
+		if !s.n.allowsMoreItemsAfter(outcomes[i]) {
 			break
 		}
 	}
@@ -54,14 +61,14 @@ func (r *run) runItemsInOrder(ctx context.Context, n *node, subject string, mach
 }
 
 // runItemToOutcome runs one item, and stores its failure for a resume.
-func (r *run) runItemToOutcome(ctx context.Context, n *node, subject string, machines []inventory.Host, item *Item) *outcome {
+func (s assignment) runItemToOutcome(ctx context.Context, item *Item) *outcome {
 	o := &outcome{status: event.Skipped, result: HostResult{Status: event.Skipped}}
-	runItem := func() error { return r.item(ctx, n, subject, machines, item, o) }
-	o.err = r.runItemIfViable(n, subject, item, runItem) // It is not viable if its plan or a dependency has failed.
+	runItem := func() error { return s.performItem(ctx, item, o) }
+	o.err = s.r.runItemIfViable(s.n, s.subject, item, runItem) // It is not viable if its plan or a dependency has failed.
 	if o.err != nil {
 		o.result.Status = statusOf(o.err)
 	}
-	r.updateStoredFailure(n, subject, item, o)
+	s.r.updateStoredFailure(s.n, s.subject, item, o)
 	return o
 }
 
@@ -72,14 +79,14 @@ func (n *node) allowsMoreItemsAfter(o *outcome) bool { return o.err == nil || n.
 //
 // If the task can have several failed items, its error lists them with their keys, as in "a: timeout" and "c: not found".
 // Otherwise, or if no item counts as failed, it is the last error of any item.
-func (r *run) joinItems(n *node, subject string, items []*Item, outcomes []*outcome) *outcome {
+func (s assignment) joinItems(items []*Item, outcomes []*outcome) *outcome {
 	joined := &outcome{status: event.Skipped}
 	var plannedButNotBegun []made
 	var failuresWithKeys []error
 	results := make([]HostResult, len(outcomes))
 	for i, ofItem := range outcomes {
 		if ofItem == nil { // The changes that the plan has promised for the item are reported as not done.
-			plannedButNotBegun = append(plannedButNotBegun, r.promised(n, subject, items[i])...)
+			plannedButNotBegun = append(plannedButNotBegun, s.r.promised(s.n, s.subject, items[i])...)
 			continue
 		}
 		results[i] = ofItem.result
@@ -88,8 +95,8 @@ func (r *run) joinItems(n *node, subject string, items []*Item, outcomes []*outc
 		joined.notDone = append(joined.notDone, ofItem.notDone...) // and those that were not
 		joined.calls = append(joined.calls, ofItem.calls...)
 		joined.err = cmp.Or(ofItem.err, joined.err)
-		loopContinuesAfterFailure := (n.keepsGoing() || n.task.OnFailure == Ignore) && items[i] != nil
-		severalMayFail := n.runsItemsInParallel() || loopContinuesAfterFailure
+		loopContinuesAfterFailure := (s.n.keepsGoing() || s.n.task.OnFailure == Ignore) && items[i] != nil
+		severalMayFail := s.n.runsItemsInParallel() || loopContinuesAfterFailure
 		if ofItem.err != nil && severalMayFail && isFailure(statusOf(ofItem.err)) {
 			failuresWithKeys = append(failuresWithKeys, fmt.Errorf("%s: %w", items[i].Key, ofItem.err))
 		}
@@ -123,25 +130,25 @@ type endedParallelItem struct {
 	ok    bool // Further items may start.
 }
 
-// runItemsInParallel runs the items of a task for the host subject. After a failure it starts no more items, but waits for the
-// running ones. It returns the outcome of each item, or nil for one that was not started.
-func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, on []inventory.Host, items []*Item) []*outcome {
+// runItemsInParallel runs the items of a task. After a failure it starts no more items, but waits for the running ones.
+// It returns the outcome of each item, or nil for one that was not started.
+func (s assignment) runItemsInParallel(ctx context.Context, items []*Item) []*outcome {
 	outcomes := make([]*outcome, len(items))
-	queue := r.newItemQueue(n, subject, items)
+	queue := s.newItemQueue(items)
 	ended := make(chan endedParallelItem, len(items))
 	runItem := func(i int) {
 		item := endedParallelItem{index: i}
 		defer func() { ended <- item }() // also after a panic
-		outcomes[i] = r.runItemToOutcome(ctx, n, subject, on, items[i])
-		item.ok = n.allowsMoreItemsAfter(outcomes[i])
+		outcomes[i] = s.runItemToOutcome(ctx, items[i])
+		item.ok = s.n.allowsMoreItemsAfter(outcomes[i])
 	}
 	var work conc.WaitGroup
 	defer work.Wait()
 
 	progress := event.Progress{Of: len(items)}
-	running, limit := 0, min(maxParallelItems, r.e.cfg.Parallelism)
+	running, limit := 0, min(maxParallelItems, s.r.e.cfg.Parallelism)
 	for {
-		r.e.tell(ctx, n.task.Path, subject, progress)
+		s.r.e.tell(ctx, s.n.task.Path, s.subject, progress)
 
 		// Start as many items as the limits allow.
 		for progress.Failed == 0 && running < limit {
@@ -170,11 +177,11 @@ func (r *run) runItemsInParallel(ctx context.Context, n *node, subject string, o
 
 // newItemQueue returns a queue in which all items wait. Its method enter takes the slots of the first item that can start, and
 // returns that item's index, or -1. Its method leave frees an item's slots.
-func (r *run) newItemQueue(n *node, subject string, items []*Item) *slotPlan {
+func (s assignment) newItemQueue(items []*Item) *slotPlan {
 	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
 	for _, item := range items {
-		approved := r.approved.of(n.task.Path, subject, item.Key)
-		queue.slots = append(queue.slots, n.slotLimits(approved))
+		approved := s.r.approved.of(s.n.task.Path, s.subject, item.Key)
+		queue.slots = append(queue.slots, s.n.slotLimits(approved))
 	}
 	return queue
 }

@@ -125,15 +125,15 @@ func (r *run) isCandidateForRunOnce(n *node, host string) bool {
 	return n.doneOnce == nil && planned
 }
 
-// approval returns the approved plan of a task, host and item. If an unplanned host runs a run_once task, it gets the plan of
+// approvedPlan is what the user has approved for the call, or nil. If an unplanned host runs a run_once task, it gets the plan of
 // the planned host, marked as conditional. A conditional plan also covers other changes that are needed for the declared state.
-func (r *run) approval(n *node, host, item string) *HostPlan {
-	hp := r.approved.of(n.task.Path, host, item)
-	if hp != nil || !n.isRunOnceTask() {
+func (a *attempt) approvedPlan() *HostPlan {
+	hp := a.r.approved.of(a.n.task.Path, a.subject, a.call.item)
+	if hp != nil || !a.n.isRunOnceTask() {
 		return hp
 	}
-	for _, other := range r.b.hosts {
-		if planned := r.approved.of(n.task.Path, other, item); planned != nil && !planned.hasError() && !planned.skippedByBlock {
+	for _, other := range a.r.b.hosts {
+		if planned := a.r.approved.of(a.n.task.Path, other, a.call.item); planned != nil && !planned.hasError() && !planned.skippedByBlock {
 			moved := *planned
 			moved.Condition = "in place of " + other
 			if moved.Code == reasons.SharedPath { // With this reason code, even a conditional plan covers only its listed changes.

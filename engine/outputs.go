@@ -104,11 +104,11 @@ type storedOutputs struct {
 }
 
 // saveCommandOutput stores what a command has printed. That must precede the journal's note that the command is done.
-func (r *run) saveCommandOutput(ctx context.Context, act *target) {
-	command := act.currentCall()
-	if command != nil && act.output != nil && act.output.value != nil {
-		key := taskHostItem{act.n.task.Path, command.host, command.item}
-		r.saveOutputs(ctx, act.n, key, command.args, act.n.encode(act.output.value))
+func (t *target) saveCommandOutput(ctx context.Context) {
+	command := t.currentCall()
+	if command != nil && t.output != nil && t.output.value != nil {
+		key := taskHostItem{t.n.task.Path, command.host, command.item}
+		t.run.saveOutputs(ctx, t.n, key, command.args, t.n.encode(t.output.value))
 	}
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -221,7 +222,7 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 		}
 	}
 	r.records[n.index].count(1, start)
-	o := r.performItems(ctx, n, subject, on, items)
+	o := assignment{r, n, subject, on}.performItems(ctx, items)
 	o.took = r.e.cfg.Clock.Now().Sub(start)
 	r.records[n.index].count(-1, start.Add(o.took))
 	return o
@@ -229,9 +230,7 @@ func (r *run) host(ctx context.Context, n *node, subject string, on []inventory.
 
 func (r *run) gatherFacts(ctx context.Context, n *node, subject string, item *Item) {
 	if n.task.NeedsFacts {
-		if k, err := r.e.links.get(ctx, r.b.rb.Site, subject); err == nil {
-			_ = r.e.gather(ctx, k) // told as a warning; the expression that needs them fails
-		}
+		_ = r.e.refreshFacts(ctx, r.b, subject) // told as a warning; the expression that needs them fails
 		r.e.gatherOtherFacts(ctx, r.b, n, r.e.scope(r.b, n, r.b.host(subject), item, r.results.view()))
 	}
 }
@@ -327,35 +326,35 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 	r.e.tell(ctx, rec.n.task.Path, "", event.StepDone{Status: status, Duration: took})
 }
 
-// item performs a task for one subject and item, again if it fails and the task allows it.
-func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.Host, item *Item, o *outcome) (failed error) {
-	if n.task.Before != nil || n.task.After != nil {
-		defer func() { r.undos.resolveTaskUndos(ctx, n, subject, item, endingOf(failed == nil)) }()
+// performItem performs a task for one subject and item, again if it fails and the task allows it.
+func (s assignment) performItem(ctx context.Context, item *Item, o *outcome) (failed error) {
+	if s.n.task.Before != nil || s.n.task.After != nil {
+		defer func() { s.r.undos.resolveTaskUndos(ctx, s.n, s.subject, item, endingOf(failed == nil)) }()
 	}
 	for try := 1; ; try++ {
 		o.notDone = nil
-		err := r.attemptWithRedrain(ctx, n, subject, on, item, o)
+		err := s.attemptWithRedrain(ctx, item, o)
 		if err == nil {
 			return nil
 		}
-		r.e.tellCrash(ctx, n, subject, err)
+		s.r.e.tellCrash(ctx, s.n, s.subject, err)
 		if len(o.notDone) == 0 {
-			o.notDone = r.promised(n, subject, item)
+			o.notDone = s.r.promised(s.n, s.subject, item)
 		}
-		if try >= n.task.Retry.Attempts || !retryable(err) || r.stopped() != nil || ctx.Err() != nil {
+		if try >= s.n.task.Retry.Attempts || !retryable(err) || s.r.stopped() != nil || ctx.Err() != nil {
 			return err
 		}
-		r.e.tell(ctx, n.task.Path, subject, event.Note{Text: fmt.Sprintf(
-			"attempt %d of %d failed, retrying in %s: %v", try, n.task.Retry.Attempts, humanize.Span(n.task.Retry.Delay), err)})
-		waiting, stop := r.stopper.waiting(ctx)
-		slept := r.e.cfg.Clock.Sleep(waiting, n.task.Retry.Delay)
+		s.r.e.tell(ctx, s.n.task.Path, s.subject, event.Note{Text: fmt.Sprintf(
+			"attempt %d of %d failed, retrying in %s: %v", try, s.n.task.Retry.Attempts, humanize.Span(s.n.task.Retry.Delay), err)})
+		waiting, stop := s.r.stopper.waiting(ctx)
+		slept := s.r.e.cfg.Clock.Sleep(waiting, s.n.task.Retry.Delay)
 		stop()
-		if slept != nil || r.stopped() != nil {
+		if slept != nil || s.r.stopped() != nil {
 			return err
 		}
-		r.e.links.memory.clear()
-		for _, h := range on {
-			if k, err := r.e.links.of(r.b.rb.Site, h.Name); err == nil {
+		s.r.e.links.memory.clear()
+		for _, h := range s.machines {
+			if k, err := s.r.e.links.of(s.r.b.rb.Site, h.Name); err == nil {
 				k.forget()
 			}
 		}
@@ -364,11 +363,7 @@ func (r *run) item(ctx context.Context, n *node, subject string, on []inventory.
 
 // promised are the changes that the plan announced.
 func (r *run) promised(n *node, subject string, item *Item) []made {
-	key := approvedKey{step: n.task.Path, host: subject}
-	if item != nil {
-		key.item = item.Key
-	}
-	hp := r.approved[key]
+	hp := r.approved[approvedKey{n.task.Path, subject, cmp.Or(item, &Item{}).Key}]
 	if hp == nil {
 		return nil
 	}

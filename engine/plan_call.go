@@ -47,7 +47,7 @@ func (p *planner) planCall(ctx context.Context, t *target, c *call, evidence cer
 	defer cancel()
 
 	p.hideUnrelatedFileTasks(t, evidence, hp)
-	hp.Changes, err = p.planChangesWithHooks(ctx, n, t, c)
+	hp.Changes, err = p.planChangesWithHooks(ctx, t, c)
 	hp.Gates = t.gates.said() // The plan shows the verdicts of the gates, also after an error.
 	if err != nil {
 		p.handleModulePlanError(ctx, n, c, evidence, hp, err)
@@ -69,20 +69,20 @@ func (p *planner) hideUnrelatedFileTasks(t *target, evidence certainty.Evidence,
 
 // planChangesWithHooks calls the module's Plan, lets the gates and check blocks refuse the changes, and then adds the changes of
 // the task's before and after hooks.
-func (p *planner) planChangesWithHooks(ctx context.Context, n *node, t *target, c *call) (changes []module.Change, err error) {
+func (p *planner) planChangesWithHooks(ctx context.Context, t *target, c *call) (changes []module.Change, err error) {
 	if p.isDriftCheck() {
-		return n.planPastHook(ctx, t, c) // A drift check has no gates or hooks.
+		return t.planPastHook(ctx, c) // A drift check has no gates or hooks.
 	}
 	if p.onlyLooksForWork() || t.isForGuess() {
-		changes, err = n.planPastHook(ctx, t, c)
+		changes, err = t.planPastHook(ctx, c)
 	} else {
 		changes, err = t.planAndCheck(ctx, c)
 	}
 	if err != nil {
 		return nil, err
 	}
-	afterHookPendingFromEarlierProcess := p.e.owedBefore(n)
-	beforeHookChanges, afterHookChanges, err := n.enclose(ctx, t, c, changes, afterHookPendingFromEarlierProcess)
+	afterHookPendingFromEarlierProcess := p.e.owedBefore(t.n)
+	beforeHookChanges, afterHookChanges, err := t.enclose(ctx, c, changes, afterHookPendingFromEarlierProcess)
 	return slices.Concat(beforeHookChanges, changes, afterHookChanges), err
 }
 

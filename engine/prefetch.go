@@ -1,11 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -24,17 +24,15 @@ func (n *node) strict() bool {
 
 // prefetchReads fetches what the task is about to read, together with what later tasks will, up to the next change. Failed
 // reads are not reported here: whoever makes them finds out.
-func (r *run) prefetchReads(ctx context.Context, n *node, c *call, on []inventory.Host) {
-	if n.whole() {
-		probes := map[string][]command{}
-		if !n.runsItemsInParallel() { // the changes of other items would void what is fetched ahead
-			for _, p := range r.e.probesOf(r.b, n, c, on, false) {
-				probes[p.Host] = append(probes[p.Host], p.Command)
-			}
+func (t *target) prefetchReads(ctx context.Context, c *call) {
+	if t.n.whole() {
+		var probes map[string][]command
+		if !t.n.runsItemsInParallel() { // the changes of other items would void what is fetched ahead
+			probes = t.e.probesOf(t.b, t.n, c, t.hosts, false)
 		}
-		work := pool.New().WithMaxGoroutines(max(len(on), 1))
-		for _, h := range on {
-			k, err := r.e.links.of(r.b.rb.Site, h.Name)
+		work := pool.New().WithMaxGoroutines(max(len(t.hosts), 1))
+		for _, h := range t.hosts {
+			k, err := t.e.links.of(t.b.rb.Site, h.Name)
 			if err != nil {
 				continue
 			}
@@ -46,15 +44,15 @@ func (r *run) prefetchReads(ctx context.Context, n *node, c *call, on []inventor
 		work.Wait()
 		return
 	}
-	k, err := r.e.links.of(r.b.rb.Site, on[0].Name)
+	k, err := t.e.links.of(t.b.rb.Site, t.hosts[0].Name)
 	if err != nil {
 		return
 	}
-	k.freshen(n.strict())
-	if k.isWarm(n.index, n.strict()) {
+	k.freshen(t.n.strict())
+	if k.isWarm(t.n.index, t.n.strict()) {
 		return
 	}
-	probes, upTo := r.upcoming(n.index, on[0].Name, n.block)
+	probes, upTo := t.run.upcoming(t.n.index, t.hosts[0].Name, t.n.block)
 	if k.ahead(ctx, probes) == nil {
 		k.warmed(upTo)
 	}
@@ -96,10 +94,7 @@ func (r *run) expectsChange(n *node, host string) bool {
 		return true
 	}
 	for _, item := range items {
-		key := ""
-		if item != nil {
-			key = item.Key
-		}
+		key := cmp.Or(item, &Item{}).Key
 		if hp := r.approved.of(n.task.Path, host, key); hp != nil && (len(hp.Changes) > 0 || hp.Deferred != "") {
 			return true
 		}
@@ -108,26 +103,21 @@ func (r *run) expectsChange(n *node, host string) bool {
 }
 
 // followUp sends the proof of a host's last change, and what the next tasks read, along with the change itself.
-func (r *run) followUp(n *node, c *call, on []inventory.Host, changes []module.Change) {
-	if n.whole() || n.isDelegated() {
+func (a *attempt) followUp(changes []module.Change) {
+	if a.n.whole() || a.n.isDelegated() {
 		return
 	}
-	if n.spec.PinsPackages { // its first write only prepares the installation, which discards the answers
+	if a.n.spec.PinsPackages { // its first write only prepares the installation, which discards the answers
 		return
 	}
-	k, err := r.e.links.of(r.b.rb.Site, on[0].Name)
+	host := a.writable.Host().Name
+	k, err := a.r.e.links.of(a.r.b.rb.Site, host)
 	if err != nil {
 		return
 	}
-	probes, upTo := r.upcoming(n.index+1, on[0].Name, n.block)
-	if slices.ContainsFunc(changes, func(c module.Change) bool { return !c.Imperative }) {
-		own := make([]command, 0, len(c.probes)+len(probes))
-		for _, p := range r.e.probesOf(r.b, n, c, on, false) {
-			if p.Host == on[0].Name {
-				own = append(own, p.Command)
-			}
-		}
-		probes = append(own, probes...)
+	probes, upTo := a.r.upcoming(a.n.index+1, host, a.n.block)
+	if slices.ContainsFunc(changes, isVerifiable) {
+		probes = slices.Concat(a.r.e.probesOf(a.r.b, a.n, a.call, a.writable.hosts, false)[host], probes)
 	}
 	k.follow(probes, upTo)
 }

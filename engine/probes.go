@@ -15,15 +15,15 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-// probesOf lists the reads that a task is about to make for a host and item, once they can be known.
-func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, planning bool) []module.Probe {
+// probesOf lists, by host, the reads that a call is about to make, once they can be known.
+func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, planning bool) map[string][]command {
 	if !c.known() || c.skip != "" || b.noProbes {
 		return nil
 	}
 	n.mu.Lock()
-	probed, probes := c.probed, c.probes
+	probes := c.probes
 	n.mu.Unlock()
-	if probed {
+	if probes != nil {
 		return probes
 	}
 	t := &target{e: e, b: b, n: n, hosts: hosts}
@@ -31,9 +31,15 @@ func (e *Engine) probesOf(b *book, n *node, c *call, hosts []inventory.Host, pla
 		t.block = &module.Block{Name: n.block.Name, Planning: planning}
 	}
 	// Probes are a hint; a module that crashes here crashes again in Plan, where it is reported.
-	_ = guard(n.spec.Name, func() error { probes = n.task.Module.Probes(t, c.args); return nil })
+	probes = map[string][]command{}
+	_ = guard(n.spec.Name, func() error {
+		for _, p := range n.task.Module.Probes(t, c.args) {
+			probes[p.Host] = append(probes[p.Host], p.Command)
+		}
+		return nil
+	})
 	n.mu.Lock()
-	c.probed, c.probes = true, probes
+	c.probes = probes
 	n.mu.Unlock()
 	return probes
 }
@@ -78,11 +84,7 @@ func (e *Engine) hostProbes(b *book, n *node, host string, results map[string]Ta
 	var cs []command
 	for _, item := range items {
 		c := n.callToProbe(e.scope(b, n, h, item, results), planning)
-		for _, p := range e.probesOf(b, n, c, on, planning) {
-			if p.Host == host {
-				cs = append(cs, p.Command)
-			}
-		}
+		cs = append(cs, e.probesOf(b, n, c, on, planning)[host]...)
 	}
 	return cs
 }
@@ -101,8 +103,8 @@ func (e *Engine) clusterProbes(b *book, n *node, results map[string]TaskResult) 
 	byHost := map[string][]command{}
 	for _, item := range items {
 		c := n.callToProbe(e.scope(b, n, &hosts[0], item, results), results == nil)
-		for _, p := range e.probesOf(b, n, c, hosts, results == nil) {
-			byHost[p.Host] = append(byHost[p.Host], p.Command)
+		for host, probes := range e.probesOf(b, n, c, hosts, results == nil) {
+			byHost[host] = append(byHost[host], probes...)
 		}
 	}
 	return byHost

@@ -6,34 +6,34 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/watch"
-	"github.com/pxrun/pxrun/inventory"
 )
 
 // Suppose that a rolling block has drained pve1, and that somebody starts a guest there before the upgrade begins. The upgrade
 // task then refuses with a NeedsDrainError. Instead of failing, the run repeats the block's drain task, and retries the upgrade.
 //
-// In the parameters below, n is a task (type node), host is the host for which the task is evaluated, and machines are the
-// hosts that its module acts on. The outcome o belongs to the upgrade task, and also receives the changes of the repeated drain.
+// The outcome o belongs to the upgrade task, and also receives the changes of the repeated drain.
 
 // maxRedrains limits how often a host is drained again, in case somebody keeps starting guests on it.
 const maxRedrains = 3
 
-// attemptWithRedrain attempts task n, and drains the host again if the task asks for that.
-func (r *run) attemptWithRedrain(ctx context.Context, n *node, host string, machines []inventory.Host, item *Item, o *outcome) error {
+// attemptWithRedrain attempts the task, and drains the host again if the task asks for that.
+func (s assignment) attemptWithRedrain(ctx context.Context, item *Item, o *outcome) error {
 	for redrains := 0; ; redrains++ {
-		if err := r.stopped(); err != nil {
+		if err := s.r.stopped(); err != nil {
 			return err
 		}
-		err := n.rewriteAdvice(r.newAttempt(n, host, machines, item, o).perform(ctx))
+		err := s.n.rewriteAdvice(s.newAttempt(item, o).perform(ctx))
 		refusal, needsDrain := errors.AsType[*watch.NeedsDrainError](err)
-		if !needsDrain || !n.isInRollingBlock() || redrains == maxRedrains {
+		if !needsDrain || !s.n.isInRollingBlock() || redrains == maxRedrains {
 			return err
 		}
-		drainTask := r.b.drainTaskOf(n.block)
-		if drainTask == nil || drainTask.index > n.index { // No drain precedes the task.
+		drainTask := s.r.b.drainTaskOf(s.n.block)
+		if drainTask == nil || drainTask.index > s.n.index { // No drain precedes the task.
 			return err
 		}
-		changed, drainErr := r.newAttempt(drainTask, host, machines, nil, o).redrain(ctx)
+		drain := s
+		drain.n = drainTask
+		changed, drainErr := drain.newAttempt(nil, o).redrain(ctx)
 		if drainErr != nil {
 			return errors.Join(err, drainTask.rewriteAdvice(drainErr))
 		}
@@ -55,7 +55,7 @@ func (a *attempt) redrain(ctx context.Context) (changed bool, err error) {
 	ctx = a.startTimer(ctx)
 	defer func() { err = a.end(ctx, err) }()
 
-	if err := a.evaluate(ctx); err != nil || a.call.skip != "" || a.n.isDeselected() {
+	if err := a.evaluate(ctx); err != nil || a.call.skip != "" {
 		return false, err
 	}
 	a.r.e.dropAllCachedReads()

@@ -65,7 +65,7 @@ func (a *attempt) planRemaining(ctx context.Context, invalidated bool) ([]module
 	if !invalidated && !slices.ContainsFunc(a.changes, isVerifiable) { // A new plan could not show the effect of a bare command.
 		return nil, nil
 	}
-	a.r.prefetchReads(ctx, a.n, a.call, a.readOnly.hosts)
+	a.readOnly.prefetchReads(ctx, a.call)
 	remaining, err := a.n.plan(ctx, a.readOnly, a.call)
 	if err != nil && !invalidated {
 		return nil, fmt.Errorf("the change was made but could not be verified: %w", err)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
@@ -31,24 +30,24 @@ type performedCall struct {
 }
 
 // recordPerformedCall stores the call in the outcome of its item. It returns the identity to write to the journal, or nil.
-func (r *run) recordPerformedCall(itemOutcome *outcome, t *target, c *call, item *Item) *progress.Identities {
-	if !r.recordsDigestsOf(t.n) || !c.runs() {
+func (a *attempt) recordPerformedCall(resumed resumption) *progress.Identities {
+	if !a.r.recordsDigestsOf(a.n) || !a.call.runs() {
 		return nil
 	}
 	// If this process is itself a resume, the call may keep its old result in place of running again.
-	keepsOldResult := t.resumed.skipped
-	keepsOldFailure := t.resumed.replayedFailure != nil
-	if hasNeverRun := keepsOldResult && t.resumed.result.Status == event.Skipped; hasNeverRun {
+	keepsOldResult := resumed.skipped
+	keepsOldFailure := resumed.replayedFailure != nil
+	if hasNeverRun := keepsOldResult && resumed.result.Status == event.Skipped; hasNeverRun {
 		return nil
 	}
-	performed := performedCall{call: c, item: item}
+	performed := performedCall{call: a.call, item: a.item}
 	if !keepsOldResult && !keepsOldFailure { // Otherwise the journal keeps the identity with which the call has run.
-		performed.identity = r.b.identities.Of(c.args, t.n.task.Sensitive)
+		performed.identity = a.r.b.identities.Of(a.call.args, a.n.task.Sensitive)
 	}
-	itemOutcome.calls = []performedCall{performed}
-	identities := itemOutcome.identities()
-	if identities != nil && item != nil { // The digest is keyed, because any item may hold a secret.
-		(*identities)[c.item+progress.ValueSuffix] = r.b.identities.Of(Item{Value: item.Value}, true)
+	a.outcome.calls = []performedCall{performed}
+	identities := a.outcome.identities()
+	if identities != nil && a.item != nil { // The digest is keyed, because any item may hold a secret.
+		(*identities)[a.call.item+progress.ValueSuffix] = a.r.b.identities.Of(Item{Value: a.item.Value}, true)
 	}
 	return identities
 }
@@ -61,13 +60,13 @@ func (r *run) recordsDigestsOf(n *node) bool {
 
 // recordChecksum completes the one call that recordPerformedCall may have stored, once its output is known. Only a read-only
 // command gets a checksum, and only if its output is used and is not secret.
-func (r *run) recordChecksum(n *node, args any, itemOutcome *outcome) {
-	outputs := itemOutcome.result.Outputs
-	if len(itemOutcome.calls) == 0 || outputs == cty.NilVal || !n.outputsUsed() {
+func (a *attempt) recordChecksum() {
+	outputs := a.outcome.result.Outputs
+	if len(a.outcome.calls) == 0 || outputs == cty.NilVal || !a.n.outputsUsed() {
 		return
 	}
-	if isRead(footprintOf(args)) && !r.e.mayBeSecret(r.b, n, args, outputs) {
-		itemOutcome.calls[0].checksum = r.e.checksumOf(n, outputs)
+	if isRead(footprintOf(a.call.args)) && !a.r.e.mayBeSecret(a.r.b, a.n, a.call.args, outputs) {
+		a.outcome.calls[0].checksum = a.r.e.checksumOf(a.n, outputs)
 	}
 }
 
@@ -100,19 +99,19 @@ func digestsByItem[M ~map[string]string](o *outcome, digestOf func(performedCall
 type receiptKey struct{}
 
 // newReceipt returns nil unless the change is a command of the user's own tasks.
-func (r *run) newReceipt(n *node, c *call, change module.Change) *replay.Receipt {
-	if !change.Impact.Opaque || isFromHook(change) || !n.isUserTask() {
+func (c *runningChange) newReceipt(call *call) *replay.Receipt {
+	if !c.Impact.Opaque || isFromHook(c.Change) || !c.n.isUserTask() {
 		return nil
 	}
-	receipt := &replay.Receipt{ID: rand.Text(), Boot: r.bootID(change.Host)}
-	isUsed := n.outputsUsed()
-	if script := r.b.scriptCall; script != nil {
-		if !n.isInCalledRunbook() {
+	receipt := &replay.Receipt{ID: rand.Text(), Boot: c.r.bootID(c.Host)}
+	isUsed := c.n.outputsUsed()
+	if script := c.r.b.scriptCall; script != nil {
+		if !c.n.isInCalledRunbook() {
 			isUsed = !script.ResultUnused
 		}
-		receipt.IfDone = []replay.Entry{script.SuccessEntry(r.b.describeCommand(n, c), outputsNotNeeded)}
+		receipt.IfDone = []replay.Entry{script.SuccessEntry(c.r.b.describeCommand(c.n, call), outputsNotNeeded)}
 	}
-	receipt.NeedsOutput = isUsed || footprintOf(c.args).FailedWhen.ReadsOutput()
+	receipt.NeedsOutput = isUsed || footprintOf(call.args).FailedWhen.ReadsOutput()
 	return receipt
 }
 

@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
@@ -184,19 +183,19 @@ func (w *pastWork) mayStillHaveCommand(step, host, commandIdentity string) bool 
 //   - after a crash, when the run may continue unattended;
 //   - in a retried task() call, because the journal of an older pxrun does not record the commands inside such a call;
 //   - for a module written in Lua.
-func (r *run) warnOfRepeatedCommand(ctx context.Context, n *node, host string, c module.Change) {
-	replaysCrash := r.b.past != nil && r.e.cfg.Replay
-	isUnlisted := r.b.past != nil && n.usesSiteModule() // "Start over" omits the modules written in Lua.
-	retriesWholeCall := r.b.past == nil && r.b.scriptCall.IsRetried()
+func (c *runningChange) warnOfRepeatedCommand(ctx context.Context, host string) {
+	replaysCrash := c.r.b.past != nil && c.r.e.cfg.Replay
+	isUnlisted := c.r.b.past != nil && c.n.usesSiteModule() // "Start over" omits the modules written in Lua.
+	retriesWholeCall := c.r.b.past == nil && c.r.b.scriptCall.IsRetried()
 	if !replaysCrash && !retriesWholeCall && !isUnlisted {
 		return
 	}
-	isCommand := (c.Impact.Opaque && n.usesGeneralModule()) || (c.Imperative && n.usesSiteModule())
-	isRepeatableHook := c.Hook != "" || r.b.repeatsOnResume(n)
-	hasOwnWarning := replaysCrash && r.b.past.regeneratedOutputs.has(n.task.Path) // noteRegeneratedOutput warns of a lost output.
-	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(r.e.cfg.Past.Progress, n.keyOn(host), c.ID) {
-		text := "task " + cmp.Or(n.task.Name, n.spec.Name) + " runs again, although it has succeeded on this host before the resume"
-		r.e.tell(ctx, n.task.Path, host, event.Warning{Text: text})
+	isCommand := (c.Impact.Opaque && c.n.usesGeneralModule()) || (c.Imperative && c.n.usesSiteModule())
+	isRepeatableHook := c.Hook != "" || c.r.b.repeatsOnResume(c.n)
+	hasOwnWarning := replaysCrash && c.r.b.past.regeneratedOutputs.has(c.n.task.Path) // noteRegeneratedOutput warns of a lost output.
+	if isCommand && !isRepeatableHook && !hasOwnWarning && hasSucceeded(c.r.e.cfg.Past.Progress, c.n.keyOn(host), c.ID) {
+		text := "task " + cmp.Or(c.n.task.Name, c.n.spec.Name) + " runs again, although it has succeeded on this host before the resume"
+		c.r.e.tell(ctx, c.n.task.Path, host, event.Warning{Text: text})
 	}
 }
 

@@ -252,23 +252,23 @@ func (p *planner) resumptionAfterChange(pc pastCall, decision resume.Decision, c
 }
 
 // checkResumedCall returns the refusal of a call that must not run without a person's choice, or nil.
-func (r *run) checkResumedCall(ctx context.Context, n *node, c *call, s Scope, resumed resumption) error {
-	w := r.b.past
+func (a *attempt) checkResumedCall(ctx context.Context, s Scope, resumed resumption) error {
+	w := a.r.b.past
 	if w == nil { // This is not a resume.
 		return nil
 	}
-	pc := w.pastCallOf(n, c, s)
+	pc := w.pastCallOf(a.n, a.call, s)
 	if resumed.decision.Action == resume.Ask { // This doubt follows from the journal, so it needs no record of its own.
 		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
 	}
 	// Each call is reviewed once: by the plan, or else here at its first attempt.
 	needsReview := w.reviewed.add(pc.work())
-	if needsReview && n.isUserTask() && c.runs() {
-		if err := r.reviewCallLate(ctx, pc, resumed); err != nil {
+	if needsReview && a.n.isUserTask() && a.call.runs() {
+		if err := a.r.reviewCallLate(ctx, pc, resumed); err != nil {
 			return err
 		}
 	}
-	return w.refuseIfOverwritten(n, c) // The plan or reviewCallLate may have added the call to w.overwrittenReads.
+	return w.refuseIfOverwritten(a.n, a.call) // The plan or reviewCallLate may have added the call to w.overwrittenReads.
 }
 
 // reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.

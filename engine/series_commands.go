@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
@@ -34,20 +33,21 @@ func (n *node) isInCalledRunbook() bool { return n.task.Declared != "" }
 
 // recordScriptCommand records a successful change if it is a command of a script's call. A command with a guard, such as
 // `creates`, needs no record, because the guard decides whether it runs again.
-func (r *run) recordScriptCommand(ctx context.Context, act *target, change module.Change) {
-	n, c := act.n, act.currentCall()
-	isCommand := c != nil && change.Impact.Opaque && !isFromHook(change)
-	if !isCommand || !r.b.resumesByScriptLog(n) {
+func (c *runningChange) recordScriptCommand(ctx context.Context) {
+	call := c.writable.currentCall()
+	isCommand := call != nil && c.Impact.Opaque && !isFromHook(c.Change)
+	if !isCommand || !c.r.b.resumesByScriptLog(c.n) {
 		return
 	}
-	footprint := footprintOf(c.args)
+	footprint := footprintOf(call.args)
 	if footprint.IsCommand && footprint.HasGuard() {
 		return
 	}
-	command := r.b.describeCommand(n, c)
-	command.Unchanged = act.output != nil && act.output.unchanged
-	if err := r.b.scriptCall.RecordCommand(ctx, command, r.outputsForScriptLog(act)); err != nil {
-		r.e.tell(ctx, n.task.Path, c.host, event.Warning{Text: "cannot record that the task succeeded, so a resume may repeat it: " + err.Error()})
+	command := c.r.b.describeCommand(c.n, call)
+	command.Unchanged = c.writable.output != nil && c.writable.output.unchanged
+	if err := c.r.b.scriptCall.RecordCommand(ctx, command, c.r.outputsForScriptLog(c.writable)); err != nil {
+		text := "cannot record that the task succeeded, so a resume may repeat it: " + err.Error()
+		c.r.e.tell(ctx, c.n.task.Path, call.host, event.Warning{Text: text})
 	}
 }
 

@@ -19,10 +19,10 @@ const (
 
 // planSettled is plan, but it does not refuse what an earlier process of the run is still making. Such a job may begin to
 // show between the run's plan and the task's turn.
-func (n *node) planSettled(ctx context.Context, t *target, c *call) ([]module.Change, error) {
-	changes, err := n.plan(ctx, t, c)
+func (t *target) planSettled(ctx context.Context, c *call) ([]module.Change, error) {
+	changes, err := t.n.plan(ctx, t, c)
 	if err != nil && t.e.settle(ctx, t) {
-		return n.plan(ctx, t, c)
+		return t.n.plan(ctx, t, c)
 	}
 	return changes, err
 }

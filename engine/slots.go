@@ -27,22 +27,6 @@ func newSlotPlan(changes []module.Change) *slotPlan {
 	return w
 }
 
-// single reports whether all of the changes need one same slot that only one of them may hold.
-func (w *slotPlan) single() bool {
-	for name, most := range w.slots[0] {
-		shared := most <= 1
-		for _, slots := range w.slots[1:] {
-			if m, needs := slots[name]; !needs || m > 1 {
-				shared = false
-			}
-		}
-		if shared {
-			return true
-		}
-	}
-	return false
-}
-
 // enter takes the slots of the first change that waits and fits, and returns its index; -1 if there is none.
 func (w *slotPlan) enter() int {
 	for i := range w.slots {

@@ -14,7 +14,6 @@ func move(from, to string) module.Change {
 
 func TestChangesOvertakeThoseThatWaitForASlot(t *testing.T) {
 	w := newSlotPlan([]module.Change{move("pve1", "pve2"), move("pve1", "pve2"), move("pve1", "pve3"), move("pve1", "pve4")})
-	require.False(t, w.single())
 	require.Equal(t, []int{0, 2, -1}, []int{w.enter(), w.enter(), w.enter()}, "the second waits for pve2, the fourth for pve1")
 	w.leave(2)
 	require.Equal(t, []int{3, -1}, []int{w.enter(), w.enter()})
@@ -27,7 +26,9 @@ func TestChangesOfAHostStayInOrderWithoutSlots(t *testing.T) {
 	require.Equal(t, []int{0, 2, -1}, []int{w.enter(), w.enter(), w.enter()})
 	w.leave(0)
 	require.Equal(t, 1, w.enter())
-	require.True(t, newSlotPlan([]module.Change{{Host: "a"}, {Host: "a"}}).single())
+	onOneHost := newSlotPlan([]module.Change{{Host: "a"}, {Host: "a"}})
+	require.Equal(t, 0, onOneHost.enter())
+	require.Equal(t, -1, onOneHost.enter())
 }
 
 // However changes end, all of them get their turn and no slot is ever held by more than it bears.

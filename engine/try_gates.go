@@ -123,11 +123,7 @@ func (e *Engine) tryOnHosts(ctx context.Context, b *book, one gateOrHook) []tryo
 func (e *Engine) tryItems(ctx context.Context, b *book, one gateOrHook, host string) (answers []tryout.Answer) {
 	n := one.node
 	if n.task.NeedsFacts {
-		connection, err := e.links.get(ctx, b.rb.Site, host)
-		if err == nil {
-			err = e.gather(ctx, connection)
-		}
-		if err != nil {
+		if err := e.refreshFacts(ctx, b, host); err != nil {
 			const afterChanges = false // No change of a run would repair the connection.
 			return []tryout.Answer{answerOfError(err, afterChanges)}
 		}

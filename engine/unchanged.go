@@ -2,8 +2,6 @@ package engine
 
 import (
 	"context"
-
-	"github.com/pxrun/pxrun/engine/module"
 )
 
 // A command normally counts as a change. Before it starts, the engine therefore leaves a note on the host that the task's
@@ -17,17 +15,17 @@ func (t *target) ReportUnchanged() {
 	}
 }
 
-// discountChange is called after each change. If the module has called ReportUnchanged, it returns true. It then also withdraws
+// discount is called after each change. If the module has called ReportUnchanged, it returns true. It then also withdraws
 // the note, unless a script of the task still counts as a change.
-func (r *run) discountChange(ctx context.Context, t *target, c module.Change) (unchanged bool) {
-	if t.output == nil || !t.output.unchanged {
+func (c *runningChange) discount(ctx context.Context) (unchanged bool) {
+	if c.writable.output == nil || !c.writable.output.unchanged {
 		return false
 	}
-	if isFromHook(c) { // c is the task's before or after script, and not the command.
+	if isFromHook(c.Change) { // c is the task's before or after script, and not the command.
 		return false
 	}
-	if !t.n.hasBeforeOrAfterScript() {
-		r.withdrawChanges(ctx, t.n, t.currentCall(), []module.Change{c})
+	if !c.n.hasBeforeOrAfterScript() {
+		c.writable.withdrawChanges(ctx, c.Change)
 	}
 	return true
 }

@@ -184,7 +184,7 @@ func (s siteUndo) runAfterHook(ctx context.Context, n *node, o undo.Origin) erro
 	}
 	hookCall := &call{host: o.Host, item: o.Item, hooks: map[*Hook]any{after: args}}
 	t.asked = hookCall
-	changes, err := n.hookChanges(ctx, t, hookCall, after, t.hosts, module.After)
+	changes, err := t.hookChanges(ctx, hookCall, after, t.hosts, module.After)
 	for _, c := range changes {
 		if err == nil {
 			err = s.r.change(ctx, n, t, c)

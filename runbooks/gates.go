@@ -90,10 +90,9 @@ func (bu *builder) bound(r *engine.Rolling, steps []engine.Step, in inheritedSet
 		return nil, nil
 	}
 	for _, name := range bu.l.decls.gates.order {
-		b := bu.l.decls.gates.byName[name]
 		at := position{rolling: r, hook: true, inherited: in}
 		build := func(label string) []engine.Step {
-			t := bu.gateTask(name, inPlaceOf(b, gateModule, label), at, bu.cluster)
+			t := bu.gateTask(name, label, at, bu.cluster)
 			if t == nil {
 				return nil
 			}
@@ -110,7 +109,8 @@ func (bu *builder) bound(r *engine.Rolling, steps []engine.Step, in inheritedSet
 }
 
 // gateTask builds a task for the named gate block, which sees nothing of the runbook but its cluster.
-func (bu *builder) gateTask(name string, b *hcl.Block, p position, cluster *clusterDecl) *engine.Task {
+func (bu *builder) gateTask(name, label string, p position, cluster *clusterDecl) *engine.Task {
+	b := inPlaceOf(bu.l.decls.gates.byName[name], gateModule, label)
 	own := *bu
 	own.cluster = cluster
 	own.env, own.args = bu.l.newEnvironment(b.DefRange.Filename, cluster), nil
@@ -147,7 +147,7 @@ func (bu *builder) gateTasks(path string, cluster *clusterDecl) (gates []*engine
 		return nil
 	}
 	for _, name := range bu.l.decls.gates.order {
-		gate := bu.gateTask(name, inPlaceOf(bu.l.decls.gates.byName[name], gateModule, name), position{hook: true}, cluster)
+		gate := bu.gateTask(name, name, position{hook: true}, cluster)
 		if gate == nil {
 			continue
 		}

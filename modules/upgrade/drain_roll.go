@@ -153,14 +153,14 @@ func (d drainer) simulateBlock(
 		s.Soak = nil
 	}
 	p = rolling.Prove(s)
-	doubtful := append(rolling.OfferedStops(p.Blocks), blockArgsOf(r.Hosts).guestsAllowedToStayDown(t, p)...)
+	args := blockArgsOf(r.Hosts)
+	doubtful := append(rolling.OfferedStops(p.Blocks), args.guestsAllowedToStayDown(t, p)...)
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
 	p.Blocks = rolling.OfferAuto(s, p.Blocks)
 	if r.Planning && !rollbacks.Tolerates(t).CostlyPolicies {
 		p.ReviewPolicies(s)
-		args := blockArgsOf(r.Hosts)
 		p.ReviewMoveLimits(func(node string) time.Duration { return args.byHost[node].Move }, accept.PolicyOf(t))
 	}
 	p.ReleaseOnly = clean
@@ -201,11 +201,11 @@ func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Rol
 	if err != nil {
 		return nil, err
 	}
-	closed, err := w.tryRoutes(ctx, t, accept.PolicyOf(t), blockArgsOf(r.Hosts).routes(p))
+	args := blockArgsOf(r.Hosts)
+	closed, err := w.tryRoutes(ctx, t, accept.PolicyOf(t), args.routes(p))
 	if err != nil {
 		return nil, err
 	}
-	args := blockArgsOf(r.Hosts)
 	starting := lists.AppendNew(args.guestsToStopInRun(p), w.findDeletedMedia(ctx, t, args.migratingGuests(p))...)
 	stuck := refuseToStop(ctx, t, accept.PolicyOf(t), starting)
 	return slices.Concat(w.successors.refuse(obstacles), taken, closed, stuck), nil

@@ -25,11 +25,8 @@ type pacer struct {
 
 // planCheck returns the check that must precede the stop of some guests, if one must.
 func (p *pacer) planCheck(guests ...guest.Guest) []module.Change {
-	var tags []string
-	for _, g := range guests {
-		tags = lists.AppendNew(tags, p.apart.TagsOf(&g)...)
-	}
-	due := lists.Filter(tags, func(tag string) bool { return slices.Contains(p.stopped, tag) })
+	tags := p.apart.TagsOf(guests...)
+	due := lists.Common(tags, p.stopped)
 	p.stopped = append(p.stopped, tags...)
 	if len(due) == 0 {
 		return nil
@@ -60,9 +57,7 @@ func askGatesBeforeReboot(ctx context.Context, t module.Target, node string) err
 	}
 	tags := apart
 	if site, err := members.Read(ctx, t, node, guest.Read); err == nil && site.Missing("configs") == "" {
-		tags = lists.Filter(apart, func(tag string) bool {
-			return slices.ContainsFunc(site.Guests, func(g guest.Guest) bool { return running[g.ID] != "" && slices.Contains(g.Tags, tag) })
-		})
+		tags = apart.TagsOf(lists.Filter(site.Guests, func(g guest.Guest) bool { return running[g.ID] != "" })...)
 	}
 	if len(tags) == 0 {
 		return nil
@@ -134,7 +129,7 @@ func (f filling) planReturns(returning []guest.Guest) (changes []module.Change) 
 			continue
 		}
 		var closed error
-		check := planGateCheck(f.node, g, f.apart.TagsOf(&g))
+		check := planGateCheck(f.node, g, f.apart.TagsOf(g))
 		ask := check.Apply
 		check.Apply = func(ctx context.Context, t module.Target) error {
 			closed = ask(ctx, t)

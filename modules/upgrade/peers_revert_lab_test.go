@@ -3,6 +3,8 @@ package upgrade
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -24,6 +26,22 @@ func TestARevertStartsAMemberButRestartsNone(t *testing.T) {
 		revertAll(t, tgt, changes)
 		require.Equal(t, away, tgt.Lab.Guests().Where(101))
 		require.Len(t, tgt.Lab.Guests().Where(102), 1)
+	})
+}
+
+func TestADrainWaitsForTheShareOfARestartedMember(t *testing.T) {
+	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
+		spec := onSAN(101)
+		spec.Type = "lxc"
+		addGuest(t, tgt, "pve2", spec)
+		w, err := look(t.Context(), tgt, "pve2", nil)
+		require.NoError(t, err)
+		w.servers.Roles = infra.Roles{101: {"mount:pve3:/mnt/missing"}}
+		e := emptying{node: "pve2", w: w, args: *testkit.Args(t, drainModule(), everyGuestReturns).(*drainArgs), doubts: &suspectMigrations{}}
+		restart := rolling.Plan{ID: 101, Fate: rolling.Moves, Policy: rolling.RestartContainer, Way: guest.Restart, To: "pve1"}
+		require.NoError(t, tgt.Apply(e.planRestarts(tgt, &pacer{}, []rolling.Plan{restart})))
+		require.Len(t, tgt.Warnings(), 1, "the wait has timed out")
+		require.Contains(t, tgt.Warnings()[0], "/mnt/missing")
 	})
 }
 

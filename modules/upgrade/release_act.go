@@ -40,8 +40,7 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 			v.expected = append(v.expected, rolling.Plan{ID: g.ID, Kind: g.Kind, Name: g.Name, Way: guest.Restart})
 		}
 	}
-	argv := []string{"ha-manager", "crm-command", "node-maintenance", "disable", f.node}
-	if _, err := members.Run(ctx, t, f.w.actor, strings.Join(argv, " "), transport.Command{Argv: argv, Timeout: time.Minute}); err != nil {
+	if err := v.maintenance(ctx, t, "disable"); err != nil {
 		return err
 	}
 	err = t.WaitFor(ctx, module.Condition{Name: f.node + " is out of maintenance", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {

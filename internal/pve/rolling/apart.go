@@ -12,19 +12,22 @@ import (
 // together, so they stop one at a time, and stay on different nodes if they can.
 type Apart []string
 
-// TagsOf are the tags by which gates select a guest.
-func (a Apart) TagsOf(g *guest.Guest) Apart {
-	return lists.Filter(a, func(tag string) bool { return slices.Contains(g.Tags, tag) })
+// TagsOf are the tags by which gates select any of the guests.
+func (a Apart) TagsOf(guests ...guest.Guest) (tags Apart) {
+	for _, g := range guests {
+		tags = lists.AppendNew(tags, lists.Common(a, g.Tags)...)
+	}
+	return tags
 }
 
 // Selects reports whether a gate selects the guest.
 func (a Apart) Selects(g *guest.Guest) bool {
-	return slices.ContainsFunc(a, func(tag string) bool { return slices.Contains(g.Tags, tag) })
+	return lists.Overlap(a, g.Tags)
 }
 
 // ArePeers reports whether a gate selects both guests.
 func (a Apart) ArePeers(g, other *guest.Guest) bool {
-	return g.ID != other.ID && a.TagsOf(g).Selects(other)
+	return g.ID != other.ID && lists.Overlap(lists.Common(a, g.Tags), other.Tags)
 }
 
 // peersOn counts the running peers of a guest on a node.
