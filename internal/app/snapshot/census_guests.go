@@ -17,7 +17,6 @@ import (
 var (
 	diskNumber = lazy.Compile(`-disk-\d+`)
 	ownDisk    = lazy.Compile(`([\w.-]+):(?:\d+/)?(?:vm|base|subvol)-\d+-disk-`)
-	mountPoint = lazy.Compile(`^mp\d+$`)
 )
 
 func guestName(kind string, id int) string { return fmt.Sprint(kind, " ", id) }
@@ -39,9 +38,8 @@ func settingsOf(kind, text string) Fields {
 func (c Census) addGuest(kind string, id int, text string) {
 	f, file := settingsOf(kind, text), guest.ParseFile(text)
 	for key, value := range file.Current {
-		backup := config.ParseProperties(value, "volume")["backup"]
-		optional := mountPoint.MatchString(key) || (backup != "" && key != "description")
-		if (optional && !config.Bool(backup)) || strings.HasPrefix(key, "unused") {
+		optsOut := key != "description" && guest.OptsOutOfBackups(key, config.ParseProperties(value, "volume"))
+		if optsOut || strings.HasPrefix(key, "unused") {
 			f["the data of "+key] = unique
 		}
 	}

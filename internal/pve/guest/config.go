@@ -252,6 +252,13 @@ func (g *Guest) volumes(current map[string]string, snapshots map[string]map[stri
 	}
 }
 
+// OptsOutOfBackups reports whether vzdump skips a drive or mount point because of its property "backup". Only for a mount point
+// is that off by default (qemu-server 9.2.6 and pve-container 6.1.10, get_backup_volumes).
+func OptsOutOfBackups(key string, properties map[string]string) bool {
+	backup := properties["backup"]
+	return !config.Bool(backup) && (backup != "" || strings.HasPrefix(key, "mp"))
+}
+
 // volume reads one drive or mount point. A drive without a medium is none.
 func (g *Guest) volume(key, value string) (Volume, bool) {
 	isDrive, bare := diskkey.OfVM, "file"
@@ -272,8 +279,7 @@ func (g *Guest) volume(key, value string) (Volume, bool) {
 	if g.Kind == VM {
 		v.Option = value
 	}
-	skipped := !config.Bool(options["backup"]) && (options["backup"] != "" || strings.HasPrefix(key, "mp"))
-	v.NotBackedUp = skipped && !strings.HasPrefix(v.File, "/")
+	v.NotBackedUp = OptsOutOfBackups(key, options) && !strings.HasPrefix(v.File, "/")
 	v.CloudInit = strings.HasSuffix(v.Name(), "-cloudinit")
 	if !strings.HasPrefix(v.File, "/") {
 		v.Storage, _, _ = strings.Cut(v.File, ":")

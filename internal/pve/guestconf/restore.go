@@ -83,7 +83,7 @@ func Restore(kind guest.Kind, id int, text string, want Want, to Redirect) Resto
 			}
 		default:
 			r.Outside = append(r.Outside, key)
-			if kind == guest.VM && p["backup"] != "" && !config.Bool(p["backup"]) {
+			if kind == guest.VM && guest.OptsOutOfBackups(key, p) {
 				delete(c.Next, key)
 			}
 		}

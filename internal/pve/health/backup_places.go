@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
@@ -36,15 +38,12 @@ func (n Node) guestOptions() map[string]map[string]map[string]string {
 	return guests
 }
 
-// leftOut are the disks and mount points of a guest that vzdump skips (qemu-server 9.2.6 and pve-container 6.1.10,
-// get_backup_volumes).
+// leftOut are the disks and mount points of a guest that vzdump skips.
 func leftOut(options map[string]map[string]string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(options)), func(key string) bool {
+	return lists.Filter(slices.Sorted(maps.Keys(options)), func(key string) bool {
 		p := options[key]
-		if strings.HasPrefix(key, "mp") {
-			return config.Bool(p["backup"]) && !strings.HasPrefix(p["volume"], "/")
-		}
-		return p["backup"] == "" || config.Bool(p["backup"]) || p["media"] == "cdrom"
+		isBindMount := strings.HasPrefix(key, "mp") && strings.HasPrefix(p["volume"], "/")
+		return isBindMount || guest.OptsOutOfBackups(key, p) && p["media"] != "cdrom"
 	})
 }
 
