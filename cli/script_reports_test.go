@@ -59,15 +59,11 @@ notify("look", seen)`), 0o600))
 func TestEverydayExamplesAreShort(t *testing.T) {
 	files, err := filepath.Glob("../examples/everyday/*.lua")
 	require.NoError(t, err)
-	require.Len(t, files, 10)
+	require.Len(t, files, 9)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
-		limit := 25
-		if filepath.Base(file) == "container-updates.lua" { // a whole job, with its failures
-			limit = 100
-		}
-		require.LessOrEqual(t, strings.Count(string(text), "\n"), limit, file)
+		require.LessOrEqual(t, strings.Count(string(text), "\n"), 25, file)
 		require.NotRegexp(t, ".{121}", string(text), file)
 	}
 }

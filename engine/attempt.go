@@ -27,6 +27,8 @@ type attempt struct {
 	call    *call           // the task's evaluated arguments
 	changes []module.Change // those of the current pass, beginning with the before scripts
 	after   []module.Change // the after scripts, which follow the last pass
+	// followsRefresh says that the previous pass has filled a cache for the current pass, which is therefore no surprise.
+	followsRefresh bool
 
 	// outcome lists the changes that are done and not done. Its first doneEarlier changes belong to earlier attempts.
 	outcome     *outcome

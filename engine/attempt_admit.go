@@ -93,7 +93,7 @@ func (a *attempt) checkIncidents(ctx context.Context, kind passKind) error {
 func (a *attempt) reportPass(ctx context.Context, kind passKind) {
 	e, step := a.r.e, a.n.task.Path
 	switch {
-	case kind == laterPass:
+	case kind == laterPass && !a.followsRefresh:
 		e.tell(ctx, step, a.changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
 	case kind == secondDrain && a.canaryTest == nil:
 		e.tell(ctx, step, a.subject, event.Note{Text: "the node has received guests since its drain: draining it again", Result: true})

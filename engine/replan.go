@@ -40,6 +40,7 @@ func (a *attempt) applyAndProve(ctx context.Context) error {
 		if len(remaining) == 0 || !allowsAnotherPass {
 			return a.prove(ctx, applied, remaining)
 		}
+		a.followsRefresh = a.changes[0].CacheOnly
 		a.setChanges(remaining)
 		if pass == maxPasses {
 			return fmt.Errorf("there are still changes to make after %d passes: %s", pass, remaining[len(remaining)-1].Summary)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -31,7 +32,7 @@ var kinds = []Body{
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, rollbacks.Installing{}, rollbacks.Report{},
-	rollbacks.Restoring{}, expect.InPlace{}, watch.Alert{},
+	rollbacks.Restoring{}, expect.InPlace{}, watch.Alert{}, guestpatch.Row{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

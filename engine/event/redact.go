@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -96,6 +97,9 @@ func redactBody(body Body, redact func(string) string) Body {
 		return redactReading(b, redact)
 	case module.Downtime:
 		b.Error = redact(b.Error)
+		return b
+	case guestpatch.Row:
+		b.Detail = redact(b.Detail)
 		return b
 	case module.KeptFile:
 		b.Path, b.New = redact(b.Path), redact(b.New)

@@ -74,22 +74,6 @@ runbook "tags" {
   }
 }
 
-runbook "container_updates" {
-  description = "Upgrade the packages in guests, and roll back on failure"
-  script      = "container-updates.lua"
-
-  argument "tag" {
-    description = "Select the containers and VMs with this tag. The default is all containers and no VMs."
-    type        = string
-    default     = null
-  }
-  argument "check" {
-    description = "A read-only command that succeeds in a healthy guest."
-    type        = string
-    default     = null
-  }
-}
-
 runbook "backups" {
   description = "Report guests without a recent backup"
   script      = "backups.lua"

@@ -1,7 +1,7 @@
 # Patches the guests with the tag "patch" every Sunday. A notify block of the site gets the summary.
 schedule "patch_guests" {
-  runbook   = runbook.container_updates
-  arguments = { tag = "patch" }
+  runbook   = runbook.guest_upgrade
+  arguments = { tags = ["patch"] }
   cron      = "0 3 * * 0"
   timezone  = "UTC"
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -88,12 +89,16 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 		matters = isChangeJob
 	}
 	d, err := g.readIdle(ctx, matters)
+	if err == nil {
+		err = g.awaitSync(ctx, d, task.Operation)
+	}
 	if err != nil {
 		return false, err
 	}
 	switch step, err := task.Decide(d); {
 	case err != nil: // the task reports it
 	case step == nil:
+		g.warnOfOldSnapshot(d, task)
 		return false, nil
 	case task.possible != nil:
 		if err := task.possible(ctx, d); err != nil {
@@ -108,6 +113,18 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 		g.remember(task.Predict(d))
 	}
 	return changed, err
+}
+
+// warnOfOldSnapshot tells that a snapshot is not taken because its name exists. A rollback would lose all that is newer.
+func (g *scriptGuest) warnOfOldSnapshot(d guest.Detail, task guestTask) {
+	wanted, _ := task.Operation.(guest.TakeSnapshot)
+	if old, found := d.Snapshot(wanted.Name); found && g.c.target != nil {
+		g.c.target.Warn(d.Node, fmt.Sprintf("%s already has the snapshot %s, which is %s old; no new snapshot is taken", d, old.Name, g.ageOf(old.Time)))
+	}
+}
+
+func (g *scriptGuest) ageOf(unixTime int64) string {
+	return humanize.Span(module.WallTime(g.c.target).Sub(time.Unix(unixTime, 0)).Round(time.Second))
 }
 
 func stepFacts(d guest.Detail, step *guest.Step) []any {

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/detach"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // changeJob names the job of any change of a guest that does not stop it.
@@ -77,4 +78,16 @@ func (g *scriptGuest) discardRestarts(ctx context.Context, a actor, d guest.Deta
 		_, err = runner.Clear(ctx, conn, units...)
 	}
 	return err
+}
+
+// awaitSync lets an operation on snapshots wait for the guest's replication. Proxmox VE waits only ten seconds for its lock
+// (pve-guest-common 6.0.2, AbstractConfig.pm).
+func (g *scriptGuest) awaitSync(ctx context.Context, d guest.Detail, op guest.Operation) error {
+	switch op.(type) {
+	case guest.TakeSnapshot, guest.DeleteSnapshot, guest.Rollback:
+		if g.c.target != nil && g.c.preview == nil {
+			return moves.AwaitSync(ctx, g.c.target, d.Guest, moves.FirstSyncLimit)
+		}
+	}
+	return nil
 }

@@ -49,6 +49,9 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		return false, errReadOnlyGuest
 	}
 	d, err := g.readIdle(ctx, isAnyJob)
+	if err == nil {
+		err = g.awaitSync(ctx, d, task.Cycle)
+	}
 	if err != nil {
 		return false, err
 	}

@@ -2,6 +2,8 @@ package night_test
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -12,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -19,21 +23,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const thinStorage = "\nlvmthin: thin\n\tthinpool data\n\tvgname pve\n\tcontent images,rootdir\n"
+const (
+	thinStorage = "\nlvmthin: thin\n\tthinpool data\n\tvgname pve\n\tcontent images,rootdir\n"
+	// untilUpgrade is a health check that an upgrade breaks.
+	untilUpgrade = "! grep -q ' upgrade libc6' /var/log/dpkg.log"
+	exitFailed   = engine.ExitPartly
+	exitRefused  = engine.ExitRefused
+)
 
-// patching adds a node with the example that patches guests: ct 200 and vm 201 can be patched, and the others cannot.
-func (n *night) patching(check string) {
-	const folder = "../../examples/everyday"
+// guestsToPatch adds a node. Of the guests with the tag "patch", ct 200 and vm 201 have updates, vm 203 is stopped, vm 204 has no
+// agent, and ct 205 has no apt. ct 202 has updates, but no tag and no snapshots.
+func (n *night) guestsToPatch() {
 	n.prepare = func(hosts []lab.HostSpec, f *lab.Formed) []lab.HostSpec {
 		thin, tags := []guest.Disk{{Storage: "thin", SizeGiB: 1}}, []string{"patch"}
-		f.Files = map[string]string{"storage.cfg": "dir: local\n\tpath /var/lib/vz\n\tcontent images,rootdir\n" + thinStorage}
+		f.Files = map[string]string{"storage.cfg": "dir: local\n\tpath /var/lib/vz\n\tcontent images,rootdir,backup\n" + thinStorage}
 		f.Guests["pve1"] = []guest.Spec{
 			{ID: 200, Type: "lxc", Running: true, Tags: tags, Disks: thin, System: "in200"},
 			{ID: 201, Running: true, Tags: tags, Disks: thin, System: "in201"},
-			{ID: 202, Type: "lxc", Running: true, Tags: tags, Disks: []guest.Disk{{Storage: "local", SizeGiB: 1}}, System: "in202"},
+			{ID: 202, Type: "lxc", Running: true, Disks: []guest.Disk{{Storage: "local", SizeGiB: 1}}, System: "in202"},
 			{ID: 203, Tags: tags, Disks: thin},
 			{ID: 204, Running: true, Tags: tags, Disks: thin},
-			{ID: 205, Type: "lxc", Running: true, Disks: thin},
+			{ID: 205, Type: "lxc", Running: true, Tags: tags, Disks: thin},
 		}
 		for id := 200; id <= 202; id++ {
 			hosts = append(hosts, lab.HostSpec{Name: fmt.Sprint("in", id), Address: fmt.Sprint(subnet, id), Updates: []string{"libc"}})
@@ -41,145 +51,302 @@ func (n *night) patching(check string) {
 		return hosts
 	}
 	n.cluster("pve", 1)
-	n.script("patch", n.read(folder, "container-updates.lua"), `argument "tag" { default = "patch" }`, `argument "check" { default = "`+check+`" }`)
-	n.nightly("patch")
 }
 
-// requirePatched checks which of the guests 200 to 202 have updates left, and that nothing else remains of a run.
-func (c *controller) requirePatched(want ...bool) {
-	c.n.t.Helper()
-	for i, patched := range want {
-		inside := []string{"pct exec 200", "qm guest exec 201", "pct exec 202"}[i]
-		left := c.ask("pve1", inside+" -- sh -c 'apt-get -qq update; apt-get -s upgrade'")
-		require.Equal(c.n.t, patched, !installs.MatchString(left), left)
-	}
-	c.requireTidy()
-}
-
-func (c *controller) requireTidy() {
-	c.n.t.Helper()
-	require.NotRegexp(c.n.t, `before-patching|lock:`, c.ask("pve1", "cat /etc/pve/lxc/*.conf /etc/pve/qemu-server/*.conf"))
-	require.Regexp(c.n.t, `(?s)running.*running`, c.ask("pve1", "pct status 200; qm status 201"))
-}
-
-var installs = regexp.MustCompile(`Inst \w`)
-
-const (
-	patchSummary = `(?s)200 +guest200 +updated: \d+\n201 +guest201 +updated: \d+\n202 +guest202 +skipped: does not support snapshots\n` +
-		`203 +guest203 +skipped: not running\n204 +guest204 +skipped: no response[^\n]*\s*$`
-	// untilUpgrade is a health check that an upgrade breaks.
-	untilUpgrade   = "! grep -q ' upgrade libc6' /var/log/dpkg.log"
-	failureSummary = `(?s)200 +guest200 +rolled back: the health check failed.*201 +guest201 +not attempted`
-)
-
-func TestScenarioGuestsArePatchedFromASchedule(t *testing.T) {
+// patching runs a test with those guests.
+func patching(t *testing.T, test func(t *testing.T, n *night)) {
 	at(t, sunday, func(t *testing.T, n *night) {
-		n.patching("true")
-		ann := n.server("ann")
-		n.ends("nightly", "changed")
-		n.received("pager", patchSummary)
-		ann.requirePatched(true, true, false)
+		n.guestsToPatch()
+		test(t, n)
 	})
 }
 
-func TestPatchingRollsBackAndStopsAfterAFailure(t *testing.T) {
-	for name, c := range map[string]struct{ check, phase, want string }{
-		"health check": {untilUpgrade, "", failureSummary},
-		"upgrade":      {"true", "apt:setup", `(?s)200 +guest200 +rolled back: exit \d+.*201 +guest201 +not attempted`},
-	} {
-		t.Run(name, func(t *testing.T) {
-			at(t, sunday, func(t *testing.T, n *night) {
-				n.patching(c.check)
-				if c.phase != "" {
-					n.fault(lab.Fault{Kind: "die", Phase: c.phase})
-				}
-				ann := n.server("ann")
-				n.ends("nightly", "failed")
-				n.received("pager", c.want, "patch on pve failed")
-				require.Contains(t, ann.ask("pve1", "pvenode task list --vmid 200"), "vzrollback")
-				require.NotContains(t, n.file("in201", "/var/log/dpkg.log"), " upgrade libc6")
-				ann.requireTidy()
+func patchCommand(flags ...string) []string {
+	return append([]string{"apply", "guest_upgrade", "--arg", `tags=["patch"]`, "--auto-approve", "--json"}, flags...)
+}
+
+// expectPatch runs a command, and checks its exit code and the results of the first guests. It returns the output.
+func (c *controller) expectPatch(command []string, code int, results ...guestpatch.Result) string {
+	c.n.t.Helper()
+	got, out := c.run(command...)
+	require.Equal(c.n.t, code, got, out)
+	var rows []guestpatch.Row
+	for line := range strings.Lines(out) {
+		var row guestpatch.Row
+		if json.Unmarshal([]byte(line), &row) == nil && row.Result != "" {
+			rows = row.AddTo(rows)
+		}
+	}
+	for i, want := range results {
+		require.Equal(c.n.t, want, rows[i].Result, out)
+	}
+	return out
+}
+
+func (n *night) isPatched(id int) bool {
+	return strings.Contains(n.file(fmt.Sprint("in", id), "/var/log/dpkg.log"), " upgrade libc6")
+}
+
+// tasksOf counts a guest's Proxmox VE tasks of a kind, such as "rollback".
+func (n *night) tasksOf(id int, kind string) int {
+	log := n.file("pve1", "/var/log/pve/tasks/index") + n.file("pve1", "/var/log/pve/tasks/active")
+	found := regexp.MustCompile(fmt.Sprintf(`UPID:\S*:(vz|qm)%s:%d:`, kind, id)).FindAllString(log, -1)
+	slices.Sort(found)
+	return len(slices.Compact(found))
+}
+
+func (n *night) bootsOf(id int) int {
+	guests := n.labs[0].Guests().List()
+	return guests[slices.IndexFunc(guests, func(s guest.State) bool { return s.ID == id })].Boots
+}
+
+func (n *night) hasSnapshot() bool {
+	return strings.Contains(n.file("pve1", "/etc/pve/lxc/200.conf")+n.file("pve1", "/etc/pve/qemu-server/201.conf"), "pxrun-patch")
+}
+
+// requirePatched asks apt in both guests whether updates are left, and checks that nothing else remains of a run.
+func (c *controller) requirePatched() {
+	c.n.t.Helper()
+	for _, inside := range []string{"pct exec 200", "qm guest exec 201"} {
+		left := c.ask("pve1", inside+" -- sh -c 'apt-get -qq update; apt-get -s upgrade; dpkg --audit; ls /var/lib'")
+		require.NotRegexp(c.n.t, `Inst \w|half configured|pxrun`, left)
+	}
+	require.False(c.n.t, c.n.hasSnapshot())
+}
+
+// afterUpgrade changes what a program of ct 200 does once libc6 is upgraded.
+func (n *night) afterUpgrade(program string, code int) {
+	n.labs[0].Machine("in200").BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+		return code, p.Argv[0] == program && n.isPatched(200)
+	})
+}
+
+func TestScenarioGuestsArePatchedFromASchedule(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		n.nightly("guest_upgrade", `arguments = { tags = ["patch"] }`)
+		n.site += "notify \"results\" {\n url = secret.chat\n on = [\"changed\"]\n}\n"
+		ann := n.server("ann")
+		n.ends("nightly", "changed")
+		n.received("chat", `ct 200 .*: updated.*\nvm 201 .*: updated.*\nvm 203 .*: skipped.*\nvm 204 .*: skipped.*\nct 205 .*: skipped`)
+		ann.requirePatched()
+		require.False(t, n.isPatched(202))
+
+		ann.expectPatch(patchCommand(), 0, guestpatch.UpToDate, guestpatch.UpToDate)
+		require.Equal(t, 1, n.tasksOf(200, "snapshot"), "a guest with nothing to install gets no snapshot")
+		require.Equal(t, 1, n.bootsOf(200))
+	})
+}
+
+func TestNoGuestIsPatchedAfterTheWindow(t *testing.T) {
+	for phase, firstIsPatched := range map[string]bool{"apt:setup": true, "apt:download": false} {
+		t.Run(phase, func(t *testing.T) {
+			patching(t, func(t *testing.T, n *night) {
+				n.nightly("guest_upgrade", `arguments = { tags = ["patch"] }`, `window = "10m"`)
+				n.fault(lab.Fault{Kind: "slow", Target: "in200", Phase: phase, Value: "11m"})
+				n.server("ann")
+				n.until(func() bool { return len(n.entry("nightly").History) > 0 })
+				require.Equal(t, firstIsPatched, n.isPatched(200))
+				require.Zero(t, n.tasksOf(201, "snapshot"))
+				require.False(t, n.isPatched(201) || n.hasSnapshot())
 			})
 		})
 	}
 }
 
-func TestPatchingKeepsAGuestThatCouldNotBeChecked(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.patching("true")
-		n.fault(lab.Fault{Kind: "cut-ssh", Target: "pve1", Match: `^\S*pct exec.*systemctl show`, Nth: 2})
-		ann := n.laptop("ann")
-		code, out := ann.run("apply", "patch", "--auto-approve")
-		require.NotZero(t, code, out)
-		ann.must("resume", "--auto-approve")
-		require.NotContains(t, ann.ask("pve1", "pvenode task list --vmid 200"), "vzrollback")
-		ann.requirePatched(true, true, false)
+func TestPatchingNeedsAGuest(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		for _, selection := range []string{`tags=[]`, `tags=["typo"]`, `guests=[999]`} {
+			code, out := n.laptop("ann").run("plan", "guest_upgrade", "--arg", selection)
+			require.Equal(t, 1, code, out)
+		}
 	})
 }
 
-func TestPatchingNeverReturnsToTheSnapshotOfAnEarlierRun(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.patching(untilUpgrade)
-		ann := n.server("ann")
-		ann.ask("pve1", "pct snapshot 200 before-patching && qm snapshot 201 before-patching")
-		n.ends("nightly", "ok")
-		n.received("pager", `200 +guest200 +skipped: an earlier run left`)
+func TestAGuestWithoutSnapshotsNeedsAnAcceptance(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		ann := n.laptop("ann")
+		command := []string{"apply", "guest_upgrade", "--arg", "guests=[202]", "--auto-approve"}
+		code, out := ann.run(command...)
+		require.Equal(t, exitRefused, code, out)
+		require.False(t, n.isPatched(202))
+
+		command = append(command, "--accept", "patching:ct202:no_snapshot", "--arg")
+		ann.expectPatch(append(command, "check="+untilUpgrade), exitFailed)
+		require.True(t, n.isPatched(202))
+		ann.expectPatch(append(command, "check="+untilUpgrade), exitFailed) // No update is left, but the guest is still broken.
+		ann.expectPatch(append(command, "check=true"), 0)
 	})
 }
 
-func TestPatchingTriesTheFailedGuestAgainOnResume(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.patching(untilUpgrade + " || test -e /root/mended")
+func TestAFailedUpgradeIsRolledBackOnlyByTheRule(t *testing.T) {
+	fault := func(f lab.Fault) func(*night) { return func(n *night) { n.fault(f) } }
+	breaksApt := fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
+	for name, c := range map[string]struct {
+		cause                    func(*night)
+		argument                 string
+		rollsBack, keepsSnapshot bool
+	}{
+		"a failing postinst":    {cause: breaksApt, rollsBack: true},
+		"a failing check":       {argument: "check=" + untilUpgrade, rollsBack: true},
+		"an old snapshot":       {cause: breaksApt, argument: "rollback_within=1s", keepsSnapshot: true},
+		"no answer":             {cause: func(n *night) { n.afterUpgrade("systemctl", 1) }, keepsSnapshot: true},
+		"a refused rollback":    {cause: fault(lab.Fault{Kind: "fail", Match: "pct rollback", Every: true}), argument: "check=" + untilUpgrade, keepsSnapshot: true},
+		"an unhealthy guest":    {argument: "check=false"},
+		"a held lock":           {cause: fault(lab.Fault{Kind: "dpkg-lock", Target: "in200"})},
+		"a failed refresh":      {cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*update", Every: true})},
+		"apt fails before dpkg": {cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*--with-new-pkgs upgrade"})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			patching(t, func(t *testing.T, n *night) {
+				if c.cause != nil {
+					c.cause(n)
+				}
+				ann, result := n.laptop("ann"), guestpatch.Failed
+				if c.rollsBack {
+					result = guestpatch.RolledBack
+				}
+				ann.expectPatch(patchCommand("--arg", cmp.Or(c.argument, "check=true")), exitFailed, result, guestpatch.NotAttempted)
+				require.Equal(t, c.rollsBack, n.bootsOf(200) > 1)
+				require.Equal(t, c.keepsSnapshot, n.hasSnapshot())
+				require.False(t, n.isPatched(201))
+			})
+		})
+	}
+}
+
+func TestABrokenGuestFailsEachRunUntilSomebodyActs(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")
-		ann.ask("pve1", "qm guest exec 201 -- touch /root/mended")
-		code, out := ann.run("apply", "patch", "--auto-approve")
-		require.Equal(t, 5, code, out)
-		ann.ask("pve1", "pct exec 200 -- touch /root/mended")
-		require.Regexp(t, `200 +guest200 +updated`, ann.must("resume", "--auto-approve"))
-		ann.requirePatched(true, true, false)
+		out := ann.expectPatch(patchCommand("--arg", "check="+untilUpgrade, "--arg", "rollback_within=0s"), exitFailed, guestpatch.Failed)
+		require.Regexp(t, `pct rollback 200 pxrun-patch-\w+ --start 1`, out)
+		ann.ask("pve1", "pct stop 200")
+		out = ann.expectPatch(patchCommand(), exitRefused)
+		ann.expectPatch(patchCommand("--accept", "patching:ct200:unfinished"), 0, guestpatch.Skipped, guestpatch.Updated)
+
+		ann.ask("pve1", "pct start 200; "+regexp.MustCompile(`pct delsnapshot [\w -]+`).FindString(out))
+		ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.UpToDate)
+		ann.requirePatched()
 	})
 }
 
-func TestPatchingInstallsACorrectedPackageOnResume(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.patching("true")
-		n.fault(lab.Fault{Kind: "die", Phase: "apt:setup"})
+func TestAResumeInstallsACorrectedPackage(t *testing.T) {
+	for _, within := range []string{"30m", "0s"} {
+		t.Run(within, func(t *testing.T) {
+			patching(t, func(t *testing.T, n *night) {
+				n.fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
+				ann := n.laptop("ann")
+				ann.expectPatch(patchCommand("--arg", "rollback_within="+within), exitFailed)
+				require.NoError(t, n.labs[0].ClearFault(1))
+				require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99"))
+				ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, 0, guestpatch.Updated, guestpatch.Updated)
+				require.Contains(t, ann.ask("pve1", "pct exec 200 -- dpkg-query -W libc6"), "2.41-99")
+				ann.requirePatched()
+			})
+		})
+	}
+}
+
+func TestAResumeNeverReturnsToAnOldSnapshot(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		n.fault(lab.Fault{Kind: "slow", Target: "in200", Phase: "apt:setup", Value: "1m"})
 		ann := n.laptop("ann")
-		code, out := ann.run("apply", "patch", "--auto-approve")
-		require.Equal(t, 5, code, out)
-		require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99"))
-		ann.must("resume", "--auto-approve")
-		require.Contains(t, ann.ask("pve1", "pct exec 200 -- dpkg-query -W libc6"), "2.41-99")
+		ann.start(patchCommand("--arg", "check="+untilUpgrade)...)
+		n.until(func() bool { return n.isPatched(200) })
+		ann = ann.kill()
+		n.pass(3 * time.Minute)
+		require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99")) // so that dpkg has work in the resume too
+		ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, engine.ExitFailed, guestpatch.Failed, guestpatch.NotAttempted)
+		require.Equal(t, 1, n.bootsOf(200))
+		require.True(t, n.hasSnapshot())
 	})
 }
 
 func TestPatchingJudgesAServiceThatCrashesAfterTheUpgrade(t *testing.T) {
-	const rolledBack = `200 +guest200 +rolled back: app.service failed`
 	for name, c := range map[string]struct {
 		restartAfter  time.Duration
 		crashedBefore bool
-		want          string
 	}{
-		"stays down":          {want: rolledBack},
-		"waits for a restart": {restartAfter: time.Hour, want: rolledBack},
-		"was restarted":       {restartAfter: time.Second, want: rolledBack},
-		"crashed before too":  {restartAfter: time.Second, crashedBefore: true, want: `200 +guest200 +updated`},
+		"stays down":          {},
+		"waits for a restart": {restartAfter: time.Hour},
+		"was restarted":       {restartAfter: time.Second},
+		"crashed before too":  {restartAfter: time.Second, crashedBefore: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			at(t, sunday, func(t *testing.T, n *night) {
-				n.patching("true")
+			patching(t, func(t *testing.T, n *night) {
 				inside := n.labs[0].Machine("in200")
 				inside.AddUnit(machine.Unit{Name: "app.service", RestartAfter: c.restartAfter})
 				require.NoError(t, inside.StartUnit(t.Context(), "app.service"))
+				code, result := exitFailed, guestpatch.RolledBack
 				if c.crashedBefore {
 					inside.CrashUnit("app.service", machine.SIGSEGV)
+					code, result = 0, guestpatch.Updated
 				}
 				n.fault(lab.Fault{Kind: "daemon-crash", Target: "in200", Value: "app", Package: "libc6", After: 12 * time.Second})
-				_, out := n.laptop("ann").run("apply", "patch", "--auto-approve")
-				require.Regexp(t, c.want, out)
+				n.laptop("ann").expectPatch(patchCommand(), code, result)
 			})
 		})
 	}
+}
+
+func TestAGuestIsRebootedOnlyIfAskedAndNeeded(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		ann := n.laptop("ann")
+		ann.ask("pve1", "pct exec 200 -- touch /run/reboot-required")
+		ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.Updated)
+		require.Equal(t, 1, n.bootsOf(200))
+		ann.expectPatch(patchCommand("--arg", "reboot=needed"), 0, guestpatch.Updated, guestpatch.UpToDate)
+		require.Equal(t, []int{2, 1}, []int{n.bootsOf(200), n.bootsOf(201)})
+		ann.requirePatched()
+	})
+}
+
+func TestPatchingOutlastsOrdinaryTrouble(t *testing.T) {
+	for name, cause := range map[string]func(*night, *controller){
+		"a backup": func(n *night, ann *controller) {
+			n.fault(lab.Fault{Kind: "slow", Phase: "backup:run", Value: "20m"})
+			ann.ask("pve1", "systemd-run vzdump 200 --storage local; sleep 5")
+		},
+		"a lost connection": func(n *night, _ *controller) {
+			n.fault(lab.Fault{Kind: "cut-ssh", Target: "pve1", Match: `(?s)^\S*pct exec.* poll$`})
+		},
+		"one failed refresh": func(n *night, _ *controller) {
+			n.fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*update"})
+		},
+		"an interrupted installation": func(n *night, ann *controller) {
+			n.fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
+			ann.ask("pve1", "pct exec 200 -- sh -c 'apt-get update; ! apt-get -y upgrade'")
+			require.NoError(n.t, n.labs[0].ClearFault(1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			patching(t, func(_ *testing.T, n *night) {
+				ann := n.laptop("ann")
+				cause(n, ann)
+				ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.Updated)
+				ann.requirePatched()
+			})
+		})
+	}
+}
+
+func TestPatchingAsksTheGatesBeforeAndAfterEachGuest(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		n.files = map[string]string{"members.lua": `local probe = "test ! -e /root/closed && ` + untilUpgrade + `"
+if cluster():guest(200):run(probe, {changes = false, check = false}).exit ~= 0 then fail("closed") end
+pass("open")`}
+		n.site += "gate \"service\" {\n guests = tag(\"patch\")\n script = \"members.lua\"\n}\n"
+		ann := n.laptop("ann")
+		ann.ask("pve1", "pct exec 200 -- touch /root/closed")
+		ann.expectPatch(patchCommand(), exitRefused)
+		require.False(t, n.isPatched(200))
+
+		ann.ask("pve1", "pct exec 200 -- rm /root/closed")
+		code, out := ann.run(patchCommand()...)
+		require.NotZero(t, code, out)
+		require.True(t, n.isPatched(200) && n.hasSnapshot())
+		require.False(t, n.isPatched(201))
+		require.Equal(t, 1, n.bootsOf(200), "another member may have closed the gate")
+	})
 }
 
 func (k *cutter) count() int {
@@ -188,10 +355,10 @@ func (k *cutter) count() int {
 	return len(k.events)
 }
 
-// playPatching applies the example, and kills it after so many events; 0 is never. The run is then resumed with the state
-// folder of that moment, or without it. It returns the types of the events of the first process.
+// playPatching kills the run after so many events; 0 is never. The run is then resumed with the state folder of that moment,
+// or without it. It returns the types of the events of the first process.
 func (n *night) playPatching(check string, after int, keepsState bool) []string {
-	n.patching(check)
+	n.guestsToPatch()
 	ann, next := n.laptop("ann"), n.laptop("ann")
 	var seen cutter
 	count := seen.after(cut{}, ann)
@@ -207,27 +374,26 @@ func (n *night) playPatching(check string, after int, keepsState bool) []string 
 			kill()
 		}
 	}
-	code, out := ann.run("apply", "patch", "--auto-approve", "--json")
+	code, out := ann.run(patchCommand("--arg", "check="+check)...)
 	if after > 0 {
 		if keepsState {
 			require.NoError(n.t, os.Chmod(next.state, 0o700))
 			next.site = ann.site
 		}
 		n.pass(3 * time.Minute)
+		snapshots, rollbacks := n.tasksOf(200, "snapshot"), n.tasksOf(200, "rollback")
 		code, out = next.run("resume", "--auto-approve")
+		require.LessOrEqual(n.t, n.tasksOf(200, "rollback")-rollbacks, n.tasksOf(200, "snapshot")-snapshots, "a rollback to an old snapshot")
 	}
-	summaries := slices.DeleteFunc(n.inbox["pager"], func(m string) bool { return !strings.Contains(m, "Guest patching") })
-	require.Len(n.t, summaries, 1, out)
+	require.Regexp(n.t, `(?s)running.*running`, next.ask("pve1", "pct status 200; qm status 201"))
 	if check == untilUpgrade {
-		require.Equal(n.t, 5, code, out)
-		require.Regexp(n.t, failureSummary, summaries[0])
-		require.Contains(n.t, next.ask("pve1", "pvenode task list --vmid 200"), "vzrollback")
-		next.requireTidy()
+		require.NotZero(n.t, code, out)
+		require.False(n.t, n.isPatched(201))
 		return seen.events
 	}
 	require.Zero(n.t, code, out)
-	require.Regexp(n.t, patchSummary, summaries[0])
-	next.requirePatched(true, true, false)
+	require.Equal(n.t, []int{1, 1}, []int{n.bootsOf(200), n.bootsOf(201)})
+	next.requirePatched()
 	return seen.events
 }
 
@@ -237,11 +403,7 @@ func TestScenarioPatchingIsKilledAndResumed(t *testing.T) {
 	for name, check := range map[string]string{"healthy": "true", "unhealthy": untilUpgrade} {
 		var events []string
 		simulate(t, sunday, func(_ *testing.T, n *night) { events = n.playPatching(check, 0, false) })
-		first := slices.Index(events, "change_started")
-		last := len(events) - 1
-		for events[last] != "change_started" { // the summary, which a kill can repeat
-			last--
-		}
+		first, last := slices.Index(events, "change_started"), slices.Index(events, "run_done")
 		drawn := rand.New(rand.NewPCG(*seedFlag, 0)).Perm(last - first)
 		for i, offset := range drawn[:min(cmp.Or(*cutsFlag, 4), len(drawn))] {
 			after := first + offset + 1
@@ -251,61 +413,4 @@ func TestScenarioPatchingIsKilledAndResumed(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestAChangeOfAGuestWaitsForTheJobOfAKilledRun(t *testing.T) {
-	for _, call := range []string{`snapshot("new")`, `delete_snapshot("old")`} {
-		t.Run(call, func(t *testing.T) {
-			at(t, sunday, func(t *testing.T, n *night) {
-				n.patching("true")
-				n.script("job", "cluster():guest(200):"+call)
-				ann := n.laptop("ann")
-				ann.ask("pve1", "pct snapshot 200 old")
-				ann.start("apply", "job", "--auto-approve")
-				n.until(func() bool { return strings.Contains(n.file("pve1", "/etc/pve/lxc/200.conf"), "lock: snapshot") })
-				ann.kill().must("plan", "job")
-			})
-		})
-	}
-}
-
-func TestARollbackIsRepeatedIfTheGuestHasChangedSinceAKilledOne(t *testing.T) {
-	for _, change := range []string{`run("touch /root/new")`, `set({onboot = true})`} {
-		t.Run(change, func(t *testing.T) {
-			at(t, sunday, func(t *testing.T, n *night) {
-				n.patching("true")
-				n.script("job", `local g = cluster():guest(200)
-if g.host:query("hostname; ls /root"):find("resumed") then g:`+change+` end -- another controller reads text again
-g:rollback("old", {start = true})`)
-				ann, bob := n.laptop("ann"), n.laptop("bob")
-				ann.ask("pve1", "pct snapshot 200 old")
-				ann.start("apply", "job", "--auto-approve")
-				n.until(func() bool { return strings.Contains(n.file("pve1", "/var/log/pve/tasks/active"), "vzrollback") })
-				ann.kill()
-				n.pass(3 * time.Minute)
-				bob.ask("pve1", "touch /root/resumed")
-				bob.must("resume", "--auto-approve", "--on-doubt=continue") // the rollback might have altered the answer
-				require.Equal(t, 2, strings.Count(bob.ask("pve1", "pvenode task list --vmid 200 --output-format json"), `"vzrollback"`))
-			})
-		})
-	}
-}
-
-func TestAnotherControllerRecognisesTheAnswersOfAKilledScript(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.patching("true")
-		n.script("job", `local g = cluster():guest(200)
-local text = g.host:query("hostname") .. g:query("echo inside")
-g:rollback("old", {start = true})
-g.host:write("/root/seen", text)`)
-		ann, bob := n.laptop("ann"), n.laptop("bob")
-		ann.ask("pve1", "pct snapshot 200 old")
-		ann.start("apply", "job", "--auto-approve")
-		n.until(func() bool { return strings.Contains(n.file("pve1", "/var/log/pve/tasks/active"), "vzrollback") })
-		ann.kill()
-		n.pass(3 * time.Minute)
-		bob.ask("pve1", "pct start 200 || true")
-		bob.must("resume", "--auto-approve")
-		require.Regexp(t, `pve1\s*inside`, n.file("pve1", "/root/seen"))
-	})
 }

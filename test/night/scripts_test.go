@@ -69,7 +69,6 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 			{"tags", `add = "prod", name = "guest101"`, "changed", says("pve1", "qm config 101", "tags: prod")},
 			{"snapshots", `tag = "prod"`, "changed", says("pve1", "qm listsnapshot 101", "update-20270110-01")},
 			{"rebalance", ``, "changed", says("pve3", "qm list", "10[23] .*running")},
-			{"container-updates", ``, "changed", sent(`200 +guest200 +updated`)},
 			{"power", `state = "off"`, "changed", says("pve1", "qm status 101", "stopped")},
 		}
 		all, err := filepath.Glob(folder + "/*.lua")
@@ -80,8 +79,7 @@ func TestScenarioEachEverydayScriptRunsFromASchedule(t *testing.T) {
 		n.files = map[string]string{}
 		for i, job := range jobs {
 			n.files[job.script+".lua"] = n.read(folder, job.script+".lua")
-			runbook := strings.ReplaceAll(job.script, "-", "_")
-			n.schedule(job.script, runbook, fmt.Sprintf("%d 2 * * *", 3*i), "arguments = {"+job.arguments+"}")
+			n.schedule(job.script, job.script, fmt.Sprintf("%d 2 * * *", 3*i), "arguments = {"+job.arguments+"}")
 		}
 		ann = n.server("ann")
 		ann.ask("pve1", "pveum user add bob@pve && pveum acl modify /vms --users bob@pve --roles PVEAuditor")

@@ -52,9 +52,6 @@ func moveDisk(id int) string {
 // neverReady is a gate about which a plan only warns, so that the run must refuse.
 const neverReady = `retry("a member is rejoining")`
 
-// thenMigrate gives a plan a summary, which says that the effects of a lua task are unknown.
-const thenMigrate = "\ntask \"migrate\" \"live\" {\nguests = [203]\ntarget = cluster.lab.pve1\n}"
-
 const resizeMember = "id = each.value\nname = each.key\nrestart = true\n"
 
 // restartRows are named after their module.
@@ -97,7 +94,7 @@ func restartRows() map[string]restartRow {
 			tasks: "task \"failover_drill\" \"it\" {\nnode = cluster.lab.pve1\nconfirm = \"pve1\"\n}",
 		},
 		"lua": {
-			shape: vms, restarts: 3, tasks: "task \"lua\" \"each\" {\n" + inScript + "\n}" + thenMigrate,
+			shape: vms, restarts: 3, tasks: "task \"lua\" \"each\" {\n" + inScript + "\n}",
 			script: `cluster():guest(200 + tonumber(self.name:sub(4))):reboot()`,
 		},
 		"a script that reboots":  {shape: containers, restarts: 3, tasks: inScript, script: `for id = 201, 203 do cluster():guest(id):reboot() end`},
@@ -115,6 +112,7 @@ var withoutRestartRow = map[string]string{
 	"it stops all guests at once, and asks the gates itself":         "power_off",
 	"it must be able to cut the power of a failed node":              "fence_device",
 	"it stops only the copies that it has restored":                  "recovery restore_drill",
+	"it needs guests with packages, so test/night closes its gate":   "guest_upgrade",
 	"it only starts guests":                                          "power_on power_restore",
 	"it runs the user's commands, whose effects are unknown":         "command script",
 	"it refuses to stop what guests need, or stops them for good":    "service ceph_flag",
@@ -269,7 +267,7 @@ func TestScenarioWhatAnOpenGateRefuses(t *testing.T) {
 	})
 	t.Run("a restart after a failed one", func(t *testing.T) {
 		row := restartRow{
-			shape: oneMemberEach("lxc"), tasks: "task \"lua\" \"both\" {\nhosts = [\"pve1\"]\nscript = \"own.lua\"\n}" + thenMigrate,
+			shape: oneMemberEach("lxc"), tasks: "task \"lua\" \"both\" {\nhosts = [\"pve1\"]\nscript = \"own.lua\"\n}",
 			script: `pcall(function() cluster():guest(201):reboot({allow = {"cannot_start"}}) end) cluster():guest(202):reboot()`,
 		}
 		row.shape.guests[2] = member("pve3", 203, "qemu")

@@ -1,7 +1,7 @@
 local c
 
-local function site(guests, updates)
-  c = lab {site = "..", guests = guests, updates = updates or {}}
+local function site(guests)
+  c = lab {site = "..", guests = guests}
 end
 
 local function run(name, ...)
@@ -64,26 +64,6 @@ test("tags", function()
   as_planned("tags", "remove=test", "add=Prod")
   expect.equal(all("tags"), {{"prod", "web"}, {}})
   expect.equal(run("tags", "add=Prod").changes, {"pve2: set tags of ct 200 (guest200)"})
-end)
-
-local patchable = {id = 200, node = "pve2", type = "lxc", system = "web", disk = "local-lvm:1"}
-
-test("container updates", function()
-  site({patchable, {id = 201, node = "pve1", type = "lxc", ostype = "alpine"}}, {"libc"})
-  local before = host("web"):query("dpkg-query -W libc6")
-  expect.matches(run("container-updates").output, [[updated: [1-9]\d*\n201 .*skipped: no apt]])
-  assert(host("web"):query("dpkg-query -W libc6") ~= before, "libc6 was not upgraded")
-  expect.matches(run("container-updates").output, "up to date")
-  expect.equal(cluster():guest(200):snapshots(), {})
-end)
-
-test("container updates finish an interrupted installation", function()
-  site({patchable}, {"libc"})
-  c:fault("die", {phase = "apt:setup"})
-  host("web"):run("apt-get update; apt-get -y upgrade", {check = false})
-  expect.matches(host("web"):run("dpkg --audit", {check = false}).stdout, "half configured")
-  expect.matches(run("container-updates").output, "updated: [1-9]")
-  expect.equal(host("web"):query("dpkg --audit"), "")
 end)
 
 test("backups", function()

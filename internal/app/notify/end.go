@@ -67,7 +67,7 @@ func (t *tracker) standing(b event.RunDone, run summary.Run) []string {
 	left := lists.Map(summary.Leftovers(s, false), func(l summary.Leftover) string { return "Left on " + l.Host + ": " + l.Text + "." })
 	chores := lists.Map(t.chores(b), func(c chore) string { return c.text })
 	accepted := lists.Map(s.Accepted, report.AcceptedText)
-	return slices.Concat(lines, capped(run.Installed.Lines()), capped(left), capped(t.results), capped(chores), capped(accepted))
+	return slices.Concat(lines, capped(run.Installed.Lines()), run.Patched, capped(left), capped(t.results), capped(chores), capped(accepted))
 }
 
 // finished describes a run that has succeeded.

@@ -321,7 +321,7 @@ func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []st
 			lines = append(lines, t.hang("  "+Clean(line))...)
 		}
 	}
-	for _, line := range run.Installed.Lines() {
+	for _, line := range slices.Concat(run.Installed.Lines(), run.Patched) {
 		lines = append(lines, t.beside("", plain, line)...)
 	}
 	if len(lines) == 0 {

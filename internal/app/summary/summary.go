@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 )
 
 // Run is the summary of a run, over all of its attempts.
@@ -16,6 +18,8 @@ type Run struct {
 	Causes    []Cause
 	Hosts     Hosts
 	Installed Installations
+	// Patched has a line for each guest of a guest_upgrade task.
+	Patched []string
 	// Began says that the latest attempt got beyond its plan.
 	Began bool
 	// Drains says that the runbook takes nodes out of service. The nodes' states then say more than the tasks do.
@@ -35,6 +39,7 @@ type Builder struct {
 	guests   guestLog
 	hosts    hostLog
 	packages packageLog
+	patched  []guestpatch.Row // the latest row of each guest
 }
 
 // Add takes the next event.
@@ -50,6 +55,8 @@ func (b *Builder) Add(e event.Event) {
 		b.began = true
 	case event.RunDone:
 		b.end = body
+	case guestpatch.Row:
+		b.patched = body.AddTo(b.patched)
 	}
 	b.guests.add(e)
 	b.hosts.add(e)
@@ -71,6 +78,7 @@ func (b *Builder) EndedBy(end event.RunDone) Run {
 		Causes:    causesOf(end, b.runbook),
 		Hosts:     b.hosts.list(end),
 		Installed: b.packages.installations(end.Summary.Nodes),
+		Patched:   lists.Map(b.patched, guestpatch.Row.String),
 		Began:     b.began,
 		Drains:    hasDrain || len(end.Summary.Nodes) > 0,
 	}

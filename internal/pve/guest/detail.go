@@ -10,13 +10,17 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
-// Detail is one guest with its whole config. Status is set only if it was read from the guest's own node; Pool and Jobs are not set.
+// Detail is one guest with its whole config. Status is set only if it was read from the guest's own node; Pool is not set.
 type Detail struct {
 	Guest
 	// Current are the options in effect, Options those after the next start. The cloud-init password is in neither.
@@ -36,6 +40,11 @@ type Snapshot struct {
 	State string
 }
 
+// Snapshot returns the snapshot of a name.
+func (d Detail) Snapshot(name string) (Snapshot, bool) {
+	return lists.Find(d.History, func(s Snapshot) bool { return s.Name == name })
+}
+
 // Running reports whether the guest's process exists.
 func (d Detail) Running() bool { return d.Status == "running" }
 
@@ -52,6 +61,7 @@ func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (
 	reads = append(reads,
 		frame.Read{Name: "config", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(configs)},
 		frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
+		frame.InFamily(forms.Guests, pve.ReplicationFile.Read("replication"))[0],
 	)
 	answers, err := frame.Ask(ctx, conn, frame.Command(probeTimeout, reads...))
 	if err != nil {
@@ -69,6 +79,7 @@ func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (
 		return Detail{}, ErrNoGuest
 	}
 	d := ParseDetail(found[0], string(answers.Get("config").Text))
+	d.Jobs = lists.Filter(storage.ParseJobs(answers.Text("replication")), func(j Job) bool { return j.Guest == id })
 	if resource, ok := state.Resource(d.SID()); ok {
 		d.Managed.State = resource.State
 		d.Managed.Service, d.Managed.Known = state.Service(d.SID())

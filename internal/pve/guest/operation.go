@@ -190,23 +190,19 @@ func (Shutdown) Predict(d Detail) Detail { return d.withPower("stopped", "stoppe
 
 var snapshotName = lazy.Compile(`^[A-Za-z][A-Za-z0-9_-]{1,39}$`)
 
-func (d Detail) snapshotIndex(name string) int {
-	return slices.IndexFunc(d.History, func(s Snapshot) bool { return s.Name == name })
-}
-
 // TakeSnapshot wants a snapshot of the name to exist.
 type TakeSnapshot Snapshot
 
 // Decide implements Operation.
 func (s TakeSnapshot) Decide(d Detail) (*Step, error) {
-	switch i := d.snapshotIndex(s.Name); {
+	switch old, exists := d.Snapshot(s.Name); {
 	case !snapshotName.MatchString(s.Name):
 		return nil, fmt.Errorf("invalid snapshot name %q: use 2 to 40 letters, digits, - and _, starting with a letter", s.Name)
 	case s.Name == "current" || strings.EqualFold(s.Name, "pending") || s.Name == "vzdump" && d.Kind == CT:
 		return nil, fmt.Errorf("the snapshot name %q is reserved", s.Name)
-	case i >= 0 && d.History[i].State != "":
-		return nil, fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task to finish, or delete the snapshot", s.Name, d, d.History[i].State)
-	case i >= 0:
+	case old.State != "":
+		return nil, fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task to finish, or delete the snapshot", s.Name, d, old.State)
+	case exists:
 		return nil, nil
 	case d.Template:
 		return nil, fmt.Errorf("%s is a template and cannot have snapshots", d)
@@ -241,7 +237,7 @@ type DeleteSnapshot struct{ Name string }
 
 // Decide implements Operation.
 func (s DeleteSnapshot) Decide(d Detail) (*Step, error) {
-	if d.snapshotIndex(s.Name) < 0 {
+	if _, exists := d.Snapshot(s.Name); !exists {
 		return nil, nil
 	}
 	return &Step{

@@ -19,8 +19,8 @@ type Rollback struct {
 }
 
 func (r Rollback) resumes(d Detail) bool {
-	i := d.snapshotIndex(r.Name)
-	return i >= 0 && d.History[i].Memory
+	snapshot, _ := d.Snapshot(r.Name)
+	return snapshot.Memory
 }
 
 func (r Rollback) starts(d Detail) bool {
@@ -61,13 +61,13 @@ func (r Rollback) Decide(d Detail) (*Step, error) {
 }
 
 func (r Rollback) refuse(d Detail) error {
-	switch i := d.snapshotIndex(r.Name); {
+	switch snapshot, exists := d.Snapshot(r.Name); {
 	case d.Template:
 		return fmt.Errorf("%s is a template and cannot be rolled back", d)
-	case i < 0:
+	case !exists:
 		return fmt.Errorf("%s has no snapshot %q.%s", d, r.Name, diag.DidYouMean(r.Name, d.Snapshots))
-	case d.History[i].State != "":
-		return fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task, or choose another snapshot", r.Name, d, d.History[i].State)
+	case snapshot.State != "":
+		return fmt.Errorf("snapshot %s of %s is incomplete (%s); wait for its task, or choose another snapshot", r.Name, d, snapshot.State)
 	case r.resumes(d) && !r.starts(d):
 		return fmt.Errorf("snapshot %s includes memory, so %s will be running after the rollback; remove start = false", r.Name, d)
 	}
@@ -135,9 +135,10 @@ func (r Rollback) RefuseDisk(d Detail, disk Volume, at config.Section) error {
 		return nil
 	}
 	var newer []string
+	wanted, _ := d.Snapshot(r.Name)
 	for i, s := range d.History {
 		// Snapshots of the same second stand in the order of their names.
-		listedLater := i > d.snapshotIndex(r.Name) && !d.descends(r.Name, s.Name)
+		listedLater := i > slices.Index(d.History, wanted) && !d.descends(r.Name, s.Name)
 		hasDisk := slices.ContainsFunc(d.DisksOf(s.Name), func(v Volume) bool { return v.File == disk.File })
 		if hasDisk && (listedLater || d.descends(s.Name, r.Name)) {
 			newer = append(newer, s.Name)

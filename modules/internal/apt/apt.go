@@ -75,7 +75,8 @@ func Error(r transport.Result, c transport.Command) error {
 	if len(said) == 0 {
 		return err
 	}
-	return fmt.Errorf("apt-get %s: exit %d: %s%s", verbOf(append(strings.Fields(c.Script), c.Argv...)), r.Exit, strings.Join(said, "; "), Failures(r))
+	program := strings.TrimSpace("apt-get " + verbOf(append(strings.Fields(c.Script), c.Argv...)))
+	return fmt.Errorf("%s: exit %d: %s%s", program, r.Exit, strings.Join(said, "; "), Failures(r))
 }
 
 func verbOf(argv []string) string {

@@ -1,0 +1,118 @@
+package scripts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/guestpatch"
+)
+
+// This file has the order of a guest's upgrade, and its handling of failures. guest_upgrade_steps.go has the steps.
+
+// apply makes the guest's change, and records its row.
+func (u *guestUpgrade) apply(ctx context.Context, t module.Target) error {
+	u.bind(t)
+	err := u.upgrade(ctx)
+	if err != nil {
+		u.row.Detail, _, _ = strings.Cut(err.Error(), "\n")
+		if u.row.Result != guestpatch.RolledBack {
+			u.row.Result = guestpatch.Failed
+		}
+	}
+	t.Record(u.Node, u.row)
+	return err
+}
+
+func (u *guestUpgrade) upgrade(ctx context.Context) error {
+	if err := u.prepare(ctx); err != nil {
+		return module.Untouched(fmt.Errorf("%w: %w", errNothingInstalled, err))
+	}
+	if u.isOutOfTime() && !u.state.Begun { // The preparation may have waited for hours.
+		return nil
+	}
+	if !u.hasWork() {
+		u.conclude(guestpatch.UpToDate)
+		return nil
+	}
+	u.row.Detail = humanize.Count(len(u.state.Updates), "package")
+	if err := u.takeSnapshot(ctx); err != nil {
+		return err
+	}
+	err := inOrder(ctx, u.install, u.verify)
+	if err == nil && u.needsReboot() {
+		err = inOrder(ctx, u.awaitIdle, u.askGates, u.reboot, u.verify)
+	}
+	if err != nil {
+		return u.handleFailure(ctx, err)
+	}
+	u.conclude(guestpatch.Updated)
+	return u.cleanUp(ctx)
+}
+
+// prepare checks the guest and downloads its updates. It refreshes the lists again, because they may be hours old by now, and
+// because a resume must find corrected packages.
+func (u *guestUpgrade) prepare(ctx context.Context) error {
+	if err := u.awaitState(ctx); err != nil {
+		return err
+	}
+	if u.state.Begun { // The guest may be unhealthy, and dpkg may still be running.
+		return inOrder(ctx, u.refreshLists, u.awaitState)
+	}
+	// An earlier process may have left its snapshot before the installation, or after the verification or the rollback.
+	return inOrder(ctx, u.deleteSnapshot, u.runCheck, u.refreshLists, u.download, u.awaitState, u.askGates)
+}
+
+// inOrder runs steps until one fails.
+func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// handleFailure rolls the guest back if the rule allows that. It returns the failure, with what has become of the guest.
+func (u *guestUpgrade) handleFailure(ctx context.Context, failure error) error {
+	if errors.Is(failure, errNothingInstalled) && !u.state.Begun {
+		return errors.Join(failure, u.cleanUp(ctx))
+	}
+	if err := u.awaitIdle(ctx); err != nil { // The snapshot ages during this wait.
+		return errors.Join(failure, err)
+	}
+	if obstacle := u.attempt.RollbackObstacle(failure, module.WallTime(u.t), u.args.RollbackWithin); obstacle != "" {
+		return fmt.Errorf("%w\n  not rolled back, because %s%s", failure, obstacle, u.adviseRepair(ctx))
+	}
+	if _, err := u.ops.Rollback(ctx, u.snapshot(), new(true), false); err != nil {
+		return fmt.Errorf("%w\n  the rollback has failed too: %w%s", failure, err, u.adviseRepair(ctx))
+	}
+	u.row.Result = guestpatch.RolledBack
+	failure = fmt.Errorf("%w\n  %s was rolled back, and has lost the writes of up to %s", failure, u, u.ops.ageOf(u.attempt.SnapshotAt))
+	return errors.Join(failure, inOrder(ctx, u.awaitState, u.cleanUp))
+}
+
+// adviseRepair returns the lines that tell what a person can do with a guest that was not rolled back.
+func (u *guestUpgrade) adviseRepair(ctx context.Context) string {
+	advice := "\n  next: repair the guest, and resume the run. If a service is meant to stay down, first delete /var/lib/pxrun-upgrade in the guest"
+	d, _ := u.ops.read(ctx) // Without an answer, the next run names the snapshot.
+	if s, found := d.Snapshot(u.snapshot()); found {
+		advice += fmt.Sprintf("\n  or roll back, which loses the writes of the last %s; on %s: %s rollback %d %s --start 1",
+			u.ops.ageOf(s.Time), d.Node, d.Kind.Tool(), d.ID, s.Name)
+	}
+	return advice
+}
+
+// cleanUp removes the marks of an unfinished upgrade. A resume relies on their order.
+func (u *guestUpgrade) cleanUp(ctx context.Context) error {
+	if err := u.write(ctx, "end"); err != nil {
+		return err
+	}
+	if u.deleteSnapshot(ctx) != nil { // A sync or a backup may have begun just before.
+		return u.deleteSnapshot(ctx)
+	}
+	return nil
+}

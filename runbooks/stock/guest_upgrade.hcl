@@ -1,0 +1,44 @@
+# Patches the guests themselves. The nodes stay in service.
+
+runbook "guest_upgrade" {
+  description = "Install the updates of Debian and Ubuntu guests, one guest at a time"
+
+  task "guest_upgrade" "guests" {
+    guests          = arg.guests
+    with_tags       = arg.tags
+    check_command   = arg.check
+    reboot          = arg.reboot
+    rollback_within = arg.rollback_within
+  }
+
+  argument "guests" {
+    type        = list(number)
+    default     = []
+    description = "The IDs of the guests"
+  }
+
+  argument "tags" {
+    type        = list(string)
+    default     = []
+    description = "Select the guests with one of these tags"
+  }
+
+  argument "check" {
+    type        = string
+    default     = ""
+    description = "A read-only shell command that succeeds in a healthy guest"
+  }
+
+  argument "reboot" {
+    type        = string
+    default     = "never"
+    description = "Whether to reboot a guest whose updates need it: never or needed"
+    choices     = ["never", "needed"]
+  }
+
+  argument "rollback_within" {
+    type        = string
+    default     = "30m"
+    description = "Never roll back to an older snapshot; 0s turns rollbacks off"
+  }
+}
