@@ -112,8 +112,15 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 		})}, nil
 	}
 	v, has := diskOf(g, args.Disk)
+	var start []module.Change
+	if there && sitegate.HasMade(t, diskID(args)+"/stop") { // The run was interrupted, and may have left the container down.
+		w.ask(ctx, t, []string{g.Node})
+		if running, _ := w.Runs(g); !running {
+			start = append(start, w.planStart(g, args))
+		}
+	}
 	if there && has && v.Storage == args.Storage && (args.Format == "" || v.Format == args.Format) {
-		return nil, nil
+		return start, nil
 	}
 	if there && leftOut(t, g, g.Node) {
 		return nil, nil
@@ -142,7 +149,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 	if last := len(changes) - 1; last > 0 { // The container stops for the move.
 		return changes, sitegate.GuardRestart(ctx, t, &changes[0], &changes[last], moves.Gated(g))
 	}
-	return changes, nil
+	return append(changes, start...), nil
 }
 
 // withLoss declares what delete_source destroys. Snapshots of the storage itself, such as those of ZFS, are not copied.
@@ -263,10 +270,9 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	}
 	id := strconv.Itoa(g.ID)
 	op := guest.Shutdown{Timeout: args.ShutdownTimeout, Force: args.Force}
-	down, up := diskID(args)+"/stop", diskID(args)+"/start"
 	return []module.Change{
 		{
-			ID: down, Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
+			ID: diskID(args) + "/stop", Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
 			Summary: fmt.Sprintf("shut down %s while %s is copied%s", g, args.Disk, op.Threat()),
 			Facts:   op.Facts(g.String(), args.Disk),
 			Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
@@ -279,13 +285,15 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 			},
 		},
 		move,
-		{
-			ID: up, Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("start %s", g), Undoes: []string{down},
-			Facts: []any{g.String()},
-			Apply: func(ctx context.Context, t module.Target) error {
-				return w.startContainer(ctx, t, g)
-			},
-		},
+		w.planStart(g, args),
+	}
+}
+
+func (w *world) planStart(g guest.Guest, args moveDiskArgs) module.Change {
+	return module.Change{
+		ID: diskID(args) + "/start", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("start %s", g), Undoes: []string{diskID(args) + "/stop"},
+		Facts: []any{g.String()},
+		Apply: func(ctx context.Context, t module.Target) error { return w.startContainer(ctx, t, g) },
 	}
 }
 

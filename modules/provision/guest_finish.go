@@ -233,7 +233,7 @@ func (l *lifecycle) unlockSource(ctx context.Context, t module.Target) error {
 func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Edit, resumed bool) module.Change {
 	l := p.lifecycle
 	c := module.Change{
-		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: "configure and start " + g.String(),
+		ID: sitegate.CreationID(g.ID), Host: g.Node, Action: module.Run, Summary: "configure and start " + g.String(),
 		Facts: []any{g.String(), l.template(), l.State == stateStopped}, Slots: nodeSlots(g.Node),
 		Apply: func(ctx context.Context, t module.Target) error { return l.finish(ctx, t, env, resumed) },
 	}
@@ -254,7 +254,7 @@ func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Ed
 
 // finish does what is left of a creation. It can be cut off anywhere: the mark goes last.
 func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
-	sitegate.RecordCreation(t, l.ID)
+	sitegate.RecordChange(t, sitegate.CreationID(l.ID))
 	if resumed {
 		if err := l.awaitTasks(ctx, t); err != nil {
 			return err

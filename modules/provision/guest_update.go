@@ -147,6 +147,8 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 	for _, v := range edit.Destroy {
 		changes = append(changes, p.destroying(d.Guest, v))
 	}
+	gated := moves.Gated(d.Guest)
+	gated.Tags = slices.Concat(d.Tags, guestOf(d.Kind, d.ID, parameters(edit.Set)).Tags)
 	switch {
 	case p.template() && !d.Template && (env.Running || len(d.Snapshots) > 0):
 		return nil, p.refuse(d.String()+" is running or has snapshots", "a stopped guest without snapshots (required for conversion to a template)",
@@ -159,7 +161,7 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
 		restart := p.restarting(d.Guest, env, edit.Empty())
-		if err := sitegate.GuardRestart(p.ctx, p.t, &restart, &restart, moves.Gated(d.Guest)); err != nil {
+		if err := sitegate.GuardRestart(p.ctx, p.t, &restart, &restart, gated); err != nil {
 			return nil, err
 		}
 		changes = append(changes, restart)
@@ -171,7 +173,12 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 		}
 		p.report(d.Guest, finding.Pending, text, "set restart = true to restart the guest")
 	}
-	return append(changes, power...), nil
+	changes = append(changes, power...)
+	if len(power) > 0 && len(power[0].Impact.Stops) == 0 { // A start that restarts other guests takes their turn itself.
+		gated.Starts = true
+		sitegate.Enqueue(&changes[0], &changes[len(changes)-1], gated)
+	}
+	return changes, nil
 }
 
 func (p *planning) report(g guest.Guest, state finding.State, text, fix string) {

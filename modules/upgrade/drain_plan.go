@@ -128,7 +128,9 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	maintenance, enter := e.wantsMaintenance()
 	l.Maintenance = l.Maintenance || enter
 	if enter || maintenance && guests.awaitsHA {
-		acts = append(acts, e.thenAwaitRestartedServers(e.maintain(plans, enter, len(guests.moving)+len(guests.restarts) > 0), plans...))
+		c := e.thenAwaitRestartedServers(e.maintain(plans, enter, len(guests.moving)+len(guests.restarts) > 0), plans...)
+		sitegate.Enqueue(&c, &c, lists.Map(guests.restartsByHA, moves.Gated)...)
+		acts = append(acts, c)
 	}
 	for _, p := range guests.moving {
 		g, _ := e.w.Guest(p.ID)

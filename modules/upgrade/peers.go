@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // The guests of a gate are peers (rolling.Apart). This file lets them stop one at a time, and brings one back that has had to
@@ -74,6 +75,7 @@ func (e emptying) planRestarts(t module.Target, p *pacer, plans []rolling.Plan) 
 			undo.Summary = "ensure that " + g.String() + " runs"
 			undo.Command.Argv = append(undo.Command.Argv, "a revert restarts no guest of a gate. To return it later: "+undo.ByHand)
 		}
+		sitegate.Enqueue(&move, &move, moves.Gated(g))
 		changes = slices.Concat(changes, p.planCheck(g), []module.Change{ungrouped(move)})
 	}
 	return changes
@@ -135,12 +137,14 @@ func (f filling) planReturns(returning []guest.Guest) (changes []module.Change) 
 			closed = ask(ctx, t)
 			return context.Cause(ctx)
 		}
+		sitegate.Enqueue(&move, &move, moves.Gated(g))
+		bringHome := move.Apply
 		move.Apply = func(ctx context.Context, t module.Target) error {
 			if closed != nil {
 				t.Warn(f.node, g.String()+" stays on "+g.Node+", because its gate is closed. To return it later: "+homeByHand(g, g.Node, f.node))
 				return nil //nolint:nilerr // the guest runs, and the node is back in service
 			}
-			return f.bringHome(ctx, t, g)
+			return bringHome(ctx, t)
 		}
 		restarts = append(restarts, check, ungrouped(move))
 	}

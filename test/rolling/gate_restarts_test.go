@@ -62,6 +62,11 @@ func restartRows() map[string]restartRow {
 	onPool := oneMemberEach("qemu")
 	onPool.zfs = true
 	onPool.guests[0].Disks[0].Storage = "tank"
+	onPool.guests[0].Snapshots = []string{"old"}
+	untagged := oneMemberEach("qemu")
+	for i := range untagged.guests {
+		untagged.guests[i].Tags = nil
+	}
 	const inScript = `script = "own.lua"`
 	return map[string]restartRow{
 		"vm":        {shape: vms, restarts: 3, tasks: forEachMember("vm", resizeMember+"cores = 3")},
@@ -97,10 +102,11 @@ func restartRows() map[string]restartRow {
 			shape: vms, restarts: 3, tasks: "task \"lua\" \"each\" {\n" + inScript + "\n}",
 			script: `cluster():guest(200 + tonumber(self.name:sub(4))):reboot()`,
 		},
-		"a script that reboots":  {shape: containers, restarts: 3, tasks: inScript, script: `for id = 201, 203 do cluster():guest(id):reboot() end`},
-		"a script that migrates": {shape: containers, restarts: 1, tasks: inScript, script: `cluster():guest(201):migrate("pve2", {restart = true})`},
+		"a task that sets the tag": {shape: untagged, restarts: 3, tasks: forEachMember("vm", resizeMember+"cores = 3\ntags = [\"db\"]")},
+		"a script that reboots":    {shape: containers, restarts: 3, tasks: inScript, script: `for id = 201, 203 do cluster():guest(id):reboot() end`},
+		"a script that migrates":   {shape: containers, restarts: 1, tasks: inScript, script: `cluster():guest(201):migrate("pve2", {restart = true})`},
 		"a script that rolls back": {
-			shape: onPool, restarts: 1, tasks: inScript, script: `local g = cluster():guest(201) g:snapshot("old") g:rollback("old", {start = true})`,
+			shape: onPool, restarts: 1, tasks: inScript, script: `cluster():guest(201):rollback("old", {start = true})`,
 		},
 	}
 }
@@ -192,9 +198,7 @@ func TestScenarioTheAdvisedCommandRepairsAGatesGuests(t *testing.T) {
 	}
 }
 
-func TestScenarioWhatAClosedGateDoesNotHold(t *testing.T) {
-	t.Parallel()
-	const create = `task "vm" "new" {
+const createMember = `task "vm" "new" {
   id    = 204
   name  = "db204"
   tags  = ["db"]
@@ -208,17 +212,90 @@ task "lua" "restart" {
   hosts  = ["pve1"]
   script = "own.lua"
 }`
-	vms := oneMemberEach("qemu")
+
+func TestScenarioWhatAClosedGateDoesNotHold(t *testing.T) {
+	t.Parallel()
+	vms, onPool := oneMemberEach("qemu"), restartRows()["a script that rolls back"].shape
 	for name, row := range map[string]restartRow{
 		"a stop and a start": {shape: vms, restarts: 1, tasks: `script = "own.lua"`, script: `local g = cluster():guest(201) g:shutdown() g:start()`},
 		"a live migration":   {shape: vms, tasks: "task \"migrate\" \"all\" {\nwith_tags = [\"db\"]\ntarget = cluster.lab.pve3\n}"},
-		"a new guest":        {shape: vms, restarts: 1, tasks: create, script: `cluster():guest(204):reboot()`},
+		"a new guest":        {shape: vms, restarts: 1, tasks: createMember, script: `cluster():guest(204):reboot()`},
+		"a rollback to the run's snapshot": {
+			shape: onPool, restarts: 1, tasks: `script = "own.lua"`, script: `local g = cluster():guest(201) g:snapshot("new") g:rollback("new", {start = true})`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row.inService(t, func(t *testing.T, v service) {
 				v.closeGate()
 				v.succeed("apply own")
 				require.Len(t, v.stops(), row.restarts)
+			})
+		})
+	}
+}
+
+func TestScenarioAResumeKnowsTheGuestsThatItsRunHasCreated(t *testing.T) {
+	row := restartRow{shape: oneMemberEach("qemu"), tasks: createMember, script: `self:run("test -e /root/ready") cluster():guest(204):reboot()`}
+	row.inService(t, func(t *testing.T, v service) {
+		v.closeGate()
+		v.fail("apply own")
+		v.must("pve1", "touch /root/ready")
+		v.succeed("resume")
+		require.Len(t, v.stops(), 1)
+	})
+}
+
+func TestScenarioARestartWaitsForAStartingMember(t *testing.T) {
+	row := restartRow{shape: oneMemberEach("qemu"), tasks: forEachMember("vm", resizeMember+"cores = 3\nstate = \"running\"")}
+	row.shape.guests[0].Running = false
+	row.inService(t, func(t *testing.T, v service) {
+		v.write("gate.lua", `for _, g in ipairs(guests) do if g.status ~= "running" then fail(g.name .. " is down") end end pass()`)
+		v.succeed("apply own")
+		v.requireAllRun()
+		require.Len(t, v.stops(), 2)
+	})
+}
+
+func TestScenarioAResumeStartsTheContainerOfAMovedDisk(t *testing.T) {
+	for _, at := range []string{"move rootfs", "start ct 201"} {
+		t.Run(at, func(t *testing.T) {
+			row := restartRows()["move_disk"]
+			row.tasks = moveDisk(201)
+			row.inService(t, func(t *testing.T, v service) {
+				k := &killAtText{c: v.c, text: "db201: pve1: " + at}
+				v.c.tap = k
+				v.command("apply own")
+				require.NotNil(t, k.next)
+				v.c = k.next
+				v.succeed("resume")
+				v.requireAllRun()
+				require.Empty(t, v.c.pending())
+			})
+		})
+	}
+}
+
+func TestScenarioADrainAndAScriptRestartInTurn(t *testing.T) {
+	const tasks = `parallel {
+  task "drain" "out" {
+    hosts      = ["pve3"]
+    containers = "restart_container"
+  }
+  task "lua" "reboots" {
+    hosts  = ["pve2"]
+    script = "own.lua"
+  }
+}`
+	for name, s := range map[string]shape{"by pxrun": oneMemberEach("lxc"), "by HA": underHA("lxc", nine)} {
+		t.Run(name, func(t *testing.T) {
+			row := restartRow{shape: s, tasks: tasks, script: `for _ = 1, 8 do cluster():guest(202):reboot() end`}
+			row.inService(t, func(t *testing.T, v service) {
+				v.succeed("apply own")
+				stops := v.stops()
+				require.Len(t, stops, 9)
+				for i, stop := range stops[1:] {
+					require.GreaterOrEqual(t, stop.Start, stops[i].Start+stops[i].Duration)
+				}
 			})
 		})
 	}
@@ -261,6 +338,7 @@ func TestScenarioWhatAnOpenGateRefuses(t *testing.T) {
 	t.Run("two restarts at once", func(t *testing.T) {
 		restartRow{shape: underHA("lxc", nine), tasks: rule}.inService(t, func(t *testing.T, v service) {
 			out := v.fail("apply own")
+			require.Regexp(t, `saw:.*201.*202`, out)
 			require.Empty(t, v.stops())
 			v.succeed("apply own" + acceptAdvised(out))
 		})

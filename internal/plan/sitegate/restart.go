@@ -3,8 +3,9 @@ package sitegate
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -19,6 +20,8 @@ type Guest struct {
 	ID   int
 	Node string
 	Tags []string
+	// Starts says that the guest only starts. It waits for nobody, but restarts wait for it.
+	Starts bool
 }
 
 // Queue is a module.Target that makes the restarts of a run wait for each other.
@@ -43,6 +46,20 @@ func GuardRestart(ctx context.Context, t module.Target, first, last *module.Chan
 	if len(members) == 0 {
 		return nil
 	}
+	enclose(first, last, guests, true)
+	names := lists.SortedSet(lists.Map(members, func(m member) string { return m.gate.Name }))
+	first.Shown = first.Text() + " (guarded by the gate " + strings.Join(names, " and the gate ") + ")"
+	if module.Performing(t) {
+		return nil
+	}
+	return askMembers(ctx, t, members, Leaving)
+}
+
+// Enqueue is GuardRestart for changes that take their turn even if a gate is closed.
+func Enqueue(first, last *module.Change, guests ...Guest) { enclose(first, last, guests, false) }
+
+func enclose(first, last *module.Change, guests []Guest, asks bool) {
+	var members []member
 	var leave func()
 	finish := last.Apply
 	last.Apply = func(ctx context.Context, t module.Target) error {
@@ -55,24 +72,32 @@ func GuardRestart(ctx context.Context, t module.Target, first, last *module.Chan
 	}
 	begin := first.Apply
 	first.Apply = func(ctx context.Context, t module.Target) (err error) {
-		if leave, err = takeTurn(ctx, t, members); err != nil {
+		members = findMembers(t, guests)
+		if leave, err = takeTurn(ctx, t, members); err == nil && asks {
+			err = askMembers(ctx, t, members, Between)
+		}
+		if err != nil {
+			leave()
 			// The guest has not stopped, so the undo that would start it is dropped.
 			return &module.RevertedError{Cause: module.Untouched(err), By: &module.Change{Host: first.Host, Undoes: []string{first.ID}}}
 		}
+		context.AfterFunc(ctx, leave) // The task may fail before its last change.
+		recordRestart(members, -1)
 		return begin(ctx, t)
 	}
-	names := lists.SortedSet(lists.Map(members, func(m member) string { return m.gate.Name }))
-	first.Shown = first.Text() + " (guarded by the gate " + strings.Join(names, " and the gate ") + ")"
-	if module.Performing(t) {
-		return nil
-	}
-	return askMembers(ctx, t, members, Leaving)
 }
 
-// RecordCreation exempts a new guest from its gates for the rest of the run, because its service may need the restart to begin.
-func RecordCreation(t module.Target, id int) { isNew(t, id).Store(1) }
+// RecordChange notes a change for HasMade.
+func RecordChange(t module.Target, id string) { counter(t, id).Store(1) }
 
-func isNew(t module.Target, id int) *atomic.Int64 { return counter(t, "created "+strconv.Itoa(id)) }
+// HasMade reports whether the run has recorded a change, or has begun it before a resume.
+func HasMade(t module.Target, id string) bool {
+	resumed, ok := t.(ability.Resumed)
+	return counter(t, id).Load() != 0 || ok && resumed.HasEarlierChange(func(begun string) bool { return strings.HasPrefix(begun, id) })
+}
+
+// CreationID is the ID of the change that completes a new guest. That guest is exempt, because its service may need a restart to begin.
+func CreationID(guest int) string { return fmt.Sprintf("guest/%d/finish", guest) }
 
 func counter(t module.Target, name string) *atomic.Int64 {
 	if keeper, ok := t.(ability.CounterKeeper); ok {
@@ -85,7 +110,7 @@ func counter(t module.Target, name string) *atomic.Int64 {
 // is asked for its other hosts.
 func findMembers(t module.Target, guests []Guest) (members []member) {
 	for _, g := range guests {
-		if len(g.Tags) == 0 || isNew(t, g.ID).Load() != 0 || module.SituationOf(t).Comparing {
+		if len(g.Tags) == 0 || HasMade(t, CreationID(g.ID)) || module.SituationOf(t).Comparing {
 			continue
 		}
 		gates := lists.Filter(module.GatesOf(t), func(gate module.Gate) bool { return gate.Invalid || slices.Contains(g.Tags, gate.Tag) })
@@ -99,27 +124,29 @@ func findMembers(t module.Target, guests []Guest) (members []member) {
 	return members
 }
 
-// takeTurn waits until the guests may stop.
+// takeTurn waits until no other guest of the gates restarts or starts.
 func takeTurn(ctx context.Context, t module.Target, members []member) (leave func(), err error) {
 	slots := map[string]int{}
 	for _, m := range members {
 		slots["gate/"+m.gate.Tag] = 1
+		if m.Starts {
+			slots["gate/"+m.gate.Tag] = math.MaxInt
+		}
 	}
-	if leave, err = t.(Queue).Occupy(ctx, slots); err != nil {
-		return nil, err
+	if len(slots) > 0 {
+		leave, err = t.(Queue).Occupy(ctx, slots)
 	}
-	if err := askMembers(ctx, t, members, Between); err != nil {
-		leave()
-		return nil, err
+	if leave == nil {
+		leave = func() {}
 	}
-	context.AfterFunc(ctx, leave) // The task may fail before its last change.
-	recordRestart(members, -1)
-	return leave, nil
+	return leave, err
 }
 
 func recordRestart(members []member, sign int) {
 	for _, m := range members {
-		m.last.Store(int64(sign * m.ID))
+		if !m.Starts {
+			m.last.Store(int64(sign * m.ID))
+		}
 	}
 }
 
@@ -158,10 +185,11 @@ func Join(errs ...error) error {
 // refuseSecondStop refuses a restart during which another guest of the gate is down too.
 func (m member) refuseSecondStop(t module.Target, together []member) error {
 	r := &module.Refusal{Host: m.Node, Gate: "the gate " + m.gate.Name, Want: "one stopped guest at a time", Look: "pxrun status"}
+	peer, hasPeer := lists.Find(together, func(o member) bool { return o.gate.Tag == m.gate.Tag && o.ID != m.ID })
 	switch last := int(m.last.Load()); {
-	case slices.ContainsFunc(together, func(o member) bool { return o.gate.Tag == m.gate.Tag && o.ID != m.ID }):
-		r.Saw = "several of the gate's guests would restart at once"
-		r.Fix = `first move all but one of these guests with a "migrate" task`
+	case hasPeer:
+		r.Saw = fmt.Sprintf("the guests %d and %d would restart at once", m.ID, peer.ID)
+		r.Fix = `remove any HA rule that keeps them together, and move them with a "migrate" task`
 	case last < 0 && last != -m.ID:
 		r.Saw = "the restart of another of the gate's guests has failed"
 		r.Fix = "make sure that the other guest runs, then apply again"
