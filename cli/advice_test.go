@@ -46,7 +46,7 @@ var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts i
 const ofMigrations = "ignore_options target_storage with_local_disks"
 
 // ofWithheld is advice about a guest that a recovery does not start.
-const ofWithheld = "guest_tags pools forget backups restore_before unasked_clusters stay_stopped"
+const ofWithheld = "start guest_tags pools forget backups restore_before unasked_clusters stay_stopped"
 
 // neverShown are attributes that a module, or its task in a built-in runbook, lacks although shared code advises them.
 // The test knows which functions a module calls, not which of their branches it takes.
@@ -82,12 +82,12 @@ var neverShown = map[string]string{
 	"node_join": "ensure allow_older", // an argument of replace_node, as the advice says
 	// It replaces the override of a guest that cannot start.
 	"power_off": "allow overcommit", // only a restore judges the full size of disks
-	"move_disk": "overcommit",
+	"move_disk": "overcommit", "guest_upgrade": "allow overcommit",
 	// The refusal names the guest whose own task has these.
 	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged force shutdown_timeout",
 	// Only the steps restore and start give this advice, and IDs are numbers.
 	"recover/recovery": `overcommit except guests guest_tags pools except=["X"] guests=["X"] ` +
-		`unasked_clusters stay_stopped stay_stopped=["X"] forget old_is_off`, // the table takes the arguments of restore
+		`unasked_clusters stay_stopped stay_stopped=["X"] forget old_is_off start`, // the table takes the arguments of restore
 	"recover_complete/recovery": "old_is_off overcommit reused_addresses except guests " + ofWithheld,
 	"recover_drill/recovery":    `old_is_off overcommit reused_addresses except guests except=["X"] guests=["X"] ` + ofWithheld,
 	// They only revoke. revoked_keys is for the account task of root, as the advice says.

@@ -17,6 +17,8 @@ import (
 type scriptGuest struct {
 	c  *cluster
 	id int
+	// withoutScript says that a module uses the operations, so that nobody could pass their options.
+	withoutScript bool
 
 	mu     sync.Mutex
 	fields map[string]lua.Value // replaced, never modified

@@ -79,7 +79,7 @@ type guestUpgrade struct {
 // bind gives the guest the operations that Lua has. They ask no gate, because the guest's change already has the gate's turn.
 func (u *guestUpgrade) bind(t module.Target) {
 	u.t = t
-	u.ops = &scriptGuest{c: clusterOf(t), id: u.ID, fields: told(u.Guest)}
+	u.ops = &scriptGuest{c: clusterOf(t), id: u.ID, fields: told(u.Guest), withoutScript: true}
 	u.ops.c.perform = inPlace(struct{ actor }{t})
 }
 

@@ -388,7 +388,9 @@ func (n *night) playPatching(check string, after int, keepsState bool) []string 
 	require.Regexp(n.t, `(?s)running.*running`, next.ask("pve1", "pct status 200; qm status 201"))
 	if check == untilUpgrade {
 		require.NotZero(n.t, code, out)
-		require.False(n.t, n.isPatched(201))
+		// The lab's rollback restores no files, so a resume after its end finds the guest up to date, and goes on.
+		resumedAfterRollback := after > 0 && n.tasksOf(200, "delsnapshot") > 0 && n.bootsOf(200) > 1
+		require.True(n.t, resumedAfterRollback || !n.isPatched(201))
 		return seen.events
 	}
 	require.Zero(n.t, code, out)
