@@ -254,7 +254,7 @@ func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Ed
 
 // finish does what is left of a creation. It can be cut off anywhere: the mark goes last.
 func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.Env, resumed bool) error {
-	sitegate.RecordChange(t, sitegate.CreationID(l.ID))
+	sitegate.RecordCreation(t, l.ID)
 	if resumed {
 		if err := l.awaitTasks(ctx, t); err != nil {
 			return err

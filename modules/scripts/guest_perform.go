@@ -27,20 +27,11 @@ type guestChange struct {
 	apply func(ctx context.Context, a actor) error
 	// restarts is the guest, if the change restarts it.
 	restarts sitegate.Guest
-	// reverts is the ID of a change to whose state the guest returns. If the run has made it, no gate refuses that.
-	reverts string
 }
 
 // bind sets Apply for a task, in which the site's gates guard a restart.
 func (c *guestChange) bind(ctx context.Context, t module.Target) error {
-	c.Apply = func(ctx context.Context, t module.Target) error {
-		sitegate.RecordChange(t, c.ID)
-		return c.apply(ctx, t)
-	}
-	if c.reverts != "" && sitegate.HasMade(t, c.reverts) {
-		sitegate.Enqueue(&c.Change, &c.Change, c.restarts)
-		return nil
-	}
+	c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, t) }
 	return sitegate.GuardRestart(ctx, t, &c.Change, &c.Change, c.restarts)
 }
 

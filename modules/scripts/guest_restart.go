@@ -78,9 +78,6 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		}}
 		if d.Running() && task.Predict(d).Running() {
 			c.restarts = moves.Gated(d.Guest)
-			if rollback, ok := task.Cycle.(guest.Rollback); ok && rollback.Name == d.Current["parent"] {
-				c.reverts = d.SID() + "/snapshot"
-			}
 		}
 		return c, nil
 	})

@@ -62,7 +62,6 @@ func restartRows() map[string]restartRow {
 	onPool := oneMemberEach("qemu")
 	onPool.zfs = true
 	onPool.guests[0].Disks[0].Storage = "tank"
-	onPool.guests[0].Snapshots = []string{"old"}
 	untagged := oneMemberEach("qemu")
 	for i := range untagged.guests {
 		untagged.guests[i].Tags = nil
@@ -106,7 +105,7 @@ func restartRows() map[string]restartRow {
 		"a script that reboots":    {shape: containers, restarts: 3, tasks: inScript, script: `for id = 201, 203 do cluster():guest(id):reboot() end`},
 		"a script that migrates":   {shape: containers, restarts: 1, tasks: inScript, script: `cluster():guest(201):migrate("pve2", {restart = true})`},
 		"a script that rolls back": {
-			shape: onPool, restarts: 1, tasks: inScript, script: `cluster():guest(201):rollback("old", {start = true})`,
+			shape: onPool, restarts: 1, tasks: inScript, script: `local g = cluster():guest(201) g:snapshot("old") g:rollback("old", {start = true})`,
 		},
 	}
 }
@@ -215,14 +214,11 @@ task "lua" "restart" {
 
 func TestScenarioWhatAClosedGateDoesNotHold(t *testing.T) {
 	t.Parallel()
-	vms, onPool := oneMemberEach("qemu"), restartRows()["a script that rolls back"].shape
+	vms := oneMemberEach("qemu")
 	for name, row := range map[string]restartRow{
 		"a stop and a start": {shape: vms, restarts: 1, tasks: `script = "own.lua"`, script: `local g = cluster():guest(201) g:shutdown() g:start()`},
 		"a live migration":   {shape: vms, tasks: "task \"migrate\" \"all\" {\nwith_tags = [\"db\"]\ntarget = cluster.lab.pve3\n}"},
 		"a new guest":        {shape: vms, restarts: 1, tasks: createMember, script: `cluster():guest(204):reboot()`},
-		"a rollback to the run's snapshot": {
-			shape: onPool, restarts: 1, tasks: `script = "own.lua"`, script: `local g = cluster():guest(201) g:snapshot("new") g:rollback("new", {start = true})`,
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row.inService(t, func(t *testing.T, v service) {

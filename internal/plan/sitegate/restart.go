@@ -87,10 +87,10 @@ func enclose(first, last *module.Change, guests []Guest, asks bool) {
 	}
 }
 
-// RecordChange notes a change for HasMade.
-func RecordChange(t module.Target, id string) { counter(t, id).Store(1) }
+// RecordCreation exempts a new guest for the rest of the run.
+func RecordCreation(t module.Target, guest int) { counter(t, CreationID(guest)).Store(1) }
 
-// HasMade reports whether the run has recorded a change, or has begun it before a resume.
+// HasMade reports whether the run has begun a change before a resume, or has recorded it as a creation.
 func HasMade(t module.Target, id string) bool {
 	resumed, ok := t.(ability.Resumed)
 	return counter(t, id).Load() != 0 || ok && resumed.HasEarlierChange(func(begun string) bool { return strings.HasPrefix(begun, id) })
