@@ -14,10 +14,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/guestpatch"
-	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/watch"
@@ -42,7 +42,7 @@ const (
 
 type guestUpgradeArgs struct {
 	Guests         []int         `hcl:"guests,optional" each_min:"100" doc:"The IDs of the guests." example:"[200, 201]"`
-	Tags           []string      `hcl:"with_tags,optional" doc:"Select the guests with one of these tags."`
+	Tags           []string      `hcl:"with_tags,optional" doc:"Also select the guests with one of these tags."`
 	Check          string        `hcl:"check_command,optional" doc:"A read-only shell command that succeeds in a healthy guest."`
 	Reboot         string        `hcl:"reboot,optional" default:"never" oneof:"never needed" doc:"Whether to reboot a guest whose updates need it."`
 	RollbackWithin time.Duration `hcl:"rollback_within,optional" default:"30m" min:"0s" doc:"Never roll back to an older snapshot."`
@@ -74,6 +74,8 @@ type guestUpgrade struct {
 	// baseline are the services that ran before the installation.
 	baseline string
 	attempt  patch.Attempt
+	// isCommitted says that the snapshot and the installation follow, whatever the time.
+	isCommitted bool
 }
 
 // bind gives the guest the operations that Lua has. They ask no gate, because the guest's change already has the gate's turn.
@@ -90,20 +92,19 @@ func planGuestUpgrade(ctx context.Context, t module.Target, args guestUpgradeArg
 	}
 	refusals := wait.All(all, guestsAtOnce, func(u *guestUpgrade) error { return u.examine(ctx) })
 	for _, u := range all {
+		if u.row.Result == guestpatch.NotAttempted {
+			u.row.Detail = watch.HeldBack(t)
+		}
 		if module.Performing(t) {
 			t.Record(u.Node, u.row)
 		} else if u.row.Result == guestpatch.Skipped {
 			t.Warn("", u.row.String())
 		}
-		if u.row.Result == guestpatch.NotAttempted {
+		if u.row.Result == guestpatch.NotAttempted && !u.isOutOfTime() {
 			change, closed := u.plan(ctx)
 			changes = append(changes, change)
 			refusals = append(refusals, closed)
 		}
-	}
-	if why := watch.HeldBack(t); why != "" && changes != nil {
-		t.Record("", remedy.Closing(humanize.Count(len(changes), "guest")+" left for the next run: "+why))
-		return nil, nil
 	}
 	return append(planRefresh(all), changes...), sitegate.Join(refusals...)
 }
@@ -138,7 +139,7 @@ func (u *guestUpgrade) examine(ctx context.Context) error {
 	if name, found := lists.Find(u.Snapshots, isLeftOver); found {
 		u.row.Detail = "an earlier upgrade has failed or was interrupted, and has left the snapshot " + name
 		return u.refuse("unfinished", u.row.Detail, "no unfinished upgrade",
-			fmt.Sprintf("repair the guest or roll it back; then, on %s: %s delsnapshot %d %s", u.Node, u.Kind.Tool(), u.ID, name))
+			fmt.Sprintf("resume that run; or repair the guest, and then run on %s: %s delsnapshot %d %s", u.Node, u.Kind.Tool(), u.ID, name))
 	}
 	err := u.readState(ctx)
 	skip, isSkipped := errors.AsType[patch.Unavailable](err)
@@ -173,6 +174,13 @@ func (u *guestUpgrade) snapshot() string { return snapshotPrefix + u.t.Run() }
 // isResumed reports whether an earlier process of the run has left its snapshot.
 func (u *guestUpgrade) isResumed() bool { return slices.Contains(u.Snapshots, u.snapshot()) }
 
+// mayRollBack is false in a resume, and for an upgrade that has begun earlier.
+func (u *guestUpgrade) mayRollBack() bool {
+	run, _ := u.t.(ability.Resumed)
+	resumes := run != nil && run.HasEarlierChange(func(string) bool { return true })
+	return u.canSnapshot && u.args.RollbackWithin > 0 && !u.state.Begun && !resumes
+}
+
 func (u *guestUpgrade) needsReboot() bool { return u.state.NeedsReboot && u.args.Reboot == "needed" }
 
 func (u *guestUpgrade) hasWork() bool { return u.state.NeedsInstallation() || u.needsReboot() }
@@ -187,7 +195,7 @@ func (u *guestUpgrade) conclude(result guestpatch.Result) {
 
 // planRefresh returns the change that refreshes the package lists, unless this run has done so in all guests.
 func planRefresh(all []*guestUpgrade) []module.Change {
-	due := lists.Filter(all, func(u *guestUpgrade) bool { return u.state.AwaitsRefresh })
+	due := lists.Filter(all, func(u *guestUpgrade) bool { return u.state.AwaitsRefresh && !u.isOutOfTime() })
 	if due == nil {
 		return nil
 	}
@@ -216,7 +224,7 @@ func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 		c.Summary += " (package lists " + humanize.Span(u.state.ListAge.Round(time.Minute)) + " old)"
 		c.Predicted = "the refreshed package lists decide what is installed"
 	}
-	if u.canSnapshot && u.args.RollbackWithin > 0 && !u.state.Begun {
+	if u.mayRollBack() {
 		c.Final = fmt.Sprintf("only if its upgrade fails: %s is rolled back, and loses up to %s of its writes", u, humanize.Span(u.args.RollbackWithin))
 	}
 	if c.Final != "" || u.args.Reboot == "needed" {
@@ -224,7 +232,7 @@ func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 		c.Impact.Warnings = []string{`a guest stops only for a rollback, or for a reboot with reboot = "needed"`}
 	}
 	if u.isResumed() {
-		c.Final = strings.TrimSuffix("the earlier snapshot of "+u.String()+" is deleted; "+c.Final, "; ")
+		c.Final = "the snapshot that this run has taken of " + u.String() + " is deleted"
 	}
 	if mayHaveClosedGate := u.state.Begun && u.isResumed(); !mayHaveClosedGate {
 		err = sitegate.GuardRestart(ctx, u.t, &c, &c, moves.Gated(u.Guest))

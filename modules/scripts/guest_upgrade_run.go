@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/guestpatch"
+	"github.com/pxrun/pxrun/modules/internal/patch"
 )
 
 // This file has the order of a guest's upgrade, and its handling of failures. guest_upgrade_steps.go has the steps.
@@ -28,16 +29,16 @@ func (u *guestUpgrade) apply(ctx context.Context, t module.Target) error {
 }
 
 func (u *guestUpgrade) upgrade(ctx context.Context) error {
-	if err := u.prepare(ctx); err != nil {
-		return module.Untouched(fmt.Errorf("%w: %w", errNothingInstalled, err))
-	}
-	if u.isOutOfTime() && !u.state.Begun { // The preparation may have waited for hours.
+	switch err := u.prepare(ctx); {
+	case u.isPostponed(), errors.Is(err, patch.Stopped) && !u.isResumed(): // The next plan gives the guest its row.
 		return nil
-	}
-	if !u.hasWork() {
+	case err != nil:
+		return module.Untouched(fmt.Errorf("%w: %w", errNothingInstalled, err))
+	case !u.hasWork():
 		u.conclude(guestpatch.UpToDate)
 		return nil
 	}
+	u.isCommitted = true
 	u.row.Detail = humanize.Count(len(u.state.Updates), "package")
 	if err := u.takeSnapshot(ctx); err != nil {
 		return err
@@ -52,6 +53,9 @@ func (u *guestUpgrade) upgrade(ctx context.Context) error {
 	u.conclude(guestpatch.Updated)
 	return u.cleanUp(ctx)
 }
+
+// isPostponed reports whether the window has closed before the guest's installation. The preparation may wait for hours.
+func (u *guestUpgrade) isPostponed() bool { return u.isOutOfTime() && !u.isCommitted && !u.state.Begun }
 
 // prepare checks the guest and downloads its updates. It refreshes the lists again, because they may be hours old by now, and
 // because a resume must find corrected packages.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -18,9 +17,10 @@ import (
 )
 
 const (
-	// healthyWithin is the time that a guest gets to answer, and to pass its checks.
-	healthyWithin = 5 * time.Minute
-	installWithin = 4 * time.Hour
+	answerWithin  = 5 * time.Minute
+	healthyWithin = 90 * time.Second
+	// workWithin limits an installation, and the wait for a backup.
+	workWithin = 4 * time.Hour
 	// crashesWithin is how long a broken service may run before it fails.
 	crashesWithin = 15 * time.Second
 )
@@ -76,10 +76,10 @@ func (u *guestUpgrade) await(ctx context.Context, what string, limit time.Durati
 
 // awaitIdle waits for the guest's jobs, locks and syncs.
 func (u *guestUpgrade) awaitIdle(ctx context.Context) error {
-	return u.await(ctx, "is idle", gueststart.LockTimeout, func(ctx context.Context) error {
+	return u.await(ctx, "is idle", workWithin, func(ctx context.Context) error {
 		d, err := u.ops.readIdle(ctx, isAnyJob)
-		if err != nil {
-			return module.Fatal(err)
+		if err != nil || u.isPostponed() {
+			return module.Fatal(cmp.Or(err, errors.New("the window has closed")))
 		}
 		return cmp.Or(u.ops.awaitSync(ctx, d, guest.Rollback{}), d.Busy())
 	})
@@ -87,15 +87,22 @@ func (u *guestUpgrade) awaitIdle(ctx context.Context) error {
 
 // awaitState reads the state of the guest's packages, as soon as the guest is idle and answers.
 func (u *guestUpgrade) awaitState(ctx context.Context) error {
-	if err := u.awaitIdle(ctx); err != nil {
+	return inOrder(ctx, u.awaitIdle, u.awaitAnswer)
+}
+
+func (u *guestUpgrade) awaitAnswer(ctx context.Context) error {
+	return u.await(ctx, "answers", answerWithin, func(ctx context.Context) error {
+		err := u.readState(ctx)
+		if errors.Is(err, patch.Stopped) && !u.isResumed() { // In a resume, HA may be about to start the guest.
+			return module.Fatal(err)
+		}
 		return err
-	}
-	return u.await(ctx, "answers", healthyWithin, u.readState)
+	})
 }
 
 // refreshLists waits for the lock of the package lists, which apt's own timeout does not cover.
 func (u *guestUpgrade) refreshLists(ctx context.Context) error {
-	return u.await(ctx, "has refreshed its package lists", healthyWithin, func(ctx context.Context) error {
+	return u.await(ctx, "has refreshed its package lists", answerWithin, func(ctx context.Context) error {
 		err := u.write(ctx, "refresh")
 		if err != nil && !strings.Contains(err.Error(), "Could not get lock") {
 			return module.Fatal(err)
@@ -112,8 +119,8 @@ func (u *guestUpgrade) takeSnapshot(ctx context.Context) error {
 		return nil
 	}
 	u.attempt.SnapshotAt = module.WallTime(u.t).Unix()
-	taken, err := u.ops.Snapshot(ctx, u.snapshot(), "pxrun deletes this snapshot when it has verified the upgrade.", false)
-	u.attempt.OwnSnapshot = taken && !u.state.Begun
+	_, err := u.ops.Snapshot(ctx, u.snapshot(), "pxrun deletes this snapshot when it has verified the upgrade.", false)
+	u.attempt.OwnSnapshot = u.mayRollBack()
 	return err
 }
 
@@ -132,7 +139,7 @@ func (u *guestUpgrade) install(ctx context.Context) (err error) {
 	}
 	_, startErr := u.query(ctx, patch.Write("start", patch.Write("install").Argv...)) // apt may run although the answer is lost.
 	var job patch.Installation
-	err = u.await(ctx, "has installed its updates", installWithin, func(ctx context.Context) error {
+	err = u.await(ctx, "has installed its updates", workWithin, func(ctx context.Context) error {
 		output, err := u.query(ctx, patch.Read("poll"))
 		job = patch.ParseInstallation(output)
 		switch {
@@ -155,13 +162,13 @@ func (u *guestUpgrade) install(ctx context.Context) (err error) {
 
 func (u *guestUpgrade) reboot(ctx context.Context) error {
 	u.row.Detail += ", rebooted"
-	_, err := u.ops.Reboot(ctx, healthyWithin, false, false)
+	_, err := u.ops.Reboot(ctx, answerWithin, false, false)
 	return err
 }
 
 // verify waits until dpkg, the services, the site's check and the gates all find the guest healthy.
 func (u *guestUpgrade) verify(ctx context.Context) error {
-	if err := u.t.Sleep(ctx, crashesWithin); err != nil {
+	if err := cmp.Or(u.awaitAnswer(ctx), u.t.Sleep(ctx, crashesWithin)); err != nil {
 		return err
 	}
 	isHealthy := func(ctx context.Context) error { return inOrder(ctx, u.readState, u.checkSystem, u.runCheck) }

@@ -20,7 +20,7 @@ runbook "guest_upgrade" {
   argument "tags" {
     type        = list(string)
     default     = []
-    description = "Select the guests with one of these tags"
+    description = "Also select the guests with one of these tags"
   }
 
   argument "check" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
@@ -63,6 +64,7 @@ func (n *night) close() {
 		c.stop()
 	}
 	for _, l := range n.labs {
+		admin.Excuse(l) // Closing stops the guests under the commands that still run.
 		l.Close()
 	}
 	for _, c := range n.controllers {

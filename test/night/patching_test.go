@@ -153,6 +153,32 @@ func TestNoGuestIsPatchedAfterTheWindow(t *testing.T) {
 	}
 }
 
+func TestAWaitForALockEndsWithTheWindow(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		n.nightly("guest_upgrade", `arguments = { tags = ["patch"] }`, `window = "10m"`)
+		n.laptop("bob").ask("pve1", "pct set 200 --lock snapshot")
+		n.server("ann")
+		require.Less(t, n.until(func() bool { return len(n.entry("nightly").History) > 0 }), 15*time.Minute)
+		require.False(t, n.isPatched(200))
+	})
+}
+
+func TestAGuestThatStopsBeforeItsTurnIsSkipped(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		ann := n.laptop("ann")
+		var stop sync.Once
+		n.labs[0].Machine("in200").BeforeExec(func(ctx context.Context, p *machine.Proc) (int, bool) {
+			if p.Argv[0] == "systemd-run" {
+				stop.Do(func() {
+					n.labs[0].Machine("pve1").Exec(ctx, machine.Proc{Argv: []string{"qm", "stop", "201"}, Dir: "/"})
+				})
+			}
+			return 0, false
+		})
+		ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.Skipped)
+	})
+}
+
 func TestPatchingNeedsAGuest(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		for _, selection := range []string{`tags=[]`, `tags=["typo"]`, `guests=[999]`} {
@@ -381,9 +407,9 @@ func (n *night) playPatching(check string, after int, keepsState bool) []string 
 			next.site = ann.site
 		}
 		n.pass(3 * time.Minute)
-		snapshots, rollbacks := n.tasksOf(200, "snapshot"), n.tasksOf(200, "rollback")
+		boots := n.bootsOf(200) + n.bootsOf(201)
 		code, out = next.run("resume", "--auto-approve")
-		require.LessOrEqual(n.t, n.tasksOf(200, "rollback")-rollbacks, n.tasksOf(200, "snapshot")-snapshots, "a rollback to an old snapshot")
+		require.Equal(n.t, boots, n.bootsOf(200)+n.bootsOf(201), "the resume has restarted a guest")
 	}
 	require.Regexp(n.t, `(?s)running.*running`, next.ask("pve1", "pct status 200; qm status 201"))
 	if check == untilUpgrade {

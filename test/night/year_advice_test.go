@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/zclconf/go-cty/cty"
 )
 
 var storiesFlag = flag.Int("stories", 0, "how many stories of advice are played, each with the next seed; 0 is one for each fault")
@@ -74,6 +76,7 @@ func (s *story) play(n *night) {
 	}
 
 	defer s.checkOutages() // also if the advice leads nowhere
+	s.avoidNeedlessDowntime()
 	text, ok := s.startUpgrade()
 	for followed := 0; !ok; followed++ {
 		require.Less(s.t, followed, maxAdvice, "the advice does not lead to an end")
@@ -106,6 +109,29 @@ func (s *story) publishUpdate() {
 	s.versions[storyPackage] = nextVersion(present.Version)
 	s.kernel = "6.17.21-1"
 	require.NoError(s.t, s.lab.AddUpdates(s.hosts, storyPackage+"="+s.versions[storyPackage], "proxmox-kernel-6.17="+s.kernel))
+}
+
+var downtimeFix = regexp.MustCompile(`guest_policy:(\d+):downtime\)\. To fix this, (?:eject the medium; on (\w+): (.*)|set "\d+" = "(\w+)" in the argument "guests")`)
+
+// avoidNeedlessDowntime follows the plan's warning about the subject. The policy auto refuses neither a CD nor a slow restart.
+func (s *story) avoidNeedlessDowntime() {
+	if s.fault.leastHarm == 0 {
+		return
+	}
+	for _, fix := range downtimeFix.FindAllStringSubmatch(s.planReboot(), -1) {
+		id, node, command, policy := fix[1], fix[2], fix[3], fix[4]
+		if policy == "" {
+			s.shell(node, command)
+			continue
+		}
+		site, err := os.ReadFile(s.timer.site)
+		require.NoError(s.t, err)
+		file := s.parse(string(site))
+		defaults := file.Body().FirstMatchingBlock("defaults", []string{"rolling_upgrade"}).Body()
+		require.Nil(s.t, defaults.GetAttribute("guests"))
+		defaults.SetAttributeValue("guests", cty.ObjectVal(map[string]cty.Value{id: cty.StringVal(policy)}))
+		require.NoError(s.t, os.WriteFile(s.timer.site, file.Bytes(), 0o600))
+	}
 }
 
 // startUpgrade returns the text that the admin reads, and whether the upgrade has succeeded.

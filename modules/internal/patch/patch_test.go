@@ -36,6 +36,9 @@ func TestOnlyAServiceThatRanAndMustRunBreaksAGuest(t *testing.T) {
 	} {
 		require.Equal(t, c.broken, errors.Is(State{}.Judge(c.before, c.now), ErrBroken), name)
 	}
+	starting := State{}.Judge(service("running", ""), service("start", ""))
+	require.Error(t, starting)
+	require.NotErrorIs(t, starting, ErrBroken)
 	require.ErrorIs(t, State{Unfinished: "libc6"}.Judge("", ""), ErrBroken)
 }
 

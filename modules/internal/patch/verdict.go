@@ -3,6 +3,7 @@ package patch
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -25,6 +26,8 @@ func (s State) Judge(before, now string) error {
 		restarts := unit["SubState"] == "auto-restart" || unit != nil && unit["NRestarts"] != "0"
 		switch {
 		case old["SubState"] != "running":
+		case strings.HasPrefix(unit["SubState"], "start") && !restarts: // A database may need long for its recovery.
+			return fmt.Errorf("%s is still starting", old["Id"])
 		case unit["SubState"] == "failed", restarts && old["NRestarts"] == "0":
 			return fmt.Errorf("%w: %s has failed", ErrBroken, old["Id"])
 		case unit["SubState"] != "running" && !restarts && !runsOnDemand(old):
@@ -42,7 +45,7 @@ func runsOnDemand(unit map[string]string) bool {
 
 // Attempt is what this process knows about a guest's upgrade.
 type Attempt struct {
-	// OwnSnapshot says that this process took the snapshot, before the upgrade began.
+	// OwnSnapshot says that this process took the snapshot before the upgrade began, and is no resume.
 	OwnSnapshot bool
 	// SnapshotAt is in seconds since 1970, because the monotonic clock stops while the controller sleeps.
 	SnapshotAt int64
@@ -54,7 +57,7 @@ type Attempt struct {
 func (a Attempt) RollbackObstacle(failure error, now time.Time, within time.Duration) string {
 	switch {
 	case !a.OwnSnapshot:
-		return "this process has taken no snapshot before the upgrade began"
+		return "that needs a new snapshot, a rollback_within above 0s, and a run that is not resumed"
 	case !a.Changed:
 		return "dpkg is not known to have changed anything"
 	case !errors.Is(failure, ErrBroken):
