@@ -159,7 +159,8 @@ func (r *recovery) misfit(g guest.Guest, from held.Source) checks.Diagnosis {
 // lacksData withholds a guest whose backup lacks a volume, until a person starts it. A service that finds its folder
 // empty may initialize it, and pass the empty state on to its peers.
 func (r *recovery) lacksData(g guest.Guest, from held.Source) (w checks.Diagnosis) {
-	if _, now := r.nodeOf(g); from.Lacks != "" && r.Start != "all" && !now.Running() {
+	mayStart := r.Start == "all" || module.SituationOf(r.t).Rehearsal // A rehearsal goes on, so that it can list all losses.
+	if _, now := r.nodeOf(g); from.Lacks != "" && !mayStart && !now.Running() {
 		w.Saw = "its backup does not contain the data of " + from.Lacks
 		w.Fix = fmt.Sprintf("if the guest needs that data, restore it from another source. Then start the guest on %s (%s start %d)",
 			g.Node, g.Kind.Tool(), g.ID)

@@ -79,7 +79,7 @@ task "command" "after" { argv = ["test", tostring(task.d.restore_seconds), "-ge"
 			s.shell(`[ "$(sed -n 's/:.*//p' ` + drillVM + ` | xargs)" = "agent ide2 memory name scsi0 serial0" ] || { cat ` + drillVM + `; exit 1; }`)
 		})
 		require.Zero(t, code, out)
-		require.Regexp(t, `guest 200: backup 1m\d+s old, restored in \d+s, started in \d+s, checked in \d+s`, out)
+		require.Regexp(t, `guest 200: backup 1m\d+s old \(.* scsi1\), restored in \d+s, started in \d+s, checked in \d+s`, out)
 		require.Contains(t, out, "local-lvm:vm-900000200-disk-0", "the volume that the drill did not make is named")
 		s.shell("cmp /etc/pve/qemu-server/200.conf /tmp/original; pvesm free local-lvm:vm-900000200-disk-0")
 		s.noCopyIsLeft()

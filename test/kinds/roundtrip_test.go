@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -74,10 +76,21 @@ func roundTrip(t *testing.T, seed uint64) {
 	}
 }
 
+var startWithoutData = regexp.MustCompile(`does not contain the data of .* on (\w+) \((\w+ start \d+)\)`)
+
 // applyOrMiss lets a run fail only if a guest has no backup. It must fail where a blank disk would hide an old one.
+// As advised, it starts the guests whose backups lack a volume.
 func (c *clicker) applyOrMiss(runbook string, arguments ...string) {
 	code, out := c.run(c.recoveryLine("apply "+runbook, arguments...)...)
 	c.history.WriteString(out)
+	if withheld := startWithoutData.FindAllStringSubmatch(out, -1); withheld != nil {
+		for _, start := range withheld {
+			c.lab.Machine(start[1]).Exec(c.t.Context(), machine.Proc{Argv: strings.Fields(start[2]), Dir: "/", Stdout: &c.history, Stderr: &c.history})
+		}
+		c.shell("sleep 60") // HA starts its guests in its next round
+		code, out = c.run(c.recoveryLine("apply "+runbook, arguments...)...)
+		c.history.WriteString(out)
+	}
 	if c.wouldHideADisk() && !c.lacksBackup() {
 		require.NotZero(c.t, code, runbook)
 		require.Regexp(c.t, `scsi2 would get a new volume, but .*disk-0\..*disk-1\.`, out)
