@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
@@ -190,6 +191,17 @@ func withSuspects(store *journal.Store, newestFirst []journal.Info, b *engine.Ro
 		}
 	}
 	return own, err
+}
+
+// closedGatesReader returns readClosedGates for the tasks of a run, which share one read.
+func (s *session) closedGatesReader(ctx context.Context) func() ([]string, error) {
+	read := sync.OnceValues(func() ([]string, error) { return s.readClosedGates(ctx) })
+	turn := make(chan struct{}, 1) // The read uses the network, and waiting for a mutex would stop a simulated clock.
+	return func() ([]string, error) {
+		turn <- struct{}{}
+		defer func() { <-turn }()
+		return read()
+	}
 }
 
 // readClosedGates names the refusals of the other runs, of any runbook, back to the last one that has drained a node.

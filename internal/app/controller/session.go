@@ -336,7 +336,7 @@ func (s *session) startRecordedEngine(ctx context.Context, run *journal.Run, pas
 	cfg.Consent = s.newApprovalWaiter(run) // waits for approvals during the run
 	cfg.Review = s.reviewLatePlan          // approves the plans that are made during the run
 	cfg.Pending = s.pendingUndosOfOtherRuns(run)
-	cfg.ClosedGates = sync.OnceValues(func() ([]string, error) { return s.readClosedGates(ctx) })
+	cfg.ClosedGates = s.closedGatesReader(ctx)
 	cfg.Began, cfg.Urgent = s.began, s.urgent
 	cfg.Redial, _ = s.net.(engine.Redialer) // for tasks that change a host's address
 	s.setEngineLease(&cfg, run)
