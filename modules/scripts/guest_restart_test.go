@@ -81,3 +81,28 @@ func TestAScriptsStartOutlastsABackup(t *testing.T) {
 		})
 	}
 }
+
+func TestSnapshotsAndRollbacksWaitForASync(t *testing.T) {
+	for _, call := range []string{`snapshot("new")`, `delete_snapshot("old")`, `rollback("old")`} {
+		synctest.Test(t, func(t *testing.T) {
+			target := labkit.New(t, 2, func(s *lab.Spec) {
+				for i := range s.Hosts {
+					s.Hosts[i].Pools = []string{"tank"}
+				}
+			})
+			target.Form()
+			target.Must("pve1", "pvesm add zfspool tank --pool tank --content images,rootdir")
+			container := guest.Spec{ID: 200, Type: "lxc", Running: true, Disks: []guest.Disk{{Storage: "tank", SizeGiB: 1}}}
+			require.NoError(t, target.Lab.AddGuest(t.Context(), "pve1", container))
+			target.Fault(lab.Fault{Kind: "slow", Target: "pve1", Phase: "replication:sync", Value: "10m"})
+			target.Must("pve1", "pct snapshot 200 old; pvesr create-local-job 200-0 pve2 --schedule 03:00; systemd-run pvesr run --id 200-0; sleep 10")
+			require.Contains(t, target.Must("pve1", "pvesr status"), "SYNCING")
+
+			script, problems := lua.New(nil).Compile("x.lua", []byte("cluster():guest(200):"+call))
+			require.Empty(t, problems)
+			_, err := script.Run(t.Context(), newCall(target, access{changes: true}, nil, lastingScript))
+			require.NoError(t, err)
+			require.NotContains(t, target.Must("pve1", "pvesr status"), "SYNCING", call)
+		})
+	}
+}

@@ -6,6 +6,12 @@ import (
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 )
 
+const listsReplicas = "__replicate_"
+
+func noReplicas() canned.Fact {
+	return canned.Says(listsReplicas, "946684800 +0000\n\n100.00 1.00\n{}\n")
+}
+
 func TestWhichDisksAJobTakes(t *testing.T) {
 	with := func(line string) canned.Fact {
 		const file = "/etc/pve/nodes/pve1/qemu-server/100.conf:"
@@ -20,7 +26,7 @@ func TestWhichDisksAJobTakes(t *testing.T) {
 		"a bind mount":     {Given: with("mp0: /srv,mp=/srv,shared=1"), Refused: "mp0 is the local path /srv"},
 		"left out":         {Given: with("mp0: /srv,mp=/srv,replicate=0"), Plans: made},
 	}.Run(t, replication(), `guest = 100; target = "pve2"`, canned.Guest(100, "pve1"),
-		canned.Read("storages", someStorages+"\nrbd: ceph\n\tpool vm\n"), canned.Says("what is in progress", ""))
+		canned.Read("storages", someStorages+"\nrbd: ceph\n\tpool vm\n"), canned.Says("what is in progress", ""), noReplicas())
 }
 
 func TestWhichJobATaskMeans(t *testing.T) {
@@ -53,7 +59,8 @@ func TestANewJobCountsWithEarlierTasks(t *testing.T) {
 	canned.Table{
 		"created": {Given: canned.Earlier(replication(), other), Plans: "job 100-1"},
 		"removed": {Given: removed, Plans: "job 100-0"},
+		"unread":  {Given: canned.Fails(listsReplicas, "no pools available"), Refused: "sole_replica:pve3:vm100"},
 	}.Run(t, replication(), `guest = 100; target = "pve3"`, canned.Guest(100, "pve1"),
 		canned.Read("drives", "/etc/pve/nodes/pve1/qemu-server/100.conf:scsi0: tank:vm-100-disk-0\n"),
-		canned.Read("storages", "zfspool: tank\n\tpool tank\n"), canned.Says("what is in progress", ""))
+		canned.Read("storages", "zfspool: tank\n\tpool tank\n"), canned.Says("what is in progress", ""), noReplicas())
 }
