@@ -9,7 +9,7 @@ import (
 
 func TestTheEarliestLimitCounts(t *testing.T) {
 	midnight := time.Date(2026, time.March, 1, 0, 0, 0, 0, time.UTC)
-	at := func(hour time.Duration) time.Time { return midnight.Add(hour * time.Hour) }
+	at := func(hour int) time.Time { return midnight.Add(time.Duration(hour) * time.Hour) }
 	hours := &Hours{From: time.Hour, To: 5 * time.Hour, Location: time.UTC}
 	for name, c := range map[string]struct {
 		block              Rolling

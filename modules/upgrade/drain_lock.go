@@ -34,13 +34,15 @@ import (
 // orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
 const orphanedLockChecks = 3
 
+const defaultLockWait = 30 * time.Minute
+
 // lockWait returns how long to wait for a lock. Without lock_timeout, a run that has no window, or is close to the end of
 // its window, waits for 30 minutes.
 func (a drainArgs) lockWait(t module.Target) time.Duration {
 	if a.Lock != nil {
 		return *a.Lock
 	}
-	return max(blockwatch.SpareTime(t).Round(time.Minute), 30*time.Minute)
+	return max(blockwatch.SpareTime(t).Round(time.Minute), defaultLockWait)
 }
 
 // backupWait returns how long to wait for a backup job: as long as for its locks, but not in a plan.

@@ -166,7 +166,9 @@ func (e emptying) nextRecord(t module.Target) ledger {
 	l.Ignored = ignored
 	l.Elsewhere, l.QuorumLoss, l.Deferred = e.elsewhere(), e.args.QuorumLoss, nil
 	if e.deferring {
-		l.Deferred = &drainrecord.Deferral{Shutdown: e.args.Shutdown, Lock: e.args.Lock, Workers: e.workers}
+		l.Deferred = &drainrecord.Deferral{
+			Shutdown: e.args.Shutdown, Lock: *cmp.Or(e.args.Lock, new(defaultLockWait)), LockIsDefault: e.args.Lock == nil, Workers: e.workers,
+		}
 	}
 	return l
 }

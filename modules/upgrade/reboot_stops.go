@@ -57,7 +57,10 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs) []module.Change {
 	drain := emptying{
 		node: node, w: w, old: record, workers: record.Deferred.Workers,
-		args: drainArgs{Shutdown: record.Deferred.Shutdown, Lock: record.Deferred.Lock, Wait: args.Wait},
+		args: drainArgs{Shutdown: record.Deferred.Shutdown, Wait: args.Wait},
+	}
+	if !record.Deferred.LockIsDefault {
+		drain.args.Lock = &record.Deferred.Lock
 	}
 	stopping, updatedRecord := selectDeferredGuests(w, node, record)
 	shutdowns := drain.planShutdowns(&updatedRecord, stopping)

@@ -84,7 +84,12 @@ func stopsThePlan(r exampleRun) {
 	remedy := r.overrideFlags(out)
 	assert.ElementsMatch(r.t, strings.Fields(name+" "+r.alsoNamed), namesIn(out), "one fault has one name")
 	r.requireUpgrade("pve1,pve2", remedy...)
-	if strings.Contains(r.name, "#") {
+	switch {
+	case slices.Contains(remedy, "policy=auto"): // Unlike an override, this policy covers the guests that appear later.
+		r.cause(r.w, "3")
+		code, out := r.c.runbook("plan", remedy...)
+		require.Equal(r.t, done, code, out)
+	case strings.Contains(r.name, "#"):
 		r.requireRefusal(r.causeProblem("3"), remedy...)
 	}
 }

@@ -37,7 +37,7 @@ func (n *perlNode) run(ctx context.Context, c transport.Command) (transport.Resu
 	temporary := n.t.TempDir()
 	var stderr bytes.Buffer
 	n.stdout.Reset()
-	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...) //nolint:gosec // the command under test
+	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(c.Stdin), &n.stdout, &stderr
 	cmd.Env = []string{"PERL5LIB=" + standIns, "PATH=" + standIns, "TMPDIR=" + temporary, "VERSION=" + n.version, "LOG=" + n.log}
 	require.NoError(n.t, cmd.Run(), &stderr)

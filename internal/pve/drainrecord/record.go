@@ -53,9 +53,11 @@ type Record struct {
 
 // Deferral holds the arguments of a drain that has left the shutdown of guests to the reboot.
 type Deferral struct {
-	Shutdown time.Duration  `json:"shutdown_ns"`
-	Lock     *time.Duration `json:"lock_ns,omitempty"` // nil without lock_timeout
-	Workers  int            `json:"workers"`
+	Shutdown time.Duration `json:"shutdown_ns"`
+	Lock     time.Duration `json:"lock_ns"`
+	Workers  int           `json:"workers"`
+	// LockIsDefault says that lock_timeout was not set, so that the wait lasts as long as the window allows.
+	LockIsDefault bool `json:"lock_is_default,omitempty"`
 }
 
 // Parse decodes the content of File.
