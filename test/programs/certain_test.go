@@ -34,6 +34,20 @@ func runOf(step string, events []event.Event) taskRun {
 	return run
 }
 
+// forgetBypassedHosts removes the hosts that have skipped a task because of a failure that ends the run. Outside a block, such a
+// host has no status either.
+func (tr trial) forgetBypassedHosts(run taskRun, step string, events []event.Event) {
+	for i, e := range events {
+		if done, is := e.Body.(event.HostDone); !is || e.Step != step || done.Status != event.Skipped {
+			continue
+		}
+		bypasses := func(f failure) bool { return f.host == e.Host && tr.StopsBefore(tr.Task(f.step), tr.Task(step)) }
+		if slices.ContainsFunc(failuresOf(events[:i]), bypasses) {
+			delete(run.status, e.Host)
+		}
+	}
+}
+
 func (r taskRun) completed(host string) bool {
 	return slices.Contains([]event.Status{event.OK, event.Changed, event.Skipped}, r.status[host])
 }
@@ -53,6 +67,7 @@ func (tr trial) checkCertainties(plan *engine.Plan, events []event.Event) {
 	failures := failuresOf(afterPlanning(events))
 	for _, tp := range plan.Tasks {
 		task, run := tr.Task(tp.Step), runOf(tp.Step, afterPlanning(events))
+		tr.forgetBypassedHosts(run, tp.Step, afterPlanning(events))
 		tr.checkDeletions(task, tp, run)
 		// A run_once task moves to the next host if the planned one has dropped out.
 		moved := task.Once && slices.ContainsFunc(failures, func(f failure) bool {

@@ -118,6 +118,20 @@ func (p *Program) Handles(t *Task) bool {
 	return t.OnFailure == Ignore || slices.ContainsFunc(t.places, rescues)
 }
 
+// StopsBefore reports whether a failure ends the run, and its host skips a later task as the rest of the failed part of a block.
+// A plan does not make a change conditional on such a failure, within a block or outside of one.
+func (p *Program) StopsBefore(failed, later *Task) bool {
+	if failed.OnFailure != Stop || p.Handles(failed) {
+		return false
+	}
+	for _, in := range slices.Backward(failed.places) {
+		if in.catches() && slices.ContainsFunc(later.places, func(other place) bool { return other.group == in.group }) {
+			return slices.Contains(later.places, in)
+		}
+	}
+	return false
+}
+
 // step is a task or a group.
 type step struct {
 	task  *Task
