@@ -26,6 +26,9 @@ func approve(p *Plan) approved {
 				h.Changes[j].Apply, h.Changes[j].Invalidates = nil, nil // what is done is planned anew, and this may hold on to much
 			}
 			a[approvedKey{t.Step, h.Host, h.Item}] = h
+			if h.coversNewItems {
+				a[approvedKey{t.Step, h.Host, noItemKey}] = h
+			}
 		}
 		if t.Deferred != "" {
 			a[approvedKey{step: t.Step}] = &HostPlan{Deferred: t.Deferred, Code: t.Code}

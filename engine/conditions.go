@@ -193,8 +193,11 @@ func (p *planner) markConcurrent(tasks []TaskPlan, mayPrecede func(c *certainty.
 }
 
 func (b concurrentBlock) markAffectedPlans(n *node, plans []HostPlan) (markedAny bool) {
+	_, hasFixedItems := n.fixedItems()
+	itemsMayChange := !hasFixedItems && n.inheritedCause(b.causes) != nil
 	for i := range plans {
 		h := &plans[i]
+		h.coversNewItems = h.coversNewItems || (itemsMayChange && h.isConditional() && !h.guessed && !h.hasError())
 		if !b.mayBecomeConditional(n, h) {
 			continue
 		}

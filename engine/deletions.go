@@ -56,6 +56,10 @@ func isDangerous(c module.Change) bool {
 	return c.Action == module.Delete || c.Loss() != ""
 }
 
+func (h HostPlan) mayDelete() bool {
+	return h.footprint.Deletion != "" || slices.ContainsFunc(h.Changes, isDangerous)
+}
+
 // announceDeletion builds the placeholder change from the summary in hp.footprint.Deletion.
 func announceDeletion(hp *HostPlan) []module.Change {
 	actsOn := hp.whatItReads.Host // With delegate_to, this is not hp.Host.

@@ -40,6 +40,10 @@ func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
 	if n.task.OnFailure == Continue && slices.ContainsFunc(plans, n.losesOnlyItsHost) {
 		return true
 	}
+	// The block may fail on any host, and the approval must show what the rescue would delete there.
+	if n.isRescueTask() && p.showsLikelyChanges() && slices.ContainsFunc(plans, HostPlan.mayDelete) {
+		return true
+	}
 	// Outside a rolling block, all hosts share the first host's outcome, even a skip, so a false condition passes nothing on.
 	// A check for drift and an old saved plan stop at the first host too.
 	if !n.isInRollingBlock() || !p.considersEarlierTasks() {
@@ -129,6 +133,9 @@ func (r *run) isCandidateForRunOnce(n *node, host string) bool {
 // the planned host, marked as conditional. A conditional plan also covers other changes that are needed for the declared state.
 func (a *attempt) approvedPlan() *HostPlan {
 	hp := a.r.approved.of(a.n.task.Path, a.subject, a.call.item)
+	if other := a.r.approved[taskHostItem{a.n.task.Path, a.subject, noItemKey}]; hp == nil && other != nil && other.coversNewItems {
+		return other
+	}
 	if hp != nil || !a.n.isRunOnceTask() {
 		return hp
 	}

@@ -208,6 +208,8 @@ type prediction struct {
 
 	// itemsUnknown marks the plan that stands for all items of a host.
 	itemsUnknown bool
+	// coversNewItems marks a conditional plan whose for_each was evaluated from a result that later proved uncertain.
+	coversNewItems bool
 	// replaysFailure says that the error is that of an earlier process of the run.
 	replaysFailure bool
 	blockPrediction

@@ -126,10 +126,21 @@ func (tr trial) checkDeletions(task *generator.Task, tp engine.TaskPlan, run tas
 			if itemsUnknown {
 				h.Item = ""
 			}
-			return covers(task, h, made) && slices.ContainsFunc(h.Changes, same)
+			return covers(task, h, made) && (slices.ContainsFunc(h.Changes, same) || tr.showsTreeOfNewPath(h, made))
 		}
 		require.True(tr.t, slices.ContainsFunc(tp.Hosts, shows), "%s: the plan did not show %s", tp.Step, shown(made))
 	}
+}
+
+// showsTreeOfNewPath reports whether a conditional plan removes a whole directory, in which the run itself has created
+// the deleted path. The plan must still list each path that existed before.
+func (tr trial) showsTreeOfNewPath(h engine.HostPlan, made module.Change) bool {
+	path := strings.TrimPrefix(made.Summary, "remove ")
+	existed := strings.Contains(fmt.Sprint(tr.initial[made.Host]), path+" ")
+	return h.Condition != "" && !existed && slices.ContainsFunc(h.Changes, func(c module.Change) bool {
+		removal, isTree := strings.CutSuffix(c.Summary, " and everything in it")
+		return isTree && c.Host == made.Host && strings.HasPrefix(made.Summary, removal+"/")
+	})
 }
 
 // checkFailures demands that a task fails only where its plan was open or announced the failure. No plan knows how a

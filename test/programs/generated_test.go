@@ -105,6 +105,7 @@ func TestContradictoryTasksAreRefused(t *testing.T) {
 type trial struct {
 	*site
 	*generator.Program
+	initial map[string]generator.State // by host
 }
 
 func newTrial(t *testing.T, p *generator.Program) trial {
@@ -113,7 +114,7 @@ func newTrial(t *testing.T, p *generator.Program) trial {
 	for i, name := range generator.Hosts {
 		hosts = append(hosts, lab.HostSpec{Name: name, Address: fmt.Sprint("192.0.2.", 11+i)})
 	}
-	tr := trial{newSite(t, hosts), p}
+	tr := trial{site: newSite(t, hosts), Program: p}
 	tr.write("site.hcl", hostBlocks("host", hosts)+p.Runbook())
 	for path, content := range generator.Sources {
 		tr.write(path, content)
@@ -122,7 +123,8 @@ func newTrial(t *testing.T, p *generator.Program) trial {
 		tr.shell(host, fmt.Sprintf(`mkdir -p /srv/apt; printf '!<arch>\n%s 1.0\n' >%s`, generator.PackageName, generator.PackageFile))
 	}
 	tr.reset()
-	_, _ = fmt.Fprintf(&tr.log, "%s%v\n", p.Runbook(), tr.inspect())
+	tr.initial = tr.inspect()
+	_, _ = fmt.Fprintf(&tr.log, "%s%v\n", p.Runbook(), tr.initial)
 	return tr
 }
 
@@ -150,9 +152,8 @@ func (tr trial) inspect() map[string]generator.State {
 func testProgram(t *testing.T, p *generator.Program, seed uint64, played generator.Played) string {
 	t.Helper()
 	tr, state := newTrial(t, p), t.TempDir()
-	before := tr.inspect()
 	planning := tr.pxrun(state, append([]string{"plan", tr.path("site.hcl"), "--out", tr.path("plan.json")}, p.Flags()...)...)
-	require.Equal(t, before, tr.inspect(), "planning changes nothing")
+	require.Equal(t, tr.initial, tr.inspect(), "planning changes nothing")
 	plan := tr.savedPlan()
 	if plan == nil {
 		return tr.judgeRefusal(failuresOf(planning.events))
