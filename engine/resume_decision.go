@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -294,6 +295,9 @@ func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision 
 	if facts.Edited || followsEdit || w.callStartsOver(pc) {
 		return w.repeatCall(pc, decision)
 	}
+	if !facts.FollowsChange && w.staysSkipped(pc) {
+		return w.skipCall(pc, decision)
+	}
 	// Otherwise the rules of blocks come first. For example, a failure that has led into a rescue section stays a failure.
 	if r, decided := w.resumeInBlock(pc, fresh); decided {
 		return r
@@ -302,6 +306,27 @@ func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision 
 		return w.repeatCall(pc, decision)
 	}
 	return w.reuseResult(pc)
+}
+
+// staysSkipped reports whether a host had skipped a task, and has ended its turn in a rolling block. A condition such as
+// any_changed covers only the hosts so far, so the results of later hosts must not make it true.
+func (w *pastWork) staysSkipped(pc pastCall) bool {
+	n := pc.node
+	wasSkipped := pc.recorded.Ending == progress.Skipped && pc.recorded.LastChange == 0
+	if !wasSkipped || pc.call.skip != "" || w.runbookEdited || n.once() {
+		return false
+	}
+	isInSameBlock := func(path string) bool {
+		source := w.book.byPath(path)
+		return source != nil && n.sharesRollingBlockWith(source)
+	}
+	if !slices.ContainsFunc(slices.Concat(n.task.Follows, n.task.Handles), isInSameBlock) {
+		return false
+	}
+	turn := w.engine.cfg.Past.Terms.Of(n.block.Name, pc.host)
+	hasFailed := func(m *node) bool { return w.progressOf(m, pc.host).Failure != "" }
+	awaitsFailure := n.isRescueTask() && !slices.ContainsFunc(w.tasksOfBlock[n.handlingBlocks.Outermost()], hasFailed)
+	return turn.Started && !turn.Open && !awaitsFailure
 }
 
 // callFacts is the input of resume.Decide for one call.

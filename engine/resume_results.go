@@ -152,7 +152,8 @@ func (r resumption) hasActed() bool { return r.result.Changed || r.ranUnchanged 
 // hasLostOutputs reports whether r lacks outputs that other tasks use. They were secret, or are stored on another controller.
 func (pc pastCall) hasLostOutputs(r resumption) bool {
 	commandDidNotRun := pc.footprint().IsCommand && !r.hasActed()
-	if r.result.Status == event.Skipped || commandDidNotRun { // There never were any outputs.
+	fileIsUnfinished := pc.node.managesFile() && !pc.recorded.IsDone() && !pc.hasMadeChange()
+	if r.result.Status == event.Skipped || commandDidNotRun || fileIsUnfinished { // There never were any outputs.
 		return false
 	}
 	return pc.node.outputsUsed() && r.result.Outputs == cty.NilVal
