@@ -15,26 +15,39 @@ type sink struct {
 	keep    transport.Capture
 	split   *lineSplitter
 	secrets *secret.Redactor
+	// last has the latest lines of the error stream. Unlike keep, it can be read while the command runs.
+	last *atomic.Value
 }
 
 // newSinks hands lines to the command's Output, if it has one: one at a time, although the two streams are read at once.
 func newSinks(c transport.Command) sinks {
-	s, output := sinks{{secrets: c.Secrets}}, c.Output
-	for i := range s {
-		s[i].keep = transport.NewCapture(c, transport.Stream(i))
-	}
-	if output == nil {
-		return s
-	}
+	s, last := sinks{{secrets: c.Secrets}}, new(atomic.Value)
 	var one sync.Mutex
 	for i := range s {
-		s[i].split = &lineSplitter{blocks: c.OutputBlocks, secrets: c.Secrets, emit: func(line string) {
-			one.Lock()
-			defer one.Unlock()
-			output(transport.Stream(i), line)
+		stream := transport.Stream(i)
+		s[i].keep = transport.NewCapture(c, stream)
+		if c.Output == nil && stream == transport.Stdout {
+			continue
+		}
+		s[i].last = last
+		s[i].split = &lineSplitter{blocks: c.OutputBlocks || c.Output == nil, secrets: c.Secrets, emit: func(line string) {
+			if stream == transport.Stderr && line != "" {
+				last.Store(line)
+			}
+			if c.Output != nil {
+				one.Lock()
+				defer one.Unlock()
+				c.Output(stream, line)
+			}
 		}}
 	}
 	return s
+}
+
+// lastError is the last line that the command has printed on its error stream so far.
+func (s *sinks) lastError() string {
+	text, _ := s[transport.Stderr].last.Load().(string)
+	return lastLines(text, 1)
 }
 
 func (s *sink) write(p []byte) {

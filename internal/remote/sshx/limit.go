@@ -31,11 +31,11 @@ func runLimit(ctx, call context.Context, c transport.Command) (context.Context, 
 }
 
 // killed is the error of a command that was stopped: by its caller's ctx, or else by its limit.
-func (l *link) killed(ctx context.Context, c transport.Command) error {
+func (l *link) killed(ctx context.Context, c transport.Command, lastError string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return &transport.TimeoutError{Host: l.name, Command: c.String(), After: timeoutOf(c)}
+	return &transport.TimeoutError{Host: l.name, Command: c.String(), After: timeoutOf(c), LastError: lastError}
 }
 
 // unsent explains a limit that ran out before its command was sent. Other errors pass.

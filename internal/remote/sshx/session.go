@@ -268,7 +268,7 @@ func (s *solo) wait(ctx, call context.Context, c transport.Command) (transport.R
 		return s.outcome(time.Since(began))
 	case <-limited.Done():
 	}
-	cause := s.link.killed(ctx, c)
+	cause := s.link.killed(ctx, c, s.sinks.lastError())
 	pid := func() int {
 		if !s.start.finished() {
 			return 0

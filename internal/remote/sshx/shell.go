@@ -339,7 +339,7 @@ func (s *shell) awaitReady(ctx, limited context.Context, sent []transport.Comman
 		}
 		first := sent[0]
 		first.Mutates = mutates(sent)
-		return s.giveUp(ctx, first)
+		return s.giveUp(ctx, first, "")
 	})
 }
 
@@ -416,12 +416,12 @@ func (s *shell) await(ctx, limited context.Context, c *call, command transport.C
 		return transport.Result{}, &lostShellError{sent: true, cause: s.link.whyDead("the remote shell ended")}
 	case <-limited.Done():
 	}
-	return transport.Result{}, s.giveUp(ctx, command)
+	return transport.Result{}, s.giveUp(ctx, command, c.sinks.lastError())
 }
 
 // giveUp ends a command that was cancelled or has reached its limit, unless it is installing packages.
-func (s *shell) giveUp(ctx context.Context, command transport.Command) error {
-	cause := s.link.killed(ctx, command)
+func (s *shell) giveUp(ctx context.Context, command transport.Command, lastError string) error {
+	cause := s.link.killed(ctx, command, lastError)
 	var spare func() error
 	if s.sheltered {
 		spare = func() error { return s.link.spare(ctx, command, s.pid()) }

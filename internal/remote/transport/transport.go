@@ -215,10 +215,12 @@ func (e *LostError) Unwrap() error { return e.Cause }
 type TimeoutError struct {
 	Host, Command string
 	After         time.Duration
+	// LastError is the last line of the command's error output, which may say what it waited for.
+	LastError string
 }
 
 func (e *TimeoutError) Error() string {
-	return fmt.Sprintf("%s: %s: killed after %s (timeout)", e.Host, e.Command, humanize.Span(e.After))
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s: killed after %s (timeout): %s", e.Host, e.Command, humanize.Span(e.After), e.LastError), ": ")
 }
 
 // Unwrap lets errors.Is see a deadline.
