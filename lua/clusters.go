@@ -99,7 +99,7 @@ func clusterClass() Class {
 		Methods: []Func{
 			method("votes", "The votes and the quorum.", typeTable, Param{Doc: "the votes", Fields: voteFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.Votes(ctx)) }),
-			clusterGuests(), clusterGuest(), clusterAPI(),
+			clusterGuests(), clusterGuest(), clusterAPI(), clusterBackups(),
 			method("ceph", "The status of Ceph; nil if the cluster has no Ceph.", typeTable, Param{Optional: true, Doc: "the status", Fields: cephFields},
 				func(ctx context.Context, c Cluster) (Value, error) { return maybe(c.Ceph(ctx)) }),
 			method("ha", "The status of the HA manager; nil if there are no HA resources.", typeTable, Param{Optional: true, Doc: "the status", Fields: haFields},

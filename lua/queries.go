@@ -11,7 +11,7 @@ import (
 )
 
 // This file declares read-only parts of the script API: var(name), host(name), the method query of hosts and guests, and
-// cluster:api. The arguments of each Call have been checked against Params. A method gets its receiver as args[0].
+// cluster:api and cluster:backups. The arguments of each Call have been checked against Params. A method gets its receiver as args[0].
 
 func hostByName(env Environment) Func {
 	return Func{
@@ -78,6 +78,32 @@ func clusterAPI() Func {
 				return nil, err
 			}
 			return oneResult(args[0].(clusterObject).API(ctx, path, given))
+		},
+	}
+}
+
+// backupLister is a Cluster that has the method backups.
+type backupLister interface {
+	Backups(ctx context.Context, node, storage string) ([]Value, error)
+}
+
+func clusterBackups() Func {
+	return Func{
+		Name: "backups", Doc: "The newest usable backup of each guest on one storage. As in `pxrun status`, a backup is not usable if it is unfinished, " +
+			"has failed its verification, needs a key that the storage lacks, or belongs to an earlier guest with the same ID. " +
+			"[`volumes.backups()`](scripts.md#pxrunvolumes) reads all storages.",
+		Params: []Param{{Name: "node", Type: typeText, Doc: "the node that lists the storage"}, {Name: "storage", Type: typeText, Doc: "the storage"}},
+		Returns: []Param{{Name: "backups", Type: "table[]", Doc: "the backups", Fields: []Param{
+			{Name: "guest", Type: typeNumber, Doc: "the guest's ID"},
+			{Name: "time", Type: typeNumber, Doc: "the backup's time, in seconds since 1970"},
+		}}},
+		Errors: "the storage or the guests cannot be read", Example: `local backups = cluster():backups("pve1", "local")`,
+		Call: func(ctx context.Context, args []Value) ([]Value, error) {
+			lister, ok := args[0].(clusterObject).Cluster.(backupLister)
+			if !ok {
+				return nil, errors.ErrUnsupported
+			}
+			return oneResult(lister.Backups(ctx, args[1].(string), args[2].(string)))
 		},
 	}
 }

@@ -284,7 +284,7 @@ func (n readyNode) fullPools(full int) (found []problem) {
 // sharedTypes are the types of storages that all nodes see alike.
 var sharedTypes = []string{"nfs", "cifs", "pbs", "cephfs", "glusterfs"}
 
-// backups wants a backup of every guest but templates that is no older than a limit, on any storage for backups.
+// backups wants a usable backup of every guest but templates that is no older than a limit, on any storage for backups.
 func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNode, limit time.Duration) []problem {
 	newest, found := map[string]time.Time{}, []problem{}
 	asked := map[string]bool{}
@@ -307,9 +307,9 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 					want: "a readable backup list", look: "pvesm list " + id.name + " --content backup",
 				})
 			}
-			for vmid, at := range list {
-				if at.After(newest[vmid]) {
-					newest[vmid] = at
+			for guest, b := range list {
+				if vmid := strconv.Itoa(guest); b.Time.After(newest[vmid]) {
+					newest[vmid] = b.Time
 				}
 			}
 		}
@@ -382,18 +382,13 @@ func (n readyNode) templates() []string {
 	return out
 }
 
-// readBackups gives the time of the newest backup of each guest on a storage.
-func readBackups(ctx context.Context, t module.Target, host, id string) (map[string]time.Time, error) {
+// readBackups gives the newest usable backup of each guest on a storage.
+func readBackups(ctx context.Context, t module.Target, host, id string) (map[int]storage.Backup, error) {
 	conn, err := t.Conn(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	backups, err := storage.ReadBackups(ctx, conn, "localhost", id)
-	out := map[string]time.Time{}
-	for guest, b := range storage.Newest(backups) {
-		out[strconv.Itoa(guest)] = b.Time
-	}
-	return out, err
+	return health.ReadUsableBackups(ctx, conn, "localhost", id)
 }
 
 // nodeClock is the time by the clock of the first node that tells it: backups bear the times of nodes.

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -130,6 +133,18 @@ func (c *cluster) Snapshot(ctx context.Context) (map[string]lua.Value, error) {
 		all["ha"] = s
 	}
 	return all, nil
+}
+
+// Backups lists the newest usable backups on a storage.
+func (c *cluster) Backups(ctx context.Context, node, storage string) ([]lua.Value, error) {
+	conn, err := c.connect(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	newest, err := health.ReadUsableBackups(ctx, conn, node, storage)
+	return lists.Map(slices.Sorted(maps.Keys(newest)), func(id int) lua.Value {
+		return map[string]lua.Value{"guest": id, "time": int(newest[id].Time.Unix())}
+	}), err
 }
 
 func (c *cluster) Guests(ctx context.Context) ([]map[string]lua.Value, error) {

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -45,7 +46,7 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	if err != nil {
 		return out, err
 	}
-	all, err := storage.ReadBackups(ctx, conn, host, a.Storage)
+	out.newest, err = health.ReadUsableBackups(ctx, conn, host, a.Storage)
 	out.absenceAccepted = err != nil && acceptsAbsence(t, host, a.Storage)
 	_, hung := errors.AsType[*transport.TimeoutError](err)
 	switch refusal, refused := errors.AsType[*api.Error](err); {
@@ -56,7 +57,6 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	case err != nil:
 		return out, fmt.Errorf("%s: storage %s: %w", host, a.Storage, err)
 	}
-	out.newest = storage.Newest(all)
 	out.stale = storage.Stale(out.covered, out.newest, w.Now, a.NewestWithin)
 	return out, nil
 }

@@ -20,7 +20,7 @@ import (
 const RecoveryFile = "/etc/pve/priv/pxrun-recovery.json"
 
 var recoveryReads = []frame.Read{
-	read("u_recovery", "cat "+RecoveryFile), read("u_keys", "ls /etc/pve/priv/storage"), guestLinesRead,
+	read("u_recovery", "cat "+RecoveryFile), keysRead, guestLinesRead,
 }
 
 // Recovery says what would come back if the cluster were lost now. Each guest is recoverable, unrecoverable or unknown.
@@ -70,17 +70,13 @@ func (u *Maintenance) recovery(s Snapshot, lists *BackupLists) map[loss][]string
 	}
 	source := s.Nodes[s.shared]
 	u.openRecovery(source)
-	if r.Error = source.answers.Missing("guests", "h_storage", "u_keys", guestLinesRead.Name); r.Error != "" {
+	if r.Error = source.missingForBackups(); r.Error != "" {
 		return nil
 	}
-	chosen, lost, complete := lists.choose(s)
+	usable, lost, complete := lists.sortOut(source)
 	options, by := source.guestOptions(), map[loss][]string{}
 	for _, g := range source.Guests {
-		made, _ := strconv.ParseInt(options[g.ID]["meta"]["ctime"], 10, 64)  // only VMs say when
-		own := slices.DeleteFunc(chosen[g.ID], func(b storage.Backup) bool { // an ID may have had another guest before
-			return b.Kind != kindOf(g) || b.Time.Unix() < made
-		})
-		b, found := storage.Choose(own, time.Time{}, false)
+		b, found := storage.Choose(usable[g.ID], time.Time{}, false)
 		switch {
 		case found:
 			r.add(g.ID, b, source.Time, leftOut(options[g.ID]))
@@ -122,32 +118,17 @@ func (r *Recovery) add(id string, b storage.Backup, now time.Time, leftOut []str
 	}
 }
 
-// choose gives, by guest, the backup that a recovery from each storage would take, or why it would fail.
-func (l *BackupLists) choose(s Snapshot) (chosen map[string][]storage.Backup, lost map[string]loss, complete bool) {
-	chosen, lost, complete = map[string][]storage.Backup{}, map[string]loss{}, true
-	keyFiles := strings.Fields(string(s.Nodes[s.shared].answers.Text("u_keys")))
+// sortOut gives, by guest, the usable backups on all storages, and why others are of no use.
+func (l *BackupLists) sortOut(source Node) (usable map[string][]storage.Backup, lost map[string]loss, complete bool) {
+	usable, lost, complete = map[string][]storage.Backup{}, map[string]loss{}, true
 	for _, st := range l.storages {
-		list, key, byGuest := l.byID[st.ID], "", map[string][]storage.Backup{}
-		complete = complete && list.err == nil
-		if slices.Contains(keyFiles, st.ID+".enc") {
-			key = cmp.Or(st.Values["encryption-key"], storage.AnyKey)
-		}
-		for _, b := range list.backups {
+		complete = complete && l.byID[st.ID].err == nil
+		for _, b := range source.usableBackups(st, l.byID[st.ID].backups, lost) {
 			id := strconv.Itoa(b.Guest)
-			byGuest[id] = append(byGuest[id], b)
-		}
-		for id, backups := range byGuest {
-			switch b, found := storage.Choose(backups, time.Time{}, false); {
-			case !found:
-				lost[id] = cmp.Or(lost[id], damaged)
-			case !b.OpensWith(key):
-				lost[id] = noKey
-			default:
-				chosen[id] = append(chosen[id], b)
-			}
+			usable[id] = append(usable[id], b)
 		}
 	}
-	return chosen, lost, complete
+	return usable, lost, complete
 }
 
 // warnOfLosses also names the guests that lack a job or its run, unless their loss has said so.

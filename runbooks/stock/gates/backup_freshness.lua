@@ -1,4 +1,4 @@
--- Checks that every guest in the cluster has a recent backup.
+-- Checks that every guest in the cluster has a recent, usable backup.
 --
 -- The script searches all storages of the cluster, including Proxmox Backup Server. Templates need no backup. If a guest
 -- is being backed up, the script waits for the backup. If listing your storages takes a long time, increase the task's `limit`.
@@ -10,19 +10,11 @@ local volumes, words = require("pxrun.volumes"), require("pxrun.words")
 
 local limit = words.number("max_hours", 26)
 local except = words.set(args.except)
-local backups, unread = volumes.list({"backup"})
-local newest = {}
-for _, backup in ipairs(backups) do
-  local id = tonumber(backup.vmid)
-  if id then newest[id] = math.max(newest[id] or 0, backup.ctime or 0) end
-end
+local newest, unread = volumes.backups()
 
 local function asked(guest)
   if guest.template or except[tostring(guest.id)] then return false end
-  for _, tag in ipairs(guest.tags) do
-    if tag == args.tag then return true end
-  end
-  return args.tag == nil
+  return not args.tag or list.contains(guest.tags, args.tag)
 end
 
 local old, running, count = {}, false, 0
@@ -31,7 +23,7 @@ for _, guest in ipairs(cluster():guests()) do
     count = count + 1
     local hours = newest[guest.id] and (time.now() - newest[guest.id]) / 3600
     if not hours then
-      old[#old + 1] = string.format("%d (%s) has no backup", guest.id, guest.name)
+      old[#old + 1] = string.format("%d (%s) has no usable backup", guest.id, guest.name)
     elseif hours > limit then
       old[#old + 1] = string.format("the backup of %d (%s) is %.0f h old", guest.id, guest.name, hours)
     end

@@ -9,9 +9,8 @@
 -- @arg allow  how many orphaned disks are tolerated; default: 0
 local volumes, words = require("pxrun.volumes"), require("pxrun.words")
 
-local except = words.set(args.except)
 local nodes = hosts({cluster = cluster().name})
-local disks, unread = volumes.list({"images", "rootdir"})
+local disks, unread = volumes.list({"images", "rootdir"}, words.set(args.except))
 if #unread > 0 then retry(table.concat(unread, "; ")) end
 
 -- Every node has the configs of all. Without quorum they may be old, and what was made since would look orphaned.
@@ -65,7 +64,7 @@ end
 local orphans, bytes, seen = {}, 0, {}
 for _, disk in ipairs(disks) do
   local where, at = place(disk.volid), disk.node and " on " .. disk.node or ""
-  if not except[disk.storage] and not used[where .. at] and not replicas[tostring(disk.vmid) .. at] and not seen[where .. at] then
+  if not used[where .. at] and not replicas[tostring(disk.vmid) .. at] and not seen[where .. at] then
     seen[where .. at], bytes = true, bytes + (disk.size or 0)
     orphans[#orphans + 1] = disk.volid .. at
   end
