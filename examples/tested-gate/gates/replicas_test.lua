@@ -2,6 +2,7 @@
 local function site(lag)
   local c = lab {site = "..", guests = {{id = 100, node = "pve1", ha = true, disk = "shared:8"}}}
   for _, host in ipairs(hosts({tag = "postgres"})) do
+    host:run("useradd --system postgres")
     host:write("/usr/local/bin/psql", "#!/bin/sh\necho " .. lag .. "\n", {mode = "0755"})
   end
   return c
@@ -19,6 +20,10 @@ test("a replica that lags keeps the gate closed", function()
   local r = site(40):task("gate", gate, {hosts = {"pve1"}})
   expect.equal(r.exit, 6)
   expect.equal(r.gates[1].saw, "db1 is 40s behind")
+end)
+
+test("a replica that is cut off from its primary keeps the gate closed", function()
+  expect.equal(site(""):task("gate", gate, {hosts = {"pve1"}}).exit, 6)
 end)
 
 test("a replica that does not respond closes the gate", function()
