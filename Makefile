@@ -3,7 +3,7 @@
 include tools/tuning.mk
 
 .DEFAULT_GOAL := help
-.PHONY: help build package release quick test scenarios stories simulations race mutants soak lint fmt fuzz lab docs generate expected api verify cover bench e2e e2e-vm accept demo demo-night picture clean
+.PHONY: help build package release quick test scenarios stories simulations kubernetes race mutants soak lint fmt fuzz lab docs generate expected api verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -45,6 +45,9 @@ stories:
 
 simulations:
 	@$(SIMULATE) -skip $(MAIN) -parallel $(THREADS) $(SIMULATED)
+
+kubernetes: ## test the Kubernetes gate with real servers; ARGS=-record-kubernetes renews the recorded answers
+	@$(SIMULATE) -count=1 -run KubernetesWithRealServers ./test/kinds $(ARGS)
 
 race: ## run the quick tests of what has goroutines, with the race detector
 	$(RACE) $(NEW_PATH) GOMAXPROCS=1 $(GO) $(TEST) -race $(UNWATCHED) -cpu 1 $(MANY) -skip '$(SEQUENTIAL)' $(CONCURRENT)

@@ -70,7 +70,7 @@ func (g gateCall) planScript(ctx context.Context, isDrained bool) ([]module.Chan
 	if !ok || !isDrained || !drains && !g.isPlanning() {
 		return nil, nil
 	}
-	guests, beginsDrain, err := selector.GuestsToDrain(ctx, g.target)
+	guests, beginsDrain, err := selector.GuestsToDrain(ctx, g.target, drains && g.n.task.Before != nil)
 	if hasNewGuests := drains && guests != ""; !beginsDrain && !hasNewGuests {
 		return nil, err
 	}

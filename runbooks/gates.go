@@ -156,10 +156,24 @@ func (bu *builder) gateTasks(path string, cluster *clusterDecl) (gates []*engine
 		gate.Declared = sitegate.Runbook + "/gates/" + name
 		for _, script := range lists.Without([]*engine.Hook{gate.Before, gate.After}, nil) {
 			script.Name = fmt.Sprintf("%q script of gate %q", script.Name, name)
+			shareArguments(gate, script)
 		}
 		gates = append(gates, gate)
 	}
 	return gates
+}
+
+// shareArguments offers a gate's arguments to its before or after script.
+func shareArguments(gate *engine.Task, script *engine.Hook) {
+	evaluate := script.Args
+	script.Args = func(s engine.Scope) (any, *engine.Unknown, diag.List) {
+		args, unknown, problems := evaluate(s)
+		if own, ok := args.(sitegate.Script); ok {
+			ofGate, _, _ := gate.Args(s) // The gate reports its own problems.
+			args = own.InGate(ofGate)
+		}
+		return args, unknown, problems
+	}
 }
 
 // checkGates reports gate blocks that nothing could ever ask. Their arguments are checked where a rolling block uses them.

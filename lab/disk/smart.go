@@ -138,8 +138,12 @@ func (d *Disks) scan(p *machine.Proc, asJSON, opened bool) {
 // smart is what smartctl tells of a disk as JSON: health with -H, values with -A.
 func (on *device) smart(exit int, o flags) map[string]any {
 	told := map[string]any{
-		"smartctl": map[string]any{"exit_status": exit}, "device": map[string]any{"name": "/dev/" + on.name, "type": on.protocol()},
+		"smartctl":   map[string]any{"exit_status": exit},
+		"device":     map[string]any{"name": "/dev/" + on.name, "type": on.protocol(), "protocol": map[bool]string{true: "NVMe", false: "ATA"}[on.spec.nvme()]},
 		"model_name": on.spec.Model, "serial_number": on.spec.Serial, "rotation_rate": on.rpm(),
+	}
+	if o.has("i", "a", "x", "info", "all") {
+		told["smart_support"] = map[string]any{"available": on.ails != "silent"}
 	}
 	if on.ails == "silent" || o.get("d", "device") == "scsi" { // in SCSI's own terms a SATA disk tells nothing
 		return told
@@ -163,7 +167,7 @@ func (on *device) smart(exit int, o flags) map[string]any {
 		}
 		return told
 	}
-	if log := o.get("l", "log"); !on.spec.Rotational && (log == "ssd" || log == "devstat" || o.has("x", "xall")) {
+	if logs := slices.Concat(o["l"], o["log"]); !on.spec.Rotational && (slices.Contains(logs, "ssd") || slices.Contains(logs, "devstat") || o.has("x", "xall")) {
 		told["ata_device_statistics"] = map[string]any{"pages": []any{map[string]any{"number": 7, "name": "Solid State Device Statistics", "table": []any{
 			map[string]any{"offset": 8, "name": "Percentage Used Endurance Indicator", "size": 1, "value": worn, "flags": map[string]any{"valid": true, "normalized": true}},
 		}}}}

@@ -78,7 +78,7 @@ func TestOnlyGuestsOutsideTheDrainRecordNeedTheBeforeScript(t *testing.T) {
 		selector := testkit.Args(t, labkit.Only(t, scripts.All(), "gate"), `guests = { tag = "db" }`).(sitegate.Selector)
 		requireGuests := func(want string, wantBegins bool) {
 			t.Helper()
-			guests, beginsDrain, err := selector.GuestsToDrain(t.Context(), l)
+			guests, beginsDrain, err := selector.GuestsToDrain(t.Context(), l, false)
 			require.NoError(t, err)
 			require.Equal(t, want, guests)
 			require.Equal(t, wantBegins, beginsDrain)
@@ -94,7 +94,7 @@ func TestOnlyGuestsOutsideTheDrainRecordNeedTheBeforeScript(t *testing.T) {
 		requireGuests("", false) // A drained node can roll back without quorum.
 
 		l.Must("pve1", "rm "+drainrecord.File)
-		_, _, err := selector.GuestsToDrain(t.Context(), l)
+		_, _, err := selector.GuestsToDrain(t.Context(), l, false)
 		require.Error(t, err)
 	})
 }

@@ -1,8 +1,6 @@
 package scripts
 
 import (
-	"strings"
-
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
@@ -37,7 +35,7 @@ func (a gateArgs) CheckCalls(place calls.Place) diag.List {
 }
 
 func (o origin) checkCalls(script schema.Path, place calls.Place) diag.List {
-	if script == "" || strings.HasPrefix(string(script), schema.BuiltIn) {
+	if script == "" || isBuiltIn(script) {
 		return nil
 	}
 	compiled, err := o.compile(script)

@@ -28,7 +28,7 @@ func (a gateArgs) GuestTag() string {
 }
 
 // GuestsToDrain implements sitegate.Selector.
-func (a gateArgs) GuestsToDrain(ctx context.Context, t module.Target) (guests string, beginsDrain bool, err error) {
+func (a gateArgs) GuestsToDrain(ctx context.Context, t module.Target, areWithdrawn bool) (guests string, beginsDrain bool, err error) {
 	node := t.Host().Name
 	record := readDrain(ctx, t, node)
 	if a.Guests == nil {
@@ -39,6 +39,11 @@ func (a gateArgs) GuestsToDrain(ctx context.Context, t module.Target) (guests st
 		_, isRecorded := record.Find(g.SID())
 		return g.Node == node && !isStopped(g) && !isRecorded
 	})
+	runsElsewhere := slices.ContainsFunc(all, func(g guest.Guest) bool { return g.Node != node && !isStopped(g) })
+	if areWithdrawn && len(running) > 0 && !runsElsewhere {
+		t.Warn(node, fmt.Sprintf(`every running guest with the tag %q is on this node, so their gate's "before" script gets all of them at once. `+
+			"To keep their service up, first migrate one to another node", a.Guests.Tag))
+	}
 	if record != nil { // A drained node must be able to roll back without quorum. Its drain then moves no guest.
 		err = nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,6 +41,17 @@ func (luaArgs) Traits() traits.Traits {
 
 // Footprint implements traits.Footprinter.
 func (luaArgs) Footprint() traits.Footprint { return traits.Footprint{Writes: traits.Anything} }
+
+// InGate implements sitegate.Script. If both scripts are built in, this one also gets the gate's arguments.
+func (a luaArgs) InGate(gate any) any {
+	if given, ok := gate.(*gateArgs); ok && isBuiltIn(given.Script) && isBuiltIn(a.Script) {
+		own := a.Args
+		a.Args = map[string]string{}
+		maps.Copy(a.Args, given.Args)
+		maps.Copy(a.Args, own)
+	}
+	return &a
+}
 
 // Validate checks what a built-in script is asked for.
 func (a luaArgs) Validate() error { return checkBuiltIn(a.Script, a.Args) }
@@ -93,7 +105,7 @@ func (a luaArgs) access(undos lua.Undos) access {
 
 func (a luaArgs) call(ctx context.Context, t module.Target, undos lua.Undos) lua.Call {
 	var limit time.Duration
-	if _, bounded := ctx.Deadline(); bounded {
+	if _, bounded := ctx.Deadline(); bounded || isBuiltIn(a.Script) { // A built-in script limits its own waits.
 		limit = lastingScript
 	}
 	return newCall(t, a.access(undos), a.Args, limit)

@@ -20,6 +20,8 @@ import (
 // nameOf is a script's name in readings: its file's, or that of a built-in one.
 func nameOf(script schema.Path) string { return filepath.Base(string(script)) }
 
+func isBuiltIn(script schema.Path) bool { return strings.HasPrefix(string(script), schema.BuiltIn) }
+
 // lookAt says how to read a script.
 func lookAt(script schema.Path) string {
 	if name, builtIn := strings.CutPrefix(string(script), schema.BuiltIn); builtIn {
@@ -95,7 +97,7 @@ func builtInScript(name string) (stock.Script, error) {
 
 // checkOwn reads a script of the site, and tells of it and of what it can require. Built-in ones are right.
 func (o origin) checkOwn(script schema.Path, uses func(path string, text []byte)) *schema.Error {
-	if strings.HasPrefix(string(script), schema.BuiltIn) {
+	if isBuiltIn(script) {
 		return nil
 	}
 	at := cty.GetAttrPath("script")
@@ -113,7 +115,7 @@ func (o origin) checkOwn(script schema.Path, uses func(path string, text []byte)
 
 // unsetGlobals warns of the globals that a script of the site reads and nothing sets. What cannot be compiled, checkOwn reports.
 func (o origin) unsetGlobals(script schema.Path, given ...string) []*schema.Error {
-	if script == "" || strings.HasPrefix(string(script), schema.BuiltIn) {
+	if script == "" || isBuiltIn(script) {
 		return nil
 	}
 	compiled, err := o.compile(script)

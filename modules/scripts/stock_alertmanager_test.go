@@ -18,6 +18,7 @@ import (
 
 // silencer is an Alertmanager in memory, and the record of the undos. did lists what changes either.
 type silencer struct {
+	server http.Handler // in place of list and status
 	list   string
 	status int
 	did    []string
@@ -30,6 +31,10 @@ type silencer struct {
 
 func (s *silencer) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
+	if s.server != nil {
+		s.server.ServeHTTP(w, r)
+		return w.Result(), nil
+	}
 	w.Header().Set("Date", "Tue, 01 Jan 2030 10:00:00 GMT")
 	w.WriteHeader(s.status)
 	if r.Method == http.MethodGet {
@@ -38,6 +43,7 @@ func (s *silencer) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	s.did = append(s.did, r.Method+" "+r.URL.Path+" "+r.Header.Get("Authorization"))
 	if r.Method == http.MethodPost {
+		fmt.Fprint(w, `{"silenceID": "new"}`)
 		return w.Result(), json.NewDecoder(r.Body).Decode(&s.posted)
 	}
 	return w.Result(), nil

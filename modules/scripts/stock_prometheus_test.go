@@ -57,8 +57,10 @@ func TestTheGateOfPrometheus(t *testing.T) {
 				switch {
 				case c.health != "" && r.URL.Path == "/api/v1/rules":
 					fmt.Fprintf(w, `{"status": "success", "data": {"groups": [{"rules": [{"name": "DiskFull", "health": %q}]}]}}`, c.health)
-				case c.status == cut || r.URL.Path != "/api/v1/alerts":
+				case c.status == cut:
 					panic(http.ErrAbortHandler)
+				case r.URL.Path != "/api/v1/alerts":
+					http.NotFound(w, r)
 				case r.Header.Get("Authorization") != c.login:
 					w.WriteHeader(http.StatusUnauthorized)
 				default:

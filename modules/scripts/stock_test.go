@@ -26,10 +26,13 @@ func TestBuiltInScriptsAreLuaAndSayWhatTheyTake(t *testing.T) {
 		require.True(t, strings.HasSuffix(s.Summary, "."), "%s begins with a sentence", s.Name)
 		require.NotEmpty(t, s.Doc, s.Name)
 	}
-	members, _ := stock.FindScript("pxrun.members")
+	shared := ""
+	for _, m := range stock.Modules() {
+		shared += string(m.Source)
+	}
 	for _, s := range stock.Scripts() {
 		for _, arg := range s.Args {
-			require.Regexp(t, `args\.`+arg.Name+`\b|words\.number\("`+arg.Name+`"`, string(s.Source)+string(members.Source), "%s declares an argument that it does not read", s.Name)
+			require.Regexp(t, `args\.`+arg.Name+`\b|words\.(number|flag)\("`+arg.Name+`"`, string(s.Source)+shared, "%s declares an argument that it does not read", s.Name)
 		}
 	}
 }
@@ -159,7 +162,7 @@ chmod 755 /usr/local/bin/smartctl; echo "DELL or MegaRaid controller, please try
 		expect(t, pve1, "smart_health", `max_wear = "98"`, "pass", "2 disks are healthy; /dev/sda without SMART data")
 		expect(t, pve1, "smart_health", `except = "megaraid_disk_04, megaraid_disk_05"`, "fail", "no disk of pve1 reports SMART data")
 		pve1.Must("pve1", "echo 'Unknown USB bridge' >/tmp/why")
-		expect(t, pve1, "smart_health", "", "error", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To skip this disk, add it to args.except")
+		expect(t, pve1, "smart_health", "", "fail", "/dev/sda cannot be read: Smartctl open device: /dev/sda failed: Unknown USB bridge. To skip this disk, add it to args.except")
 	})
 }
 
@@ -171,7 +174,7 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 		add("pve1", guest.Spec{ID: 100, Name: "web", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}, Running: true})
 		add("pve2", guest.Spec{ID: 101, Name: "mail", Type: "lxc", Tags: []string{"prod"}, Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 4}}})
 
-		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup from the last 26 h: 100 (web) has no backup, 101 (mail) has no backup")
+		expect(t, pve, "backup_freshness", "", "fail", "2 of 2 guests have no backup from the last 26 h: 100 (web) has no usable backup, 101 (mail) has no usable backup")
 		pve.Must("pve1", "vzdump 100 --storage local --mode snapshot --compress zstd")
 		expect(t, pve, "backup_freshness", `except = "101"`, "pass", "1 guests have a backup from the last 26 h")
 		expect(t, pve, "backup_freshness", `tag = "prod"`, "fail", "1 of 1 guests")
@@ -188,6 +191,10 @@ func TestScriptsAboutTheCluster(t *testing.T) {
 		during(t, pve, lab.Fault{Kind: "guest-lock", Target: "pve2", Value: "101:disk"}, func() { expect(t, pve, "orphaned_disks", "", "retry", "guest 101 is locked (disk)") })
 		expect(t, pve, "orphaned_disks", `allow = "1"`, "pass", "1 of")
 		expect(t, pve, "orphaned_disks", `except = "local-lvm"`, "pass", "0 of")
+		pve.Must("pve1", "pvesm add dir gone --path /mnt/gone --content images --is_mountpoint 1 --disable 1 && pvesm set gone --disable 0")
+		expect(t, pve, "orphaned_disks", `allow = "1"`, "retry", "gone cannot be read")
+		expect(t, pve, "orphaned_disks", `allow = "1", except = "gone"`, "pass", "1 of")
+		pve.Must("pve1", "pvesm remove gone")
 		// What a broken migration leaves has the name of a disk that is in use elsewhere; a replica has it too.
 		pve.Must("pve2", "pvesm free local-lvm:vm-777-disk-0 && pvesm alloc local-lvm 100 vm-100-disk-0 4G")
 		expect(t, pve, "orphaned_disks", "", "fail", "local-lvm:vm-100-disk-0 on pve2")

@@ -9,8 +9,8 @@ const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/
 
 # Built-in scripts
 
-These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and all except
-[alertmanager_silence](#alertmanager_silence) are read-only.
+These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and are read-only, except those for
+a gate's ` + "`before` and `after`" + `.
 To use a script in every runbook, specify it in a [` + "`gate`" + ` block](language.md#gates), and pass its arguments in ` + "`args`" + `.
 
 ` + "```hcl" + `

@@ -14,9 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
-	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"mvdan.cc/sh/v3/shell"
@@ -269,38 +267,18 @@ systemctl start zabbix-agent`)
 
 // newSiteWithMembers runs a VM with a tag on each of some nodes. The VMs have the IDs 201 and so on, and disks on the storage san.
 func newSiteWithMembers(t *testing.T, tag string, nodes ...string) *site {
-	kube := lab.HostSpec{Name: "kube", Address: "192.0.2.50", Exports: []storage.Export{{Kind: "nfs", Name: "/srv/san"}}}
-	s := newSiteWith(t, 0, 3, func(_ *lab.Spec, formed *lab.Formed) {
-		formed.Files = map[string]string{"storage.cfg": "nfs: san\n\texport /srv/san\n\tpath /mnt/pve/san\n\tserver 192.0.2.50\n\tcontent images\n"}
-		formed.Guests = map[string][]guest.Spec{}
-		for i, node := range nodes {
-			disks := []guest.Disk{{Storage: "san", SizeGiB: 1}}
-			formed.Guests[node] = []guest.Spec{{ID: 201 + i, Name: fmt.Sprint(tag, i+1), Tags: []string{tag}, Running: true, Disks: disks}}
-		}
-	}, kube)
-	s.trust(s.lab.Spec().Hosts...)
-	s.inventory += fmt.Sprintf("host \"kube\" {\naddress = %q\nssh { identity_file = %q }\n}\n", kube.Address, s.key())
-	s.prepareUpgrades()
-	s.offerUpdates("kernel")
-	return s
+	guests := map[string][]guest.Spec{}
+	for i, node := range nodes {
+		guests[node] = []guest.Spec{{ID: 201 + i, Name: fmt.Sprint(tag, i+1), Tags: []string{tag}}}
+	}
+	return newSiteWithSAN(t, 3, guests)
 }
 
 func recipeDrainKubernetes(t *testing.T, r *recipe) {
-	s := newSiteWithMembers(t, "worker", "pve1", "pve2")
-	defer s.close()
-	s.shellOn("kube", `printf '#!/bin/sh\nif [ "$1" = get ]; then cat /root/nodes; else echo "$1 $2" >>/root/log; fi\n' >/usr/local/bin/kubectl
-chmod +x /usr/local/bin/kubectl
-echo 'worker1 NotReady' >/root/nodes`)
-	for range 4 {
-		r.save(s)
-	}
-	upgrade := r.command(s)
-	s.expect(engine.ExitPartly, upgrade...)
-	require.Empty(t, s.lab.Guests().Outages())
-
-	s.shellOn("kube", "echo 'worker1 Ready' >/root/nodes")
-	s.expect(0, upgrade...)
-	require.Equal(t, "drain worker1\nuncordon worker1\ndrain worker2\nuncordon worker2\n", s.shellOn("kube", "cat /root/log"))
+	k := newKubeSite(t, replayKube(t, "live migration"), 3, "worker1@pve1", "worker2@pve2")
+	defer k.close()
+	r.save(k.site)
+	playKubeRecipe(k, r.command(k.site))
 }
 
 func recipeKeepGuestsApart(t *testing.T, r *recipe) {

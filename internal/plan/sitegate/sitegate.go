@@ -112,7 +112,14 @@ type Selector interface {
 	GuestTag() string
 	// GuestsToDrain lists the selected guests that run on the target's node and are not in its drain record, as "vm:100 ct:101".
 	// beginsDrain says that the node is still in service, and that the gate's before and after scripts apply to its drain.
-	GuestsToDrain(ctx context.Context, t module.Target) (guests string, beginsDrain bool, err error)
+	// If they are withdrawn by a before script, it warns if no other guest of the gate runs.
+	GuestsToDrain(ctx context.Context, t module.Target, areWithdrawn bool) (guests string, beginsDrain bool, err error)
+}
+
+// Script is implemented by the arguments of a before or after script.
+type Script interface {
+	// InGate returns the arguments that the script has in a gate block, given the gate's.
+	InGate(gate any) any
 }
 
 // WithGuests passes the result of Selector.GuestsToDrain to a before or after script.

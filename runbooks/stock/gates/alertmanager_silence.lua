@@ -69,7 +69,7 @@ end)
 local found, now = ours()
 local old = found[1] or {}
 undo.call("remove the silence in Alertmanager", {}, {always = true, renew = seconds / 3})
-accepted("accept the silence", http.post(api .. "silences", json.encode({
+local answer = accepted("accept the silence", http.post(api .. "silences", json.encode({
   id = old.id,
   matchers = {matcher},
   startsAt = old.startsAt or time.format(now),
@@ -77,3 +77,4 @@ accepted("accept the silence", http.post(api .. "silences", json.encode({
   createdBy = "pxrun",
   comment = comment,
 }), options))
+words.need(json.decode(answer.body), "silenceID")

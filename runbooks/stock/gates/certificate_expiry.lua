@@ -1,6 +1,7 @@
 -- Checks that the host's certificates do not expire soon.
 --
 -- Without `files`, the script checks the node's own certificate, any uploaded or ACME certificate, and the cluster's CA.
+-- It checks every certificate of a chain.
 --
 -- @arg days  how many days the certificates must still be valid; default: 14
 -- @arg files PEM files on the host, comma-separated; patterns with * are allowed
@@ -12,17 +13,28 @@ local files = args.files or "/etc/pve/local/pve-ssl.pem,/etc/pve/local/pveproxy-
 -- Of the usual files some may be missing; those that were named must be there.
 local script = [[for f in $1; do
   if [ ! -e "$f" ] && [ "$2" = usual ]; then continue; fi
-  end=$(openssl x509 -noout -enddate -in "$f") || { echo "$f cannot be read as a certificate" >&2; exit 1; }
-  echo "$f $end"
+  unreadable() { echo "$f cannot be read as a certificate" >&2; exit 1; }
+  echo "@$f"
+  openssl x509 -noout -dates -in "$f" || unreadable
+  n=$(grep -c -e '-BEGIN CERTIFICATE-' "$f")
+  while [ "$n" -gt 1 ]; do
+    echo "@$f (certificate $n)"
+    awk -v n="$n" '/-BEGIN CERTIFICATE-/ { i++ } i == n' "$f" | openssl x509 -noout -dates || unreadable
+    n=$((n - 1))
+  done
 done]]
 local out = self:run({"sh", "-c", script, "sh", (files:gsub(",", " ")), args.files and "named" or "usual"}, {changes = false}).stdout
 
 local wrong, count, least = {}, 0, math.huge
-for file, text in out:gmatch("(%S+) notAfter=([^\n]+)") do
+for file, from, text in out:gmatch("@([^\n]+)\n?([^@\n]*)\n?([^@\n]*)") do
+  from, text = from:match("notBefore=(.+)"), text:match("notAfter=(.+)")
+  if not from or not text then error("openssl printed no dates for " .. file, 0) end
   local left = (time.parse(text) - time.now()) / 86400
   count, least = count + 1, math.min(least, left)
   if left < 0 then
     wrong[#wrong + 1] = string.format("%s expired on %s", file, text)
+  elseif time.parse(from) > time.now() + 300 then -- The clocks may differ.
+    wrong[#wrong + 1] = string.format("%s is not valid before %s", file, from)
   elseif left < days then
     wrong[#wrong + 1] = string.format("%s expires in %.0f days, on %s", file, left, text)
   end

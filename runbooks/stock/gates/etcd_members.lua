@@ -56,16 +56,16 @@ local function by_etcdctl()
       if not state then error(name .. ": etcdctl printed unexpected output: " .. answer, 0) end
       local id = state.header.member_id
       if tellers[id] then error(tellers[id] .. " and " .. name .. " report the same member: ETCDCTL_ENDPOINTS must be set to each member's own address", 0) end
-      states[name], tellers[id], newest = state, name, math.max(newest, state.raftIndex or 0)
+      states[name], tellers[id], newest = state, name, math.max(newest, words.need(state, "raftIndex"))
     end
   end
   local healthy, leader, cluster_id = 0, nil, nil
   for _, member in ipairs(found) do
     local state = states[member.name]
     if state then
-      local lag = newest - (state.raftAppliedIndex or state.raftIndex or 0) -- before version 3.4 they do not tell what is applied
+      local lag = newest - (state.raftAppliedIndex or state.raftIndex) -- before version 3.4 they do not tell what is applied
       if cluster_id and cluster_id ~= state.header.cluster_id then fail(member.name .. " belongs to a different cluster than the other members") end
-      cluster_id = state.header.cluster_id
+      cluster_id = words.need(state.header, "cluster_id")
       if (state.leader or 0) == 0 then
         waiting[#waiting + 1] = member.name .. " has no leader"
       elseif leader and leader ~= state.leader then

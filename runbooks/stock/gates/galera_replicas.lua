@@ -33,7 +33,7 @@ for _, member in ipairs(found) do
     elseif cluster_id and cluster_id ~= status.cluster_state_uuid then
       fail(member.name .. " belongs to a different cluster than the other servers")
     else
-      cluster_id, synced = status.cluster_state_uuid, synced + 1
+      cluster_id, synced = words.need(status, "cluster_state_uuid"), synced + 1
     end
   end
 end

@@ -42,24 +42,23 @@ local conditions = {{label = "alertname", values = ignored, wanted = false}}
 for text in (args.labels or ""):gmatch("[^%s,][^,]*") do
   conditions[#conditions + 1] = condition(trimmed(text))
 end
-if args.pending and args.pending ~= "true" and args.pending ~= "false" then
-  error("pending must be true or false, got " .. args.pending, 0)
-end
+local pending = words.flag("pending")
 
 local function counts(alert)
   for _, c in ipairs(conditions) do
     if fits(alert.labels[c.label] or "", c.values) ~= c.wanted then return false end
   end
-  if alert.state == "pending" then return args.pending == "true" end
+  if alert.state == "pending" then return pending end
   return alert.state ~= "inactive"
 end
 
 -- After a restart, Prometheus lists no alerts of a rule until it has evaluated that rule.
 local function unevaluated_rule(api, options)
-  local rules = json.decode(http.get(api .. "rules?type=alert&exclude_alerts=true", options).body)
-  for _, group in ipairs(rules.data.groups) do
+  local answer = http.get(api .. "rules?type=alert&exclude_alerts=true", options)
+  if answer.status == 403 or answer.status == 404 then return end -- A proxy may pass on only the alerts.
+  for _, group in ipairs(json.decode(answer.body).data.groups) do
     for _, rule in ipairs(group.rules) do
-      if rule.health == "unknown" and not fits(rule.name, ignored) then return rule.name end
+      if words.need(rule, "health") == "unknown" and not fits(rule.name, ignored) then return rule.name end
     end
   end
 end
@@ -70,7 +69,7 @@ local function alerts_of(url)
   local headers = {}
   if args.token then headers.Authorization = (args.scheme or "Bearer") .. " " .. secret(args.token) end
   local api = url:gsub("/+$", "") .. "/api/v1/"
-  -- The rules come first, so that the alerts are newer than their evaluation. A proxy may pass on only the alerts.
+  -- The rules come first, so that the alerts are newer than their evaluation.
   local listed, rule = pcall(unevaluated_rule, api, {headers = headers})
   if listed and rule then retry(server .. " has not evaluated the rule " .. rule .. " yet") end
   local answered, answer = pcall(http.get, api .. "alerts", {headers = headers})
@@ -87,6 +86,7 @@ local function alerts_of(url)
     return body.status == "success" and body.data.alerts
   end)
   if not read or type(alerts) ~= "table" then fail(server .. " did not return a list of alerts: check url") end
+  if not listed then retry(server .. " did not list its rules") end
   return alerts
 end
 

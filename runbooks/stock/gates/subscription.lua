@@ -11,7 +11,6 @@ for key, value in self:run({"pvesubscription", "get"}, {changes = false}).stdout
 if not info.status then error("pvesubscription reports no status", 0) end
 if info.status ~= "active" then fail("the subscription of " .. self.name .. " is not active: " .. info.status .. (info.message and " (" .. info.message .. ")" or "")) end
 local product = info.productname or "the subscription"
-if not info.nextduedate then pass(product .. " is active") end
-local left = (time.parse(info.nextduedate) - time.now()) / 86400
+local left = (time.parse(words.need(info, "nextduedate")) - time.now()) / 86400
 if left < days then fail(string.format("%s expires in %.0f days, on %s", product, left, info.nextduedate)) end
 pass(product .. " is active until " .. info.nextduedate)

@@ -32,13 +32,16 @@ for line in self:run({"zpool", "list", "-Hpo", "name,health,capacity"}, {changes
   local status = self:run({"zpool", "status", "-p", pool}, {changes = false}).stdout
   local problems = {}
   if health ~= "ONLINE" then problems[1] = "is " .. health end
+  for device, state in status:gmatch("\n\t +(%S+) +(%u+)") do -- A dead cache device or spare leaves its pool ONLINE.
+    if health == "ONLINE" and list.contains({"FAULTED", "UNAVAIL", "REMOVED"}, state) then table.insert(problems, "has the " .. state .. " device " .. device) end
+  end
   for device, reads, writes, sums in status:gmatch("\n%s+(%S+)%s+%u+%s+(%d+)%s+(%d+)%s+(%d+)") do
     if reads + writes + sums > 0 then
       problems[#problems + 1] = string.format("has had %d read, %d write and %d checksum errors on %s", reads, writes, sums, device)
     end
   end
   local errors = status:match("\nerrors: ([^\n]*)")
-  if not errors then error("zpool status of " .. pool .. " has no errors line", 0) end
+  if not errors or not status:find("READ +WRITE +CKSUM") then error("zpool status of " .. pool .. " is incomplete", 0) end
   if errors ~= "No known data errors" then problems[#problems + 1] = "has damaged data: " .. errors end
   if (tonumber(used) or 0) > limit then problems[#problems + 1] = "is " .. used .. " % full" end
   local resilvering = status:find("resilver[^\n]* in progress") -- after zpool attach, the pool is ONLINE meanwhile
@@ -60,5 +63,6 @@ end
 for pool in pairs(missing) do wrong[#wrong + 1] = "there is no pool " .. pool end
 if #wrong > 0 then fail(table.concat(wrong, "; ")) end
 if #waiting > 0 then retry(table.concat(waiting, "; "), {after = "30s"}) end
-if #fine == 0 then pass(self.name .. " has no ZFS pool") end
-pass(table.concat(fine, "; "))
+if #fine > 0 then pass(table.concat(fine, "; ")) end
+if self:query({"zpool", "list"}) ~= "no pools available" then retry("zpool lists no pool, but does not confirm that there is none") end
+pass(self.name .. " has no ZFS pool")

@@ -1,0 +1,86 @@
+-- Runs `kubectl` for the built-in Kubernetes scripts.
+--
+-- `kubernetes.run({"get", "pods"})` runs the arguments' `kubectl` on their `host`, and takes the options of `host:run`.
+-- `kubernetes.nodes()` returns `ready`, `cordoned` and `tainted` for each node, by name.
+local words = require("pxrun.words")
+
+local kubernetes = {minutes = words.number("minutes", 10)}
+
+local kube = host(args.host or error("host is required: the host of the site that has kubectl", 0))
+if not guests then error('the script needs a gate block with guests = tag("…")', 0) end
+
+local names = {}
+for pair in (args.names or ""):gmatch("[^%s,][^,]*") do
+  local guest, node = pair:match("^(%S-)%s*=%s*(%S+)%s*$")
+  if not guest then error("names: write GUEST=NODE, got " .. pair, 0) end
+  names[guest] = node
+end
+
+-- The kubelet turns its host name into lower case.
+function kubernetes.name(guest)
+  return names[tostring(guest.id)] or names[guest.name] or guest.name:lower()
+end
+
+function kubernetes.run(arguments, options)
+  local command = {}
+  for word in (args.kubectl or "kubectl"):gmatch("%S+") do table.insert(command, word) end
+  for _, word in ipairs(arguments) do table.insert(command, word) end
+  return kube:run(command, options or {})
+end
+
+function kubernetes.list(...)
+  local answer = kubernetes.run({"get", "-o", "json", "--request-timeout=20s", ...}, {changes = false}).stdout
+  return words.need(json.decode(answer), "items")
+end
+
+function kubernetes.nodes()
+  local nodes = {}
+  for _, item in ipairs(kubernetes.list("nodes")) do
+    local node = {cordoned = item.spec.unschedulable}
+    for _, condition in ipairs(item.status.conditions or {}) do
+      node.ready = node.ready or condition.type == "Ready" and condition.status == "True"
+    end
+    for _, taint in ipairs(item.spec.taints or {}) do
+      node.tainted = node.tainted or taint.effect ~= "PreferNoSchedule" and taint.key ~= "node.kubernetes.io/unschedulable"
+    end
+    nodes[item.metadata.name] = node
+  end
+  return nodes
+end
+
+-- await repeats an action until it raises no error. The API server, or the host with kubectl, may be a guest that is starting.
+function kubernetes.await(action, argument)
+  local deadline = time.now() + kubernetes.minutes * 60
+  while true do
+    local ok, result = pcall(action, argument)
+    if ok then return result end
+    if time.now() > deadline then error(result, 0) end
+    time.sleep(3)
+  end
+end
+
+-- Kubernetes does not record who has cordoned a node. So a file beside kubectl says that this host's drain did.
+local function on_record(command, guest, options)
+  local file = string.format(".pxrun-cordon-%s-%s-%d", self.cluster, self.name, guest.id)
+  return kube:run({"sh", "-c", command .. ' "$HOME/$1"', "sh", file}, options)
+end
+
+function kubernetes.has_cordoned(guest)
+  local result = on_record("test -e", guest, {changes = false, check = false})
+  if result.exit > 1 then error("cannot read the record of the cordons: " .. result.stderr, 0) end
+  return result.exit == 0
+end
+
+function kubernetes.cordon(guest)
+  on_record("touch", guest, {})
+  kubernetes.run({"cordon", kubernetes.name(guest)})
+end
+
+function kubernetes.uncordon(guest)
+  if not kubernetes.has_cordoned(guest) then return end
+  local name = kubernetes.name(guest)
+  if kubernetes.nodes()[name] then kubernetes.run({"uncordon", name}) end
+  on_record("rm -f", guest, {})
+end
+
+return kubernetes
