@@ -18,6 +18,8 @@ func (pve) API(_ context.Context, _ string, parameters map[string]string) (lua.V
 	return parameters, nil
 }
 
+func (pve) Backups(context.Context, string, string) ([]lua.Value, error) { return []lua.Value{}, nil }
+
 func (g vm) put(field string, v lua.Value) (bool, error) {
 	g[field] = v
 	return true, nil

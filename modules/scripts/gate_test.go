@@ -177,6 +177,7 @@ func TestClusterTellsWhatIsDeclared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := labkit.New(t, 3, nil)
 		l.Form()
+		l.Must("pve1", "qm create 900 && vzdump 900 --storage local")
 		declared := map[string][]lua.Param{}
 		for _, class := range lua.Declare(lua.Environment{}).Classes {
 			for _, m := range class.Methods {
@@ -185,7 +186,7 @@ func TestClusterTellsWhatIsDeclared(t *testing.T) {
 				}
 			}
 		}
-		require.Len(t, declared, 7)
+		require.Len(t, declared, 8)
 		script := `local c, wrong = cluster(), {}
 		local function check(where, have, fields)
 			for name, kind in pairs(fields) do
@@ -196,9 +197,10 @@ func TestClusterTellsWhatIsDeclared(t *testing.T) {
 		local s = c:snapshot()
 		check("votes", c:votes(), ` + kinds(declared["votes"]) + `)
 		check("node", s.nodes[1], ` + kinds(declared["snapshot"][1].Fields) + `)
+		check("backups", c:backups("pve1", "local")[1], ` + kinds(declared["backups"]) + `)
 		if c:ceph() then check("ceph", c:ceph(), ` + kinds(declared["ceph"]) + `) end
 		if c:ha() then check("ha", c:ha(), ` + kinds(declared["ha"]) + `) end
-		if not (s.votes.quorate and s.votes.bearable == 1 and #s.nodes == 3 and #c:guests() == 0) then fail("the numbers are wrong: " .. json.encode(s.votes)) end
+		if not (s.votes.quorate and s.votes.bearable == 1 and #s.nodes == 3 and #c:guests() == 1) then fail("the numbers are wrong: " .. json.encode(s.votes)) end
 		if #wrong > 0 then fail(table.concat(wrong, ", ")) end
 		pass("as declared")`
 		_, err := ask(t, l, script, "")

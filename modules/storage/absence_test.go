@@ -40,7 +40,7 @@ func TestAnAcceptedAbsenceIsNoDrift(t *testing.T) {
 }
 
 func TestAnAcceptedAbsenceExcusesOnlyUnlistedBackups(t *testing.T) {
-	const list = `[{"volid":"vault:backup/vzdump-qemu-100.vma","content":"backup","vmid":100,"ctime":%d}]`
+	const list = `[{"volid":"vault:backup/vzdump-qemu-100.vma","content":"backup","vmid":100,"size":9,"ctime":%d}]`
 	absent := canned.Fails("vault", "storage is not online")
 	args := backupJobArgs{ID: "daily", Storage: "vault", NewestWithin: time.Hour}
 	job := config.Section{Values: map[string]string{"all": "1"}}
@@ -53,7 +53,7 @@ func TestAnAcceptedAbsenceExcusesOnlyUnlistedBackups(t *testing.T) {
 		{"storage:other", absent, "cannot check the backups"},
 		{"storage:vault", canned.Says("vault", fmt.Sprintf(list, canned.Now-7200)), "are too old"},
 	} {
-		site := &acceptingSite{Target: canned.New(t, c.fact).Target, accepted: c.accepted}
+		site := &acceptingSite{Target: canned.New(t, canned.Guest(100, "pve1"), c.fact).Target, accepted: c.accepted}
 		testkit.Refused(t, withSomeStorages(t).checkAges(t.Context(), site, args, job), c.refused)
 		require.Equal(t, c.refused == "", len(site.found) == 0)
 	}

@@ -130,8 +130,8 @@ func TestUnreadDisksAreNotTakenForEmpty(t *testing.T) {
 
 func TestAGuestNeedsARecentBackup(t *testing.T) {
 	backup := func(age int) canned.Fact {
-		const list = `[{"volid":"vault:backup/vzdump-qemu-100.vma","content":"backup","vmid":100,"ctime":%d}]`
-		return canned.Says("vault", fmt.Sprintf(list, canned.Now-age))
+		const list = `[{"volid":"vault:backup/vzdump-qemu-100.vma","content":"backup","vmid":100,"size":9,"ctime":%d}]`
+		return canned.All(canned.Guest(100, "pve1"), canned.Says("vault", fmt.Sprintf(list, canned.Now-age)))
 	}
 	args := backupJobArgs{ID: "daily", Storage: "vault", NewestWithin: time.Hour}
 	job := config.Section{Values: map[string]string{"all": "1"}}
