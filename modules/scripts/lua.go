@@ -79,6 +79,9 @@ func planLua(ctx context.Context, t module.Target, a luaArgs) ([]module.Change, 
 	if err != nil {
 		return nil, err
 	}
+	if kube := a.Args["host"]; a.Script == schema.BuiltIn+"kubernetes_drain" && kube != "" && !t.Selected(kube) {
+		return nil, excludedHost(t, kube)
+	}
 	if answer := tryout.Of(ctx); answer != nil {
 		*answer = a.try(ctx, t, script)
 		return nil, nil

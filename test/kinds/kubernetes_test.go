@@ -93,6 +93,21 @@ var kubeStories = []kubeStory{
 		require.NotContains(t, k.expect(0, plan...), warning)
 		k.reboot(0, "--arg", "tagged={}", "--limit", "pve1,kube")
 	}},
+	{"tainted pool", 3, "worker1@pve1 worker2@pve2", func(t *testing.T, k *kubeSite) {
+		k.do("taint nodes --all pool=db:NoSchedule")
+		k.reboot(0, "--limit", "pve1,kube")
+		k.do("taint nodes worker2 pool=gpu:NoSchedule --overwrite")
+		k.reboot(engine.ExitPartly, "--limit", "pve1,kube")
+		k.requireOneAtATime("worker1")
+	}},
+	{"mistakes", 3, threeWorkers, func(t *testing.T, k *kubeSite) {
+		k.reboot(engine.ExitFailed, "--limit", "pve1")
+		for _, argument := range []string{`names = "worker1=worker2"`, `names = "worker1"`, `minutes = "0"`} {
+			k.saveGate(`host = "kube"`, `host = "kube", `+argument)
+			k.reboot(engine.ExitRefused)
+		}
+		require.Empty(t, k.changes("cordon"))
+	}},
 	{"reboot after the own cordon", 3, "worker1@pve1 worker2@pve1 worker3@pve2", func(t *testing.T, k *kubeSite) {
 		k.reboot(0, "--arg", `tagged={worker="leave"}`, "--limit", "pve1,kube")
 		require.Equal(t, []string{"cordon worker1", "cordon worker2", "drain worker1", "drain worker2"}, k.changes("cordon", "drain"))

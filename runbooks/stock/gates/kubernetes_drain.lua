@@ -1,6 +1,6 @@
 -- Cordons and drains the Kubernetes nodes on a host, as a gate's `before` script.
 --
--- The script fails instead of draining the last node that is ready, uncordoned and untainted. It respects disruption budgets,
+-- It drains a node only if another is ready, uncordoned, and has no taints or the same ones. It respects disruption budgets,
 -- and never deletes a pod without a controller. A file in the home folder of the user of `kubectl` records each cordon.
 --
 -- @arg host inherited
@@ -25,20 +25,21 @@ end
 local leaving = list.group(guests, kubernetes.name)
 local no_worker = "without " .. words.some(list.keys(leaving)) .. ", no node could run pods. Uncordon another worker, or migrate one to another host"
 
-local nodes = kubernetes.await(function()
-  local nodes, loses_worker, keeps_worker, expects_worker = kubernetes.nodes(), false, false, false
-  for name in pairs(leaving) do
-    if not nodes[name] then fail("Kubernetes has no node " .. name) end
-    loses_worker = loses_worker or not nodes[name].tainted
+local function require_successor(nodes, name)
+  local drained, is_starting = nodes[name] or fail("Kubernetes has no node " .. name), false
+  for other, node in pairs(nodes) do
+    local stays = not leaving[other] and not node.cordoned
+    if stays and node.ready and (node.taints == "" or node.taints == drained.taints) then return end
+    is_starting = is_starting or stays and not node.ready
   end
-  for name, node in pairs(nodes) do
-    local stays = not leaving[name] and not node.cordoned
-    keeps_worker = keeps_worker or stays and node.ready and not node.tainted
-    expects_worker = expects_worker or stays and not node.ready
-  end
-  if keeps_worker or not loses_worker then return nodes end
-  if expects_worker then error(no_worker, 0) end -- An accepted gate does not wait for a worker that is starting.
+  if is_starting then error(no_worker, 0) end -- It is awaited here, because an accepted gate does not wait.
   fail(no_worker)
+end
+
+local nodes = kubernetes.await(function()
+  local nodes = kubernetes.nodes()
+  for name in pairs(leaving) do require_successor(nodes, name) end
+  return nodes
 end)
 
 -- All are cordoned first, so that no pod moves twice.
@@ -51,8 +52,10 @@ for _, name in ipairs(list.keys(leaving)) do
   local result = kubernetes.run(command, {check = false, timeout = kubernetes.minutes * 60 + 60})
   if result.exit ~= 0 then
     local reason = text.trim(result.stderr):match("[^\n]*$"):gsub("use %-%-delete%-emptydir%-data", 'set delete_emptydir = "true"')
-    local budgets = text.contains(result.stderr, "disruption budget") and blocking_budgets(result.stderr) or {}
-    if #budgets > 0 then reason = reason .. ". These disruption budgets allow no eviction: " .. words.some(budgets) end
+    if text.contains(result.stderr, "disruption budget") then
+      local listed, budgets = pcall(blocking_budgets, result.stderr) -- The account may lack that right.
+      reason = reason .. ". A disruption budget forbids the eviction: " .. (listed and words.some(budgets) or "see kubectl get pdb --all-namespaces")
+    end
     fail(name .. " cannot be drained: " .. reason)
   end
 end

@@ -1,10 +1,11 @@
 -- Runs `kubectl` for the built-in Kubernetes scripts.
 --
 -- `kubernetes.run({"get", "pods"})` runs the arguments' `kubectl` on their `host`, and takes the options of `host:run`.
--- `kubernetes.nodes()` returns `ready`, `cordoned` and `tainted` for each node, by name.
+-- `kubernetes.nodes()` returns `ready`, `cordoned` and `taints` for each node, by name.
 local words = require("pxrun.words")
 
 local kubernetes = {minutes = words.number("minutes", 10)}
+if kubernetes.minutes <= 0 then error("minutes must be above 0", 0) end
 
 local kube = host(args.host or error("host is required: the host of the site that has kubectl", 0))
 if not guests then error('the script needs a gate block with guests = tag("…")', 0) end
@@ -36,12 +37,14 @@ end
 function kubernetes.nodes()
   local nodes = {}
   for _, item in ipairs(kubernetes.list("nodes")) do
-    local node = {cordoned = item.spec.unschedulable}
+    local node = {cordoned = item.spec.unschedulable, taints = ""}
     for _, condition in ipairs(item.status.conditions or {}) do
       node.ready = node.ready or condition.type == "Ready" and condition.status == "True"
     end
     for _, taint in ipairs(item.spec.taints or {}) do
-      node.tainted = node.tainted or taint.effect ~= "PreferNoSchedule" and taint.key ~= "node.kubernetes.io/unschedulable"
+      if taint.effect ~= "PreferNoSchedule" and taint.key ~= "node.kubernetes.io/unschedulable" then
+        node.taints = node.taints .. taint.key .. "=" .. (taint.value or "") .. " "
+      end
     end
     nodes[item.metadata.name] = node
   end
