@@ -155,7 +155,7 @@ func (k *call) mgrStandbys() []object {
 }
 
 func (k *call) mgrDump() error {
-	name, available := "", k.c.active != nil && k.c.active.on
+	name, available := "", k.c.active != nil
 	if k.c.active != nil {
 		name = k.c.active.id
 	}
@@ -166,7 +166,7 @@ func (k *call) mgrDump() error {
 }
 
 func (k *call) mgrStat() error {
-	name, available := "", k.c.active != nil && k.c.active.on
+	name, available := "", k.c.active != nil
 	if k.c.active != nil {
 		name = k.c.active.id
 	}

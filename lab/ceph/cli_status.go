@@ -110,7 +110,7 @@ func (k *call) statusObject() object {
 		"monmap": object{"epoch": c.monEpoch, "min_mon_release_name": release.name, "num_mons": len(c.mons)},
 		"osdmap": object{"epoch": c.osdEpoch, "num_osds": len(c.osds), "num_up_osds": up, "osd_up_since": k.epoch(since), "num_in_osds": in, "osd_in_since": k.epoch(since), "num_remapped_pgs": t.remapped},
 		"pgmap":  c.pgmap(t), "fsmap": c.fsmap(release.name),
-		"mgrmap":     object{"available": c.active != nil && c.active.on, "num_standbys": len(k.mgrStandbys()), "modules": modules, "services": object{}},
+		"mgrmap":     object{"available": c.active != nil, "num_standbys": len(k.mgrStandbys()), "modules": modules, "services": object{}},
 		"servicemap": object{"epoch": 1, "modified": "0.000000", "services": object{}}, "progress_events": object{},
 	}
 }
@@ -215,7 +215,7 @@ func (k *call) statusText() string {
 		}
 	}
 	mgr := "no daemons active"
-	if c.active != nil && c.active.on {
+	if c.active != nil {
 		mgr = c.active.id + "(active)"
 	}
 	if len(standbys) > 0 {

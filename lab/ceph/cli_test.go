@@ -206,14 +206,18 @@ func TestRebootInOrderIsSeenAtOnce(t *testing.T) {
 }
 
 func TestManagersTakeOver(t *testing.T) {
+	const mgrGrace = 31 * time.Second
 	inLab(t, site(3, "9.1.8"), func(t *labTest) {
 		t.ceph(3)
 		t.ok("pve1", "systemctl stop ceph-mgr@pve1")
-		t.after(3 * time.Second)
+		t.after(mgrGrace)
 		require.Equal(t, "pve2", t.json("pve1", "mgr stat")["active_name"])
 		t.ok("pve2", "systemctl stop ceph-mgr@pve2")
 		t.ok("pve3", "systemctl stop ceph-mgr@pve3")
-		t.after(3 * time.Second)
+		t.steps([]step{{"pve1", "timeout 20 ceph osd ok-to-stop 0", "", "", 124}})
+		require.Equal(t, true, t.json("pve1", "mgr stat")["available"], "the monitors have not noticed yet")
+		require.NotContains(t, fmt.Sprint(t.json("pve1", "health")), "no active mgr")
+		t.after(mgrGrace)
 		require.Contains(t, fmt.Sprint(t.json("pve1", "health")), "no active mgr")
 		t.steps([]step{{"pve1", "timeout 30 ceph osd ok-to-stop 0", "", "", 124}})
 		t.ok("pve3", "systemctl start ceph-mgr@pve3")

@@ -149,9 +149,9 @@ func (c *Cluster) observeManagers(now time.Duration) {
 	case c.active != nil && c.active.on:
 		c.failover = 0
 	case c.failover != 0:
-	case c.active != nil && !c.active.clean:
+	case c.active != nil: // Even a manager that is stopped in order does not tell the monitors.
 		c.failover = now + mgrFailover
-	case c.active != nil || standby:
+	case standby:
 		c.failover = now + mgrStarts
 	}
 	for _, f := range c.fs {

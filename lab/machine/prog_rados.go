@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -25,10 +26,12 @@ type radosQuestion struct {
 
 // askCeph stands for that program. It runs ceph for each question, so that faults of that command affect both.
 func askCeph(ctx context.Context, p *Proc, seconds string, arguments []string) (exit int) {
+	const startup = 300 * time.Millisecond // of Python and the library, before the limits begin
 	limit, _ := duration(seconds)
+	connectLimit := strconv.Itoa(min(10, int(limit.Seconds())))
 	limited, expire := context.WithCancelCause(ctx)
 	defer expire(nil)
-	defer p.Machine.deadline(limit, func() { expire(SIGKILL) })()
+	defer p.Machine.deadline(startup+limit, func() { expire(SIGKILL) })()
 	questions := make([]radosQuestion, len(arguments))
 	var threads conc.WaitGroup
 	for i, argument := range arguments {
@@ -36,7 +39,7 @@ func askCeph(ctx context.Context, p *Proc, seconds string, arguments []string) (
 		_ = json.Unmarshal([]byte(argument), q) // Ceph rejects an empty question
 		q.status = 124
 		q.text = "no response within " + seconds + " s"
-		threads.Go(func() { q.ask(limited, p) })
+		threads.Go(func() { q.ask(limited, p, connectLimit) })
 	}
 	threads.Wait()
 	for _, q := range questions {
@@ -53,13 +56,13 @@ func askCeph(ctx context.Context, p *Proc, seconds string, arguments []string) (
 	return exit
 }
 
-func (q *radosQuestion) ask(ctx context.Context, p *Proc) {
+func (q *radosQuestion) ask(ctx context.Context, p *Proc, connectLimit string) {
 	words := strings.Fields(strings.Replace(q.Prefix, "status", "-s", 1) + " " + q.Key)
 	last := q.IDs
 	if len(last) == 0 {
 		last = []string{"-f", "json"}
 	}
-	child := p.child(slices.Concat([]string{"ceph", "--connect-timeout", "10"}, words, q.DumpContents, last))
+	child := p.child(slices.Concat([]string{"ceph", "--connect-timeout", connectLimit}, words, q.DumpContents, last))
 	child.extra = nil
 	for {
 		var out, errs bytes.Buffer
@@ -71,7 +74,9 @@ func (q *radosQuestion) ask(ctx context.Context, p *Proc) {
 		}
 		q.status = status
 		q.text = strings.TrimSpace(out.String())
-		if status != 0 {
+		if strings.Contains(errs.String(), "RADOS timed out") {
+			q.text = "timed out while connecting to the monitors" // the program gives up before the library does
+		} else if status != 0 {
 			q.text = strings.Join(strings.Fields(errs.String()), " ")
 		} else if keep, err := regexp.Compile(q.Keep); err == nil && q.Keep != "" {
 			q.text = strings.Join(keep.FindAllString(q.text, -1), "\n")
