@@ -147,7 +147,7 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 	for _, set := range sets {
 		questions = append(questions, set.questions...)
 	}
-	r, err := members.Exec(ctx, t, w.ceph.From, ceph.Query(questions...))
+	r, err := members.Exec(ctx, t, w.ceph.From, ceph.QueryWithin(ceph.Limit(ctx, ceph.Seconds), questions...))
 	if err == nil {
 		err = forms.CephAnswers(r.Out())
 		w.cephUnread = refuseOutput(w.ceph.From, forms.EssentialUnreadIn(err))
@@ -166,6 +166,9 @@ func (w *world) askStops(ctx context.Context, t module.Target, c *rolling.Ceph, 
 			if why := answers.Failure(q.Name); why != "" && answer.OK {
 				answer = rolling.StopAnswer{Nodes: set.nodes, Said: "ceph " + q.Prefix + ": " + why, Unanswered: !ceph.RefusesStop(why)}
 			}
+		}
+		if answer.Unanswered {
+			ceph.NoteSilence(ctx)
 		}
 		c.Stop = append(c.Stop, answer)
 	}

@@ -27,7 +27,7 @@ import (
 // and the periodic review use the check.
 //
 // A cluster gets one answer for each of its upgrade schedules. The callers combine three steps: upgradeRequests lists
-// the upgrades, whyUnplannable says whether this is a bad moment to check, and planReadiness plans them.
+// the upgrades, answerWithoutPlan covers the moments at which a plan is useless, and planReadiness plans them.
 //
 // During a real run, the check would mistake drained and rebooting nodes for obstacles, so it stops as soon as it finds a lease.
 
@@ -63,7 +63,10 @@ func upgradeRequests(doc *runbooks.Document, r Request) (all []Request) {
 	return all
 }
 
-var errHAChanging = errors.New("HA is changing its state")
+var (
+	errHAChanging = errors.New("HA is changing its state")
+	errCephSilent = errors.New("other obstacles cannot be checked until Ceph responds")
+)
 
 // whyUnplannable is the reason why a plan would say nothing about the next upgrade, or nil.
 func whyUnplannable(r health.Report) error {
@@ -79,6 +82,20 @@ func whyUnplannable(r health.Report) error {
 		return errHAChanging
 	}
 	return nil
+}
+
+// answerWithoutPlan returns the answers that the cluster's health already decides, or nil if they need a plan.
+func answerWithoutPlan(requests []Request, r health.Report) []readiness.Readiness {
+	if reason := whyUnplannable(r); reason != nil {
+		return unknownReadiness(requests, reason)
+	}
+	silence := r.CephSilence
+	if silence == nil {
+		return nil
+	}
+	// No acceptance covers this problem, and each check of a plan would wait for Ceph again.
+	refusal := &module.Refusal{Gate: silence.Check, Problem: silence.Fault.Name(), Saw: silence.Saw, Fix: silence.Remedy}
+	return lists.Map(unknownReadiness(requests, errCephSilent), func(a readiness.Readiness) readiness.Readiness { return a.With(refusal) })
 }
 
 // unknownReadiness returns the answer "unknown" for each request. reason may be nil.

@@ -277,8 +277,8 @@ func (v review) nextRun(ctx context.Context) nextRun {
 // planUpgrades plans the cluster's upgrades, unless its state rules that out, for example during another run.
 func (v review) planUpgrades(ctx context.Context) []readiness.Readiness {
 	requests := upgradeRequests(v.doc, v.req)
-	if reason := whyUnplannable(v.cachedHealth(ctx, v.req.Cluster)); reason != nil {
-		return unknownReadiness(requests, reason)
+	if answers := answerWithoutPlan(requests, v.cachedHealth(ctx, v.req.Cluster)); answers != nil {
+		return answers
 	}
 	planning, cancel := context.WithTimeout(ctx, reviewWithin/2)
 	defer cancel()

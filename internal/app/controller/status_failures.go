@@ -31,7 +31,12 @@ import (
 func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect connectPrefetch) failure.Forecast {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(m.Timeout, readinessWithin))
 	defer cancel()
-	stored, _ := s.states.Load(cluster.Name)
+	stored, _ := s.rawReports.Load(cluster.Name)
+	report, _ := stored.(health.Report)
+	if report.CephSilence != nil {
+		return failure.Forecast{FailuresUnknown: report.CephSilence.Saw}
+	}
+	stored, _ = s.states.Load(cluster.Name)
 	members, _ := stored.([]pve.NodeState)
 	if !pve.Standalone(members) { // leave out the declared nodes that have not joined the cluster
 		members = pve.MembersOf(members, pve.WantedCluster(cluster, s.doc.Site).Cluster)
@@ -40,8 +45,6 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 	if err != nil {
 		return failure.Forecast{FailuresUnknown: err.Error()}
 	}
-	stored, _ = s.rawReports.Load(cluster.Name)
-	report, _ := stored.(health.Report)
 	c.Replicas = report.Maintenance.Replicas
 	c.SetLocations(declaredBuckets(s.doc, cluster), groupBySiteVariable(s.doc.Site, cluster, members))
 	c.LocateServers(s.doc.Site)
@@ -119,7 +122,7 @@ func readNode(ctx context.Context, connect connectPrefetch, host string, first, 
 	if first {
 		commands = append(commands, guest.Probe(), ceph.ProbeCluster())
 		if askCeph && slices.ContainsFunc(commands, conn.Lacks) {
-			commands = append(commands, ceph.GroupsProbe)
+			commands = append(commands, ceph.GroupsProbe(ctx))
 		}
 	}
 	if err := conn.Prefetch(ctx, commands); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -55,6 +56,7 @@ type cachedReadiness struct {
 // readWithReadiness reads a cluster's status. m.Readiness adds the readiness and the forecast; m.Failures alone, only the forecast.
 // planner is a copy of the monitor's controller, in which the plans of all clusters share the work of loading the site.
 func (m *Monitor) readWithReadiness(ctx context.Context, planner *Controller, s *monitoredSite, cluster *inventory.Cluster) ClusterStatus {
+	ctx = ceph.Hurry(ctx)
 	if !m.Readiness {
 		status := m.readCluster(ctx, s, cluster, s.net.Conn)
 		if m.Failures {
@@ -126,9 +128,9 @@ type slowStatusChecks struct {
 // addAnswers stores both answers in the report. runActive says that a run has taken the lease since the report was read, which
 // has prevented the plans.
 func (c slowStatusChecks) addAnswers(ctx context.Context, report *health.Report) (runActive bool) {
-	if reason := whyUnplannable(*report); reason != nil {
+	if answers := answerWithoutPlan(c.upgrades, *report); answers != nil {
 		report.Forecast = c.forecastIfRequested(ctx)
-		report.Readiness = unknownReadiness(c.upgrades, reason)
+		report.Readiness = answers
 		return false
 	}
 	planning, cancel := context.WithTimeoutCause(ctx, cmp.Or(c.monitor.Timeout, readinessWithin), errReadinessLate)

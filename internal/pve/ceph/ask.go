@@ -77,9 +77,12 @@ func Script(seconds int, questions ...Question) string {
 }
 
 // Query returns the command that asks some questions. Its exit status is Elsewhere on a node that cannot ask.
-func Query(questions ...Question) transport.Command {
+func Query(questions ...Question) transport.Command { return QueryWithin(Seconds, questions...) }
+
+// QueryWithin is Query with another time limit, of at most Seconds.
+func QueryWithin(seconds int, questions ...Question) transport.Command {
 	title := fmt.Sprintf("# ask Ceph %q\n", questions)
-	return transport.Command{Script: title + IfAble + Script(Seconds, questions...), Timeout: time.Minute}
+	return transport.Command{Script: title + IfAble + Script(seconds, questions...), Timeout: time.Minute}
 }
 
 // Read is Script as a read of a frame. guard is shell text that may end it first.

@@ -70,7 +70,7 @@ def main() -> None:
     deadline = time.monotonic() + seconds
     connected = threading.Event()
     asking = start_thread(ask_all, questions, connected)
-    if connected.wait(CONNECT_SECONDS):
+    if connected.wait(min(CONNECT_SECONDS, seconds)):
         asking.join(deadline - time.monotonic())
     exit_status = 0
     for question in questions:

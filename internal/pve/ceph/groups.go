@@ -19,11 +19,13 @@ type Group struct {
 }
 
 // GroupsProbe is the command that ReadGroups runs.
-var GroupsProbe = Query(Question{Prefix: "pg dump", Contents: []string{"pgs_brief"}})
+func GroupsProbe(ctx context.Context) transport.Command {
+	return QueryWithin(Limit(ctx, Seconds), Question{Prefix: "pg dump", Contents: []string{"pgs_brief"}})
+}
 
 // ReadGroups asks Ceph's manager where the copies of all placement groups are.
 func ReadGroups(ctx context.Context, conn transport.Conn) ([]Group, error) {
-	r, err := conn.Run(ctx, GroupsProbe)
+	r, err := conn.Run(ctx, GroupsProbe(ctx))
 	if err != nil {
 		return nil, err
 	}

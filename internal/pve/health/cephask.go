@@ -17,15 +17,15 @@ import (
 
 // The first node asks Ceph beside its other reads. Only an OSD that is down or flagged needs cephMapRead, which is large.
 var (
-	cephRead    = readCeph()
+	cephRead    = readCeph(cephSeconds)
 	cephMapRead = sync.OnceValue(func() frame.Read {
-		return readCeph(ceph.Ask("osdmap", "osd dump"), ceph.Ask("tree", "osd tree"), ceph.Ask("metadata", "osd metadata"))
+		return readCeph(cephSeconds, ceph.Ask("osdmap", "osd dump"), ceph.Ask("tree", "osd tree"), ceph.Ask("metadata", "osd metadata"))
 	})
 )
 
-func readCeph(more ...ceph.Question) frame.Read {
+func readCeph(seconds int, more ...ceph.Question) frame.Read {
 	questions := append([]ceph.Question{ceph.Ask("", "status"), ceph.Ask("versions", "versions")}, more...)
-	return ceph.Read("h_ceph", cephSeconds, frame.Present+"present /etc/pve/ceph.conf || exit 0\n"+ceph.IfAble, questions...)
+	return ceph.Read("h_ceph", seconds, frame.Present+"present /etc/pve/ceph.conf || exit 0\n"+ceph.IfAble, questions...)
 }
 
 // completeCeph asks further nodes until one has Ceph's answer, and then that one for the OSD map if it is needed.
@@ -43,10 +43,11 @@ func (s *Snapshot) completeCeph(ctx context.Context, connect Connector) {
 		order = lists.AppendNew(order, i)
 	}
 	tries := 0
+	next := cephRead
 	for _, i := range slices.Compact(order) {
 		n := &s.Nodes[i]
 		if n.Err == nil && !n.answers.Has(cephRead.Name) {
-			ask(n, cephRead)
+			ask(n, next)
 		}
 		status, _, err := s.cephAnswer()
 		if status != nil && (status.OSDs.Up < status.OSDs.Total || status.Health.Checks["OSD_FLAGS"].Severity != "") {
@@ -54,6 +55,8 @@ func (s *Snapshot) completeCeph(ctx context.Context, connect Connector) {
 		}
 		if rc := n.answers.Get(cephRead.Name).RC; rc > 0 && rc != ceph.Elsewhere {
 			tries++
+			ceph.NoteSilence(ctx)
+			next = readCeph(ceph.Limit(ctx, cephSeconds))
 		}
 		if err == nil || tries == ceph.Tries {
 			return
@@ -99,10 +102,11 @@ func (s Snapshot) cephAnswer() (status *ceph.Status, rest ceph.Answers, failure 
 func (r *Report) cephSilent(n Node, all Snapshot, err error) {
 	r.Ceph = &Ceph{Health: "unknown"}
 	r.noteUnseen("", "ceph", "ceph_flags")
+	words, _, _ := strings.Cut(err.Error(), "\n\n#") // the answers to the named questions follow
 	f := pve.Finding{
 		Severity: pve.Critical, Node: n.Host, Check: "ceph", Cause: causeCeph, Follows: r.silence(n),
 		Fault: ceph.UnavailableProblem(),
-		Saw:   "Ceph is not responding: " + err.Error(), Look: "timeout 15 ceph --connect-timeout 10 -s",
+		Saw:   "Ceph is not responding: " + words, Look: "timeout 15 ceph --connect-timeout 10 -s",
 		Remedy: "check the monitors: systemctl status 'ceph-mon@*' on their nodes",
 	}
 	entries, _ := config.ParseSections(n.answers.Text("h_storage"))
@@ -114,5 +118,6 @@ func (r *Report) cephSilent(n Node, all Snapshot, err error) {
 	if !stores && !mayHaveOSDs {
 		f.Remedy = ceph.SilenceRemedy
 	}
+	r.CephSilence = &f
 	r.add(f)
 }

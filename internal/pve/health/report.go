@@ -22,6 +22,8 @@ type Report struct {
 	HA     *HA         `json:"ha,omitempty"`
 	Ceph   *Ceph       `json:"ceph,omitempty"`
 	Guests Guests      `json:"guests"`
+	// CephSilence is the finding that no node has got an answer from Ceph, or nil. Findings may have merged it into its cause.
+	CephSilence *pve.Finding `json:"-"`
 	// GuestList is sorted by ID.
 	GuestList []Guest `json:"-"`
 	// OutOfService has the nodes that a run has drained and not released.
