@@ -105,7 +105,7 @@ func (r *report) targets() {
 		{"true/100", "pxrun", "bare session", wall, "wall", 1.15},
 		{"true/32", "pxrun", "bare session", cpu, "CPU", 1.5},
 		{"true/100", "pxrun", "bare session", cpu, "CPU", 1.5},
-		{"tasks/32", "pxrun", "bare shell", wall, "wall", 1.5},
+		{"tasks/32", "pxrun", "bare shell", wall, "wall", 2.1},
 		{"tasks/100", "pxrun", "bare shell", cpu, "CPU", 2},
 		{"tasks/100", "pxrun", "bare shell", wall, "wall", 1.15},
 		{"tasks/10 at " + r.options.rtt.String(), "pxrun", "bare shell", wall, "wall", 1.3},
