@@ -78,6 +78,7 @@ func TestReportHasTheMovesThatEndedAfterAKill(t *testing.T) {
 				const both = " drain return"
 				require.Equal(t, map[string]string{"vm 100 (guest100)": both, "vm 101 (guest101)": both, "ct 102 (guest102)": both}, routes)
 				require.Equal(t, 2, account(t, page, "ct 102").Restarts)
+				require.Positive(t, timesOf(t, page)["pve1"]["migrations"])
 			})
 		})
 	}

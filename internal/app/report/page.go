@@ -72,6 +72,7 @@ type Page struct {
 	Waits         []PageWait     `json:"waits,omitempty"`
 	Spans         []PageSpan     `json:"spans"`
 	Phases        []PagePhase    `json:"phases,omitempty"`
+	Times         []PageTime     `json:"times,omitempty"`
 	Moves         []PageMove     `json:"moves,omitempty"`
 	Guests        []PageGuest    `json:"downtime,omitempty"`
 	Votes         []PageVotes    `json:"votes,omitempty"`
@@ -205,9 +206,14 @@ type (
 	}
 	// PagePhase is how long a phase took on a host, as its task measured it.
 	PagePhase struct {
-		Host string        `json:"host"`
-		Name string        `json:"name"`
-		Took time.Duration `json:"took_ns"`
+		Host string `json:"host"`
+		module.Phase
+	}
+	// PageTime is where the time of a host in rolling blocks went, over all attempts. Parts add up to Took; see timeParts for the keys.
+	PageTime struct {
+		Host  string                   `json:"host"`
+		Took  time.Duration            `json:"took_ns"`
+		Parts map[string]time.Duration `json:"parts_ns"`
 	}
 	// PageMove is a guest that moved, or did not.
 	PageMove struct {

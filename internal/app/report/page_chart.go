@@ -47,7 +47,7 @@ type pageKindName struct{ Class, Name string }
 // pageKindNames are all kinds in the order of the legend.
 var pageKindNames = []pageKindName{
 	{"plan", "connect, plan, approve"}, {"check", "check"}, {"fetch", "fetch"}, {"drain", "drain"}, {"upgrade", "upgrade"}, {"reboot", "reboot"},
-	{"verify", "verify"}, {"release", "return to service"}, {"soak", "soak"}, {"work", "other tasks"}, {"turn", "work on a node"},
+	{"verify", "verify"}, {"release", "return to service"}, {"work", "other tasks"}, {"turn", "work on a node"},
 	{"wait", "pause"}, {"gap", "between attempts"},
 }
 

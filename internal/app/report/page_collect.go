@@ -32,6 +32,9 @@ type pageMaker struct {
 	kept    map[[2]string]int
 	seen    map[string]int // messages
 	last    time.Time
+
+	activities map[string][]*PageSpan  // by host; see trackActivities
+	running    map[[3]string]*PageSpan // the activities that have not ended, by step, host and name
 }
 
 type gateKey struct {
@@ -52,8 +55,8 @@ func newPageMaker(of PageOf) *pageMaker {
 			Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location,
 			flags: of.Flags, site: of.Site, limit: of.Limit, arguments: of.Arguments, resumeFlags: of.Place.Flags(true),
 		},
-		where: newWhereabouts(),
-		of:    of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{}, guests: map[string]int{},
+		where: newWhereabouts(), activities: map[string][]*PageSpan{}, running: map[[3]string]*PageSpan{},
+		of: of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{}, guests: map[string]int{},
 		gates: map[gateKey]int{}, broken: map[[2]string]event.Event{}, pkgs: map[[2]string]int{}, kept: map[[2]string]int{}, seen: map[string]int{},
 	}
 }
@@ -90,6 +93,7 @@ func (m *pageMaker) add(e event.Event) {
 	now := m.attempt()
 	now.Ended = e.Time
 	m.follow(e)
+	m.trackActivities(e)
 	switch b := e.Body.(type) {
 	case event.Interrupted:
 		now.Interrupts = max(now.Interrupts, b.Count)
@@ -142,12 +146,12 @@ func (m *pageMaker) begin(e event.Event, b event.RunStarted) {
 
 // settle ends what is under way, at the end of an attempt.
 func (m *pageMaker) settle(at time.Time, cut bool) {
-	a := m.attempt()
-	a.CutOff = cut
+	m.attempt().CutOff = cut
 	for k, since := range m.open {
-		m.p.Spans = append(m.p.Spans, PageSpan{Host: k[1], Kind: pageKind(m.modules[k[0]], ""), Label: k[0], From: since, To: at, Cut: true})
+		m.p.Spans = append(m.p.Spans, PageSpan{Host: k[1], Kind: pageKind(m.modules[k[0]]), Label: k[0], From: since, To: at, Cut: true})
 	}
 	clear(m.open)
+	clear(m.running)
 	for _, e := range m.broken {
 		m.failure(e, e.Body.(event.ChangeDone).Error)
 	}
@@ -236,8 +240,9 @@ func (m *pageMaker) hostDone(e event.Event, b event.HostDone) {
 	if b.Status == event.Skipped || b.Status == event.NotRun {
 		return
 	}
-	from := m.since(e.Time, b.Duration)
-	m.p.Spans = append(m.p.Spans, PageSpan{Host: e.Host, Kind: pageKind(m.modules[e.Step], ""), Label: e.Step, From: from, To: e.Time, Status: b.Status})
+	m.p.Spans = append(m.p.Spans, PageSpan{
+		Host: e.Host, Kind: pageKind(m.modules[e.Step]), Label: e.Step, From: m.since(e.Time, b.Duration), To: e.Time, Status: b.Status,
+	})
 }
 
 // since is when something began that ended at a time, but not before the attempt did.
@@ -285,7 +290,7 @@ func (m *pageMaker) nodeDone(e event.Event, b event.NodeDone) {
 	if b.Status == event.Skipped && slices.ContainsFunc(m.p.Turns, func(t PageTurn) bool { return t.Block == b.Block && t.Host == e.Host }) {
 		return // through already, in an earlier attempt
 	}
-	m.p.Turns = append(m.p.Turns, PageTurn{Block: b.Block, Host: e.Host, Took: b.Duration, Status: b.Status, Reason: b.Reason})
+	m.p.Turns = append(m.p.Turns, PageTurn{Block: b.Block, Host: e.Host, Ended: e.Time, Took: b.Duration, Status: b.Status, Reason: b.Reason})
 }
 
 // course keeps the plan of each attempt; later ones of the same attempt are counted.
@@ -336,18 +341,18 @@ func (m *pageMaker) message(list []PageMessage, kind string, e event.Event, text
 	return list
 }
 
-// pageKind is what a task is about, for its colour: from its module, or from the name of a phase.
-func pageKind(moduleName, phase string) string {
-	switch cmp.Or(phase, moduleName) {
-	case "drain", "upgrade", "reboot", "release", "soak":
-		return cmp.Or(phase, moduleName)
+// pageKind is what a task is about, for its colour and for the table of times.
+func pageKind(moduleName string) string {
+	switch moduleName {
+	case "drain", "upgrade", "reboot", "release":
+		return moduleName
 	case "major_install":
 		return "upgrade"
-	case "node_healthy", "verify", "boot_ready", "ha_migrated":
+	case "node_healthy", "boot_ready", "ha_migrated":
 		return "verify"
-	case "packages_download", "major_download", "repository", "download":
+	case "packages_download", "major_download", "repository":
 		return "fetch"
-	case "preflight", "major_check", "health", "assert", "wait_for", "network_check", "pause":
+	case "preflight", "major_check", "health", "assert", "wait_for", "network_check", "pause", "gate":
 		return "check"
 	default:
 		return "work"

@@ -127,7 +127,7 @@ var markdownEntities = strings.NewReplacer("\n", "<br>", "<", "&lt;", ">", "&gt;
 
 // markdownLetters are the kinds as letters.
 var markdownLetters = map[string]rune{
-	"plan": 'P', "check": 'C', "fetch": 'F', "drain": 'D', "upgrade": 'U', "reboot": 'R', "verify": 'V', "release": 'L', "soak": 'S', "work": 'W',
+	"plan": 'P', "check": 'C', "fetch": 'F', "drain": 'D', "upgrade": 'U', "reboot": 'R', "verify": 'V', "release": 'L', "work": 'W',
 	"turn": '-', "wait": '~', "gap": 'x',
 }
 

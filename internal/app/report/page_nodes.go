@@ -85,32 +85,6 @@ func pageKnown(d time.Duration) string {
 	return Duration(d)
 }
 
-// phasesSection is how long each phase took on each node, by the nodes' own measure.
-func (p *Page) phasesSection() pageSection {
-	var names []string
-	took := map[[2]string]time.Duration{}
-	for _, ph := range p.Phases {
-		names = lists.AppendNew(names, ph.Name)
-		took[[2]string{ph.Host, ph.Name}] += ph.Took
-	}
-	t := pageTable{Columns: pageColumns("node"), Fold: len(p.Hosts) > pageLong}
-	for _, name := range names {
-		t.Columns = append(t.Columns, pageColumn{name, true})
-	}
-	for _, host := range p.Hosts {
-		row, any := []pageField{pageText(host)}, false
-		for _, name := range names {
-			d := took[[2]string{host, name}]
-			any = any || d > 0
-			row = append(row, pageText(pageKnown(d)))
-		}
-		if any {
-			t.Rows = append(t.Rows, row)
-		}
-	}
-	return pageSection{ID: "phases", Title: "Phases", Tables: []pageTable{t}}
-}
-
 func (p *Page) downtimeSection() pageSection {
 	s := pageSection{ID: "downtime", Title: "Guest downtime"}
 	t := pageTable{Columns: pageColumns("guest", "live migration pause>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}

@@ -38,7 +38,7 @@ func (m *pageMaker) record(e event.Event) {
 	case module.Version:
 		entryOf(m.pkgs, &m.changes, [2]string{e.Host, b.Package}, pageChange{e.Host, b}).After = b.After
 	case module.Phase:
-		m.phase(e, b)
+		m.p.Phases = append(m.p.Phases, PagePhase{e.Host, b})
 	case module.KeptFile:
 		kept := entryOf(m.kept, &m.p.Kept, [2]string{b.Path, b.New}, PageKept{Path: b.Path, New: b.New})
 		kept.Hosts = lists.AppendNew(kept.Hosts, e.Host)
@@ -145,16 +145,6 @@ func (m *pageMaker) foldVersions() {
 	})
 }
 
-// phase notes a phase, and draws it where no task of that kind stands for the time.
-func (m *pageMaker) phase(e event.Event, b module.Phase) {
-	m.p.Phases = append(m.p.Phases, PagePhase{e.Host, b.Name, b.Took})
-	if e.Step != "" || b.Took <= 0 {
-		return // within a task, whose own bar is drawn
-	}
-	from := m.since(e.Time, b.Took)
-	m.p.Spans = append(m.p.Spans, PageSpan{Host: e.Host, Kind: pageKind("", b.Name), Label: b.Name, From: from, To: e.Time})
-}
-
 // page ends the folding.
 func (m *pageMaker) page() *Page {
 	p := m.p
@@ -164,6 +154,7 @@ func (m *pageMaker) page() *Page {
 	p.overall = m.overall.Run()
 	m.foldVersions()
 	m.foldGuests()
+	m.foldTimes()
 	m.left()
 	m.notDone()
 	m.foldUpgrade()

@@ -144,7 +144,7 @@ func (p *Page) sections() []pageSection {
 		mishaps.Title = "Earlier errors"
 	}
 	return pageFilled(
-		p.tasksSection(), p.notDoneSection(), p.turnsSection(), p.phasesSection(), p.downtimeSection(), p.movesSection(), p.votesSection(),
+		p.tasksSection(), p.notDoneSection(), p.turnsSection(), p.timesSection(), p.downtimeSection(), p.movesSection(), p.votesSection(),
 		p.acceptedSection(),
 		p.overridesSection(), p.gatesSection(), p.versionsSection(), p.keptSection(), mishaps, p.warningsSection(), p.attemptsSection(),
 	)

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -96,7 +97,8 @@ func upgradedNight() []event.Event {
 	n.tell(0, "back", "pve3", module.Downtime{Guest: "vm 303", How: "stopped", Took: 6 * time.Minute})
 	n.task("back", "pve3", 20*time.Second, "")
 	n.tell(0, "back", "pve3", event.UndoDone{ID: "pve3/maintenance"})
-	n.tell(time.Minute, "", "pve3", module.Phase{Name: "soak", Took: time.Minute})
+	n.tell(0, "", "pve3", event.Waiting{For: event.SoakOver, Code: reasons.Soak, Limit: time.Minute})
+	n.tell(time.Minute, "", "pve3", event.Waited{For: event.SoakOver, Code: reasons.Soak, Duration: time.Minute})
 	n.tell(0, "", "pve3", event.NodeDone{Block: "nodes", Status: event.OK, Duration: 7*time.Minute + 30*time.Second})
 
 	n.tell(0, "", "", event.Paused{Block: "nodes", Reason: "waiting for approval to start pve2", Answer: "pxrun approve 01JDEMO"})
