@@ -1,4 +1,4 @@
-# Three nodes go from Proxmox VE 8 to 9 while their guests keep running. Try it in this folder:
+# Three nodes go from Proxmox VE 8 to 9, one after the other. Try it in this folder:
 #
 #   pxrun lab up --pve 8.4.21 --detach
 #   pxrun apply form --lab

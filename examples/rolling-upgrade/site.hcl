@@ -1,4 +1,4 @@
-# Three nodes that are upgraded every week, one after the other, while their guests keep running. Try it in this folder:
+# Three nodes that are upgraded every week, one after the other. Try it in this folder:
 #
 #   pxrun lab up --detach
 #   pxrun apply form --lab
@@ -35,7 +35,7 @@ variable "soak" {
 }
 
 runbook "weekly" {
-  description = "Upgrade the nodes while the guests keep running"
+  description = "Upgrade the nodes, one at a time"
   cluster     = cluster.prod
 
   # The built-in runbook, with a policy for guests that cannot migrate live. `pxrun runbooks args rolling_upgrade` shows all its arguments.

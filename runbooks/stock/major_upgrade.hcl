@@ -2,7 +2,7 @@
 # before it drains the first node. A node cannot be rolled back once its first package is unpacked.
 
 runbook "major_upgrade" {
-  description = "Upgrade a cluster from Proxmox VE 8 to 9, one node at a time, while its guests run"
+  description = "Upgrade a cluster from Proxmox VE 8 to 9, one node at a time"
 
   task "preflight" "cluster" {
     for            = "running"
