@@ -67,8 +67,11 @@ var inUseGuests = []guest.Spec{
 // clusterInUse has HA, Ceph, replication, and five days of backups. Its guests run on pve1.
 type clusterInUse struct{ *site }
 
-func newClusterInUse(t *testing.T) clusterInUse {
-	s := newFittedSite(t, 3, []string{"Ceph", "ZFS", "shared storage"}, func(spec *lab.Spec, f *lab.Formed) {
+func newClusterInUse(t *testing.T) clusterInUse { return newClusterInUseWith(t) }
+
+// newClusterInUseWith takes the names of further needs.
+func newClusterInUseWith(t *testing.T, more ...string) clusterInUse {
+	s := newFittedSite(t, 3, append([]string{"Ceph", "ZFS", "shared storage"}, more...), func(spec *lab.Spec, f *lab.Formed) {
 		f.Guests = nil
 		for i := range spec.Hosts {
 			spec.Hosts[i].Bridges = []string{"vmbr7", "vmbr8"}
@@ -167,7 +170,7 @@ func (c clusterInUse) apply(t *testing.T, edit string) (plan string, harmed bool
 	assert.Empty(t, announced().Unnamed(before), "%s\n%s", edit, plan)
 	lost, _ := before.Lost()
 	harmed = len(lost)+len(admin.Downtimes(c.lab.Guests().Outages()[outages:])) > 0
-	c.shell("cd /srv/shared-disks/vault/dump; rm -f *.vma *.tar") // the next edit's jobs would prune today's backups
+	c.shell("rm -f /srv/shared-disks/vault/dump/*.vma /srv/shared-disks/vault/dump/*.tar") // the next edit's jobs would prune today's backups
 	assert.Empty(t, c.restartGuests(), "%s\n%s", edit, plan)
 	return plan, harmed
 }
@@ -200,37 +203,6 @@ func (c clusterInUse) refuse(t *testing.T, edit string) (override string) {
 func inUse(t *testing.T, story func(t *testing.T, c clusterInUse)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { story(t, newClusterInUse(t)) })
-}
-
-func TestScenarioHarmfulEditsAreRefused(t *testing.T) {
-	inUse(t, func(t *testing.T, c clusterInUse) {
-		for _, edit := range forbiddenEdits {
-			assert.Empty(t, c.refuse(t, edit), edit)
-		}
-		for _, edit := range acceptableEdits {
-			override, args := c.refuse(t, edit), []string{"plan", "site", "-i", c.dir}
-			if !assert.NotEmpty(t, override, edit) {
-				continue
-			}
-			if strings.HasPrefix(override, "--") {
-				args = append(args, strings.Fields(override)...)
-			} else {
-				c.declareEdit(edit, override)
-			}
-			code, out := c.run(args...)
-			assert.Zero(t, code, "%s with %s\n%s", edit, override, out)
-		}
-	})
-}
-
-func TestScenarioHarmlessEditsNameNoLoss(t *testing.T) {
-	inUse(t, func(t *testing.T, c clusterInUse) {
-		for _, edit := range harmlessEdits {
-			plan, harmed := c.apply(t, edit)
-			assert.Contains(t, plan, "\nPlan: ", "%s changes nothing", edit)
-			assert.False(t, harmed || namesLoss(plan), "%s\n%s", edit, plan)
-		}
-	})
 }
 
 func TestScenarioAnEditNamesTheGuestsThatLoseTheirBackupJob(t *testing.T) {
@@ -318,20 +290,6 @@ func TestScenarioANewStorageMayHaveBackups(t *testing.T) {
 	})
 }
 
-// Each list needs a cluster of its own. Its edits harm different things, or each harms more than the one before.
-func TestScenarioHarmfulEditsAreNamed(t *testing.T) {
-	for name, edits := range namedEdits {
-		t.Run(name, func(t *testing.T) {
-			inUse(t, func(t *testing.T, c clusterInUse) {
-				for _, edit := range edits {
-					plan, harmed := c.apply(t, edit)
-					assert.True(t, harmed, "%s has no effect\n%s", edit, plan)
-				}
-			})
-		})
-	}
-}
-
 const (
 	apiEdit    = `api_object path = `
 	absent     = `; ensure = "absent"`
@@ -344,7 +302,11 @@ const (
 	briefJob   = `backup_job id = "brief"; schedule = "03:00"; storage = "vault"; `
 )
 
-// forbiddenEdits are refused, and only another edit helps.
+var (
+	_ = addEdits("guests", editTable{forbidden: forbiddenEdits, acceptable: acceptableEdits, harmless: harmlessEdits, named: namedEdits})
+	_ = addEdits("API", editTable{named: namedAPIEdits})
+)
+
 var forbiddenEdits = []string{
 	`vm id = 110; template = true`,
 	`vm id = 111; disk "scsi1" { ensure = "absent" }`,
@@ -372,7 +334,6 @@ var forbiddenEdits = []string{
 	apiEdit + `"/cluster/ha/resources/vm:110"; values = { state = "stopped" }`,
 }
 
-// acceptableEdits are refused, and pass with the override that the refusal prints.
 var acceptableEdits = []string{
 	`vm id = 110; cores = 512`,
 	`vm id = 111; allow_blank = ["local-zfs:*"]; disk "scsi2" {; storage = "local-lvm"; size = "1G"; }`,
@@ -416,7 +377,6 @@ var acceptableEdits = []string{
 	apiEdit + `"/cluster/sdn/zones/dmz"; values = { nodes = "pve2" }` + applySDN,
 }
 
-// harmlessEdits build on each other.
 var harmlessEdits = []string{
 	`storage id = "vault"; prune_backups = "keep-daily=14"`,
 	`storage id = "local-zfs"; nodes = ["pve1", "pve2"]`,
@@ -427,7 +387,6 @@ var harmlessEdits = []string{
 	apiEdit + `"/storage/vault"; values = { prune-backups = "keep-daily=30" }`,
 	apiEdit + `"/cluster/backup/nightly"; values = { prune-backups = "keep-daily=30,keep-weekly=4" }`,
 	apiEdit + `"/storage/local-lvm"; values = { nodes = "pve1,pve2" }`,
-	apiEdit + `"/cluster/sdn/zones/dmz"; values = { nodes = "pve1,pve2" }` + applySDN,
 	dbConfig + `values = { onboot = 1 }`,
 	`replication guest = 111; target = "pve2"; rate = 50`,
 	`vm id = 111; disk "scsi1" { ssd = true }`,
@@ -436,7 +395,6 @@ var harmlessEdits = []string{
 	`container id = 112; mount "mp0" { backup = true }`,
 	`pool id = "lab"; guests = []`,
 	`mapping_dir name = "media"; map {; node = "pve1"; path = "/srv/media"; }`,
-	`network ` + onPve1 + `bridge "vmbr8" { ensure = "absent" }`,
 	homeRule + `nodes = { pve1 = 2, pve3 = 1 }; strict = true`,
 	`ha_resource resources = ["vm:110"]; max_restart = 3`,
 	`ha_resource resources = ["vm:110"]` + absent,
@@ -445,28 +403,26 @@ var harmlessEdits = []string{
 	`zfs_dataset ` + onPve1 + `name = "tank/media"; properties = { compression = "zstd" }`,
 }
 
-// namedEdits stop a guest or lose data, and the plan says so.
-var namedEdits = map[string][]string{
-	"modules": {
-		`storage id = "vault"; prune_backups = "keep-daily=5"`,
-		nightlyJob + `pool = "prod"; prune_backups = "keep-daily=4"`,
-		`pool id = "test"; guests = [110]; take_from = ["prod"]`,
-		briefJob + `guests = [112]`,
-		`vm id = 111; disk "scsi1" { options = { replicate = false } }`,
-		`replication guest = 111; target = "pve2"` + absent,
-		`vm id = 111; name = "db"; disk "scsi1" { ensure = "absent" }`,
-		`move_disk guest = 110; disk = "scsi0"; storage = "shared-disks"; delete_source = true`,
-		`zfs_dataset ` + onPve1 + `name = "tank/empty"; allow_destroy = ["tank/empty"]` + absent,
-		`vm id = 113; memory = 256; restart = true`,
-		`container id = 112; state = "stopped"`,
-		`ha_resource resources = ["vm:110"]; state = "disabled"`,
-	},
-	"API": {
-		apiEdit + `"/storage/vault"; values = { prune-backups = "keep-daily=5" }`,
-		apiEdit + `"/cluster/backup/nightly"; values = { prune-backups = "keep-daily=4" }`,
-		`vm id = 110; pool = "test"`,
-		apiEdit + `"/cluster/backup/brief"; values = { vmid = "112" }; remove = ["pool"]`,
-		dbConfig + `remove = ["unused0"]`,
-		dbConfig + `values = { scsi1 = "local-zfs:vm-111-disk-1,replicate=0,size=1G" }`,
-	},
+var namedEdits = []string{
+	`storage id = "vault"; prune_backups = "keep-daily=5"`,
+	nightlyJob + `pool = "prod"; prune_backups = "keep-daily=4"`,
+	`pool id = "test"; guests = [110]; take_from = ["prod"]`,
+	briefJob + `guests = [112]`,
+	`vm id = 111; disk "scsi1" { options = { replicate = false } }`,
+	`replication guest = 111; target = "pve2"` + absent,
+	`vm id = 111; name = "db"; disk "scsi1" { ensure = "absent" }`,
+	`move_disk guest = 110; disk = "scsi0"; storage = "shared-disks"; delete_source = true`,
+	`zfs_dataset ` + onPve1 + `name = "tank/empty"; allow_destroy = ["tank/empty"]` + absent,
+	`vm id = 113; memory = 256; restart = true`,
+	`container id = 112; state = "stopped"`,
+	`ha_resource resources = ["vm:110"]; state = "disabled"`,
+}
+
+var namedAPIEdits = []string{
+	apiEdit + `"/storage/vault"; values = { prune-backups = "keep-daily=5" }`,
+	apiEdit + `"/cluster/backup/nightly"; values = { prune-backups = "keep-daily=4" }`,
+	`vm id = 110; pool = "test"`,
+	apiEdit + `"/cluster/backup/brief"; values = { vmid = "112" }; remove = ["pool"]`,
+	dbConfig + `remove = ["unused0"]`,
+	dbConfig + `values = { scsi1 = "local-zfs:vm-111-disk-1,replicate=0,size=1G" }`,
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -58,21 +59,22 @@ totem {
 
 // site is a folder and the cluster that it describes. The addresses of a lab exist only in memory.
 type site struct {
-	t         testing.TB
-	lab       *lab.Lab
-	real      *realCluster      // in place of the lab
-	emulated  emulated          // in place of the lab
-	names     map[string]string // those of the real cluster, by the lab's
-	dir, home string
-	inventory string
-	modules   []module.Module  // in place of the built-in ones of the same names
-	env       []string         // NAME=SECRET
-	eager     bool             // pxrun polls at its real pace
-	cutAfter  int              // see cutOff
-	cutBy     func() int       // what cutAfter counts instead of requests
-	signals   chan<- os.Signal // of the command that runs
-	pipes     conc.WaitGroup
-	sent      testkit.Transcript // the notifications
+	t          testing.TB
+	lab        *lab.Lab
+	real       *realCluster      // in place of the lab
+	emulated   emulated          // in place of the lab
+	names      map[string]string // those of the real cluster, by the lab's
+	dir, home  string
+	inventory  string
+	modules    []module.Module    // in place of the built-in ones of the same names
+	env        []string           // NAME=SECRET
+	eager      bool               // pxrun polls at its real pace
+	cutAfter   int                // see cutOff
+	cutBy      func() int         // what cutAfter counts instead of requests
+	signals    chan<- os.Signal   // of the command that runs
+	onApproval func(*engine.Plan) // may be nil
+	pipes      conc.WaitGroup
+	sent       testkit.Transcript // the notifications
 }
 
 // emulated is a machine with a real kernel, in a network of its own.
@@ -150,6 +152,7 @@ func (s *site) run(args ...string) (int, string) {
 	defer labkit.Limit(s.t)()
 	var out testkit.Transcript
 	streams := s.streams(&out)
+	streams.OnApproval = s.onApproval
 	streams.Signals = func(to chan<- os.Signal) func() { s.signals = to; return s.cutOff(to) }
 	code := judged.Main(s.t, args, streams, s.lab)
 	s.noSecretIn("the output of "+args[0], out.String())

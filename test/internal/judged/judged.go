@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 )
@@ -13,7 +14,13 @@ import (
 func Main(tb testing.TB, args []string, streams cli.Streams, labs ...*lab.Lab) int {
 	tb.Helper()
 	judge := admin.Watch(tb, args, labs...)
-	streams.OnApproval = judge.AddPlan
+	notify := streams.OnApproval
+	streams.OnApproval = func(p *engine.Plan) {
+		judge.AddPlan(p)
+		if notify != nil {
+			notify(p)
+		}
+	}
 	exit := cli.Main(args, streams)
 	judge.Finish(exit)
 	return exit

@@ -10,10 +10,10 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )
 
-// needsPerson says why a plan must not be applied unseen; "" if it may be. Approving a deferred task or a prediction approves whatever
+// NeedsPerson says why a plan must not be applied unseen; "" if it may be. Approving a deferred task or a prediction approves whatever
 // it turns into, which may be destructive. So does approving one of the steps with unknownArguments. Any other conditional task
 // only reaches the arguments of the commit: the run refuses a deletion or an irreversible change that the plan did not show.
-func needsPerson(p *engine.Plan, unknownArguments []string) string {
+func NeedsPerson(p *engine.Plan, unknownArguments []string) string {
 	if len(p.Incomplete) > 0 {
 		return "the plan is incomplete from " + p.Incomplete[0].Place()
 	}

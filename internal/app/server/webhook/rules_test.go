@@ -78,12 +78,12 @@ func TestParseHook(t *testing.T) {
 
 func TestPlansThatNeedAPerson(t *testing.T) {
 	of := func(task engine.TaskPlan) string {
-		return needsPerson(&engine.Plan{Tasks: []engine.TaskPlan{{}, task}}, nil)
+		return NeedsPerson(&engine.Plan{Tasks: []engine.TaskPlan{{}, task}}, nil)
 	}
 	change := func(c module.Change) string {
 		return of(engine.TaskPlan{Hosts: []engine.HostPlan{{}, {Changes: []module.Change{{}, c}}}})
 	}
-	assert.Contains(t, needsPerson(&engine.Plan{Incomplete: []preview.Gap{{File: "job.lua", Line: 3}}}, nil), "job.lua:3")
+	assert.Contains(t, NeedsPerson(&engine.Plan{Incomplete: []preview.Gap{{File: "job.lua", Line: 3}}}, nil), "job.lua:3")
 	assert.Empty(t, change(module.Change{Risk: module.RiskDisruptive}))
 	assert.Empty(t, change(module.Change{Predicted: "later", Asks: true}))
 	assert.Contains(t, change(module.Change{Risk: module.RiskDestructive}), "cannot be undone")
@@ -100,11 +100,11 @@ func TestConditionalPlansThatNeedAPerson(t *testing.T) {
 		return &engine.Plan{Tasks: []engine.TaskPlan{{Step: "site/next", Hosts: []engine.HostPlan{host}}}}
 	}
 	restart := module.Change{Risk: module.RiskDisruptive}
-	assert.Empty(t, needsPerson(conditional(), nil))
-	assert.Empty(t, needsPerson(conditional(restart), nil))
-	assert.Contains(t, needsPerson(conditional(restart), []string{"site/next"}), "not known")
-	assert.Contains(t, needsPerson(conditional(module.Change{Action: module.Delete}), nil), "conditional deletion")
-	assert.Contains(t, needsPerson(conditional(module.Change{Risk: module.RiskDestructive}), nil), "cannot be undone")
+	assert.Empty(t, NeedsPerson(conditional(), nil))
+	assert.Empty(t, NeedsPerson(conditional(restart), nil))
+	assert.Contains(t, NeedsPerson(conditional(restart), []string{"site/next"}), "not known")
+	assert.Contains(t, NeedsPerson(conditional(module.Change{Action: module.Delete}), nil), "conditional deletion")
+	assert.Contains(t, NeedsPerson(conditional(module.Change{Risk: module.RiskDestructive}), nil), "cannot be undone")
 	for _, unshown := range []module.Change{{Action: module.Delete}, {Risk: module.RiskDestructive}, {Final: "no downgrade"}} {
 		for _, applied := range []*engine.Plan{conditional(), conditional(restart)} {
 			assert.False(t, applied.Tasks[0].Hosts[0].Covers([]module.Change{unshown}), "the run must refuse %+v", unshown)

@@ -145,7 +145,7 @@ func (w *worker) apply(ctx context.Context, d Delivery, plan fleet.Plan) Deliver
 	if err := w.checkout.verify(ctx, d.Commit); err != nil {
 		return d.failed(err)
 	}
-	risk := needsPerson(plan.Plan, plan.Outlook.UnknownArguments)
+	risk := NeedsPerson(plan.Plan, plan.Outlook.UnknownArguments)
 	if reason := cmp.Or(risk, w.siteInUse(w.hook.Site), w.leftInPlace(plan.Cluster)); reason != "" {
 		return d.settled(Held, reason)
 	}
