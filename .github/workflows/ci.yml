@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test, stories, simulations, e2e, race, lint, verify]
+        part: [test, stories, simulations, e2e, race, kubernetes, lint, verify]
     # The tests need Debian's packages, and root for mounts and network namespaces.
     container:
       image: golang:1.26-bookworm

@@ -206,8 +206,9 @@ type (
 	}
 	// PagePhase is how long a phase took on a host, as its task measured it.
 	PagePhase struct {
-		Host string `json:"host"`
-		module.Phase
+		Host string        `json:"host"`
+		Name string        `json:"name"`
+		Took time.Duration `json:"took_ns"`
 	}
 	// PageTime is where the time of a host in rolling blocks went, over all attempts. Parts add up to Took; see timeParts for the keys.
 	PageTime struct {

@@ -38,7 +38,7 @@ func (m *pageMaker) record(e event.Event) {
 	case module.Version:
 		entryOf(m.pkgs, &m.changes, [2]string{e.Host, b.Package}, pageChange{e.Host, b}).After = b.After
 	case module.Phase:
-		m.p.Phases = append(m.p.Phases, PagePhase{e.Host, b})
+		m.p.Phases = append(m.p.Phases, PagePhase{Host: e.Host, Name: b.Name, Took: b.Took})
 	case module.KeptFile:
 		kept := entryOf(m.kept, &m.p.Kept, [2]string{b.Path, b.New}, PageKept{Path: b.Path, New: b.New})
 		kept.Hosts = lists.AppendNew(kept.Hosts, e.Host)
