@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
@@ -286,6 +287,7 @@ func TestScenarioADrainAndAScriptRestartInTurn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			row := restartRow{shape: s, tasks: tasks, script: `for _ = 1, 8 do cluster():guest(202):reboot() end`}
 			row.inService(t, func(t *testing.T, v service) {
+				v.declare(apartGate + inRunbook(tasks)) // Without a script, only the turns count.
 				v.succeed("apply own")
 				stops := v.stops()
 				require.Len(t, stops, 9)
@@ -383,13 +385,16 @@ func TestScenarioALimitDoesNotSkipAGate(t *testing.T) {
 
 func TestScenarioAFailedTaskGivesUpItsTurn(t *testing.T) {
 	row := restartRows()["move_disk"]
+	row.tasks = strings.ReplaceAll(row.tasks, "restart = true", "restart = true\ntimeout = \"1h\"") // ends a wait for a lost turn
 	row.inService(t, func(t *testing.T, v service) {
 		for _, node := range v.shape.names() {
 			_, err := v.lab.AddFault(lab.Fault{Kind: "fail", Target: node, Match: "pct move-volume"})
 			require.NoError(t, err)
 		}
+		began := time.Now()
 		v.fail("apply own")
 		require.Len(t, v.stops(), 1)
+		require.Less(t, time.Since(began), time.Hour)
 	})
 }
 
