@@ -38,8 +38,8 @@ func (a *attempt) makeChanges(ctx context.Context, changes []module.Change) erro
 			o.notDone = append(unmade, promises(changes[to:])...)
 			return err
 		}
-		if last := changes[to-1]; last.Invalidates != nil && last.Invalidates() {
-			o.notDone = promises(changes[to:])
+		if invalidates(changes[from]) {
+			o.notDone = append(left, promises(changes[to:])...)
 			return errInvalidated
 		}
 		from = to
@@ -62,15 +62,14 @@ func (r *run) goOn(ctx context.Context) error {
 	return nil
 }
 
-// together counts the changes at the front that may be made at once: those of one group, or else the first alone.
+func invalidates(c module.Change) bool { return c.Invalidates != nil && c.Invalidates() }
+
+// together counts the changes at the front that may be made at once: those of one group, one with the groups that may overlap it,
+// or else the first alone.
 func together(changes []module.Change) int {
-	group := changes[0].Group
-	if group == "" {
-		return 1
-	}
-	n := slices.IndexFunc(changes, func(c module.Change) bool { return c.Group != group })
-	if n < 0 {
-		return len(changes)
+	first, n := changes[0], 1
+	for n < len(changes) && changes[n].Group != "" && (changes[n].Group == first.Group || first.Overlap != nil) {
+		n++
 	}
 	return n
 }
@@ -120,8 +119,9 @@ func (a *attempt) atOnce(ctx context.Context, changes []module.Change) (done, le
 	}
 	ended := make(chan result, len(changes))
 	var work conc.WaitGroup
+	overlap := changes[0].Overlap // While it is set, the first change runs alone.
 	for under := 0; ; {
-		for under < a.r.e.cfg.Parallelism {
+		for under < a.r.e.cfg.Parallelism && (overlap == nil || under == 0) {
 			i := begin()
 			if i < 0 {
 				break
@@ -136,10 +136,15 @@ func (a *attempt) atOnce(ctx context.Context, changes []module.Change) (done, le
 		if under == 0 {
 			break
 		}
-		one := <-ended
-		under--
+		select {
+		case <-overlap:
+		case one := <-ended:
+			under--
+			end(one.i, one.err)
+			halted = halted || one.err == nil && invalidates(changes[one.i])
+		}
 		first = false
-		end(one.i, one.err)
+		overlap = nil
 	}
 	work.Wait()
 	for i, c := range changes {

@@ -178,7 +178,7 @@ func (s assignment) runItemsInParallel(ctx context.Context, items []*Item) []*ou
 // newItemQueue returns a queue in which all items wait. Its method enter takes the slots of the first item that can start, and
 // returns that item's index, or -1. Its method leave frees an item's slots.
 func (s assignment) newItemQueue(items []*Item) *slotPlan {
-	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items))}
+	queue := &slotPlan{held: map[string]int{}, entered: make([]bool, len(items)), open: make([]string, len(items))}
 	for _, item := range items {
 		approved := s.r.approved.of(s.n.task.Path, s.subject, item.Key)
 		queue.slots = append(queue.slots, s.n.slotLimits(approved))

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -13,6 +14,8 @@ type slotPlan struct {
 	slots   []map[string]int // of each change, with how many may hold each
 	held    map[string]int   // how many hold it now
 	entered []bool
+	// open has the group of each change that has not ended.
+	open []string
 }
 
 func newSlotPlan(changes []module.Change) *slotPlan {
@@ -23,14 +26,17 @@ func newSlotPlan(changes []module.Change) *slotPlan {
 			slots = map[string]int{c.Host: 1}
 		}
 		w.slots = append(w.slots, slots)
+		w.open = append(w.open, c.Group)
 	}
 	return w
 }
 
 // enter takes the slots of the first change that waits and fits, and returns its index; -1 if there is none.
+// A group waits for the groups before it.
 func (w *slotPlan) enter() int {
+	current := cmp.Or(w.open...)
 	for i := range w.slots {
-		if w.entered[i] || !fits(w.slots[i], w.held) {
+		if w.entered[i] || w.open[i] != "" && w.open[i] != current || !fits(w.slots[i], w.held) {
 			continue
 		}
 		w.entered[i] = true
@@ -53,6 +59,7 @@ func fits(slots, held map[string]int) bool {
 
 // leave gives the slots of a change back.
 func (w *slotPlan) leave(i int) {
+	w.open[i] = ""
 	for name := range w.slots[i] {
 		w.held[name]--
 	}

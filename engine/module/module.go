@@ -180,6 +180,8 @@ type Change struct {
 	// waits for others. Slots count for the whole run, with or without a Group: across the items of a task, and across the
 	// tasks of a parallel block.
 	Slots map[string]int `json:"-"`
+	// Overlap, if set, is closed by Apply when it only has to wait. The groups that directly follow the change may then begin.
+	Overlap <-chan struct{} `json:"-"`
 	// Independent says that nothing rests on this change. If it fails, the other changes are made and the run goes on.
 	Independent bool `json:"-"`
 	// Undo, if set, is registered in the journal before Apply is called: the change is temporary.

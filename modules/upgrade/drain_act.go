@@ -55,7 +55,7 @@ func (m *mover) attempts(ctx context.Context, t module.Target, taskFailed func()
 		record := module.Moved{Guest: m.guest.String(), From: m.node, To: m.to, Way: string(j.Way), Why: "drain", Took: took}
 		if err == nil {
 			t.Record(m.node, record)
-			recordBreak(t, m.to, m.guest, j, took)
+			m.w.recordBreak(ctx, t, m.guest, j, took)
 			return nil
 		}
 		if j.Ran && errors.Is(err, moves.ErrStopped) && m.guest.Kind == guest.CT {
@@ -114,12 +114,12 @@ func nodeTime(ctx context.Context, t module.Target, node string) int64 {
 }
 
 // recordBreak reports for how long a guest did not answer while it moved.
-func recordBreak(t module.Target, node string, g guest.Guest, j *moves.Move, took time.Duration) {
+func (w *world) recordBreak(ctx context.Context, t module.Target, g guest.Guest, j *moves.Move, took time.Duration) {
 	switch {
 	case j.Way == guest.Restart:
-		t.Record(node, module.Downtime{Guest: g.String(), How: "restarted", Took: took})
+		w.recordRestart(ctx, t, haMigration{sid: g.SID(), guest: g.String(), from: g.Node, to: j.Target, took: took})
 	case j.Way == guest.Live && j.Frozen > 0:
-		t.Record(node, module.Downtime{Guest: g.String(), How: "live", Took: j.Frozen})
+		t.Record(j.Target, module.Downtime{Guest: g.String(), How: "live", Took: j.Frozen})
 	}
 }
 

@@ -14,12 +14,15 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// A live migration freezes a VM for a moment, and the run's report shows that downtime. When the HA manager migrates a
-// VM during a drain, pxrun does not see the migration's output, so it reads the downtime from the task log afterwards.
+// The run's report shows the downtime of each migration. When the HA manager migrates a guest, pxrun does not see the
+// migration's output, so it reads the downtime from the task log afterwards.
 
-// haMigration is a VM that the HA manager has migrated between two nodes. sid is the VM's HA ID, such as vm:100, and
+// haMigration is a guest that the HA manager has migrated between two nodes. sid is its HA ID, such as vm:100, and
 // guest is its name in messages.
-type haMigration struct{ sid, guest, from, to string }
+type haMigration struct {
+	sid, guest, from, to string
+	took                 time.Duration
+}
 
 // migrationDowntimeScript prints, for each VM (vm:100), for how many milliseconds its last migration off this node froze it; 0 if no task log says.
 const migrationDowntimeScript = tasklog.LastFunc + `for sid in "$@"; do
@@ -28,9 +31,13 @@ const migrationDowntimeScript = tasklog.LastFunc + `for sid in "$@"; do
 done`
 
 // recordMigrationDowntimes reports the downtime of migrations, in one round trip per source node. What cannot be read is left out.
-func recordMigrationDowntimes(ctx context.Context, t module.Target, migrations []haMigration) {
+func (w *world) recordMigrationDowntimes(ctx context.Context, t module.Target, migrations []haMigration) {
 	bySource := map[string][]haMigration{}
 	for _, m := range migrations {
+		if strings.HasPrefix(m.sid, "ct:") {
+			w.recordRestart(ctx, t, m)
+			continue
+		}
 		bySource[m.from] = append(bySource[m.from], m)
 	}
 	for _, node := range slices.Sorted(maps.Keys(bySource)) {

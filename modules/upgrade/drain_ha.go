@@ -39,6 +39,7 @@ type evacuation struct {
 	running map[int]guest.Kind // guests that were seen to run there
 
 	migrated []haMigration
+	overlap  *overlap // nil if the other guests wait for the HA manager
 }
 
 // The limits of the HA manager's rounds: a command is taken up within ten seconds, the LRM follows within ten, and a new master takes two
@@ -65,7 +66,7 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 		}
 		s, err = f.read(ctx, t)
 	}
-	defer func() { recordMigrationDowntimes(ctx, t, f.migrated) }()
+	defer func() { f.drain.w.recordMigrationDowntimes(ctx, t, f.migrated) }()
 	// A cluster whose HA manager has not run yet has nothing here.
 	if err == nil {
 		f.begun = s.Now
@@ -377,6 +378,9 @@ func (f *evacuation) followAll(ctx context.Context, t module.Target, s *ha.State
 	for _, sid := range slices.Sorted(maps.Keys(s.Manager.Services)) {
 		f.follow(ctx, t, s, sid, s.Manager.Services[sid])
 	}
+	if migrating, asPlanned := countLeaving(s, f.node, f.expected); asPlanned {
+		f.overlap.offer(migrating)
+	}
 }
 
 // follow notes when a guest sets out, arrives, or is back where it came from.
@@ -399,11 +403,7 @@ func (f *evacuation) follow(ctx context.Context, t module.Target, s *ha.State, s
 		}
 		took := s.Now.Sub(set)
 		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: svc.Node, Way: "ha", Why: "drain", Took: took})
-		if strings.HasPrefix(sid, "ct:") {
-			t.Record(svc.Node, module.Downtime{Guest: f.name(s, sid), How: "restarted", Took: took})
-		} else {
-			f.migrated = append(f.migrated, haMigration{sid: sid, guest: f.name(s, sid), from: f.node, to: svc.Node})
-		}
+		f.migrated = append(f.migrated, haMigration{sid: sid, guest: f.name(s, sid), from: f.node, to: svc.Node, took: took})
 	}
 }
 

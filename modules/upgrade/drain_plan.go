@@ -128,7 +128,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	maintenance, enter := e.wantsMaintenance()
 	l.Maintenance = l.Maintenance || enter
 	if enter || maintenance && guests.awaitsHA {
-		c := e.thenAwaitRestartedServers(e.maintain(plans, enter, len(guests.moving)+len(guests.restarts) > 0), plans...)
+		c := e.thenAwaitRestartedServers(e.maintain(plans, enter, guests), plans...)
 		sitegate.Enqueue(&c, &c, lists.Map(guests.restartsByHA, moves.Gated)...)
 		acts = append(acts, c)
 	}
@@ -297,8 +297,8 @@ var leaveScript = quorateScript + reviveAllFunc + shellfile.Fill(leaveFile, "cav
 //go:embed drain_leave.sh
 var leaveFile string
 
-// maintain asks for maintenance, and follows the guests under HA to where they truly are. more says that other guests move afterwards.
-func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change {
+// maintain asks for maintenance, and follows the guests under HA to where they truly are.
+func (e emptying) maintain(plans []rolling.Plan, enter bool, guests leavingGuests) module.Change {
 	actor := e.w.actor
 	c := module.Change{
 		ID: e.node + "/maintenance", Host: e.node, Action: module.Update,
@@ -334,7 +334,10 @@ func (e emptying) maintain(plans []rolling.Plan, enter, more bool) module.Change
 	if enter {
 		c.Apply = members.InOrder(func(ctx context.Context, t module.Target) error { return e.w.syncHAReplicas(ctx, t, plans, e.args) }, f.run)
 	}
-	if more {
+	if len(guests.moving) > 0 && len((&ledger{Guests: guests.decided}).Servers()) == 0 {
+		f.overlap = newOverlap(&c, e.workers-len(guests.moving))
+	}
+	if len(guests.moving)+len(guests.restarts) > 0 {
 		c.Invalidates = f.deviated // their targets were chosen by the memory that the HA guests would leave
 	}
 	return c

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -82,10 +83,10 @@ func nodeHealthy() module.Module {
 	}, module.Funcs[nodeHealthyArgs, nodeHealthyOut]{
 		Plan: planHealthy,
 		Read: func(ctx context.Context, t module.Target, args nodeHealthyArgs) (nodeHealthyOut, error) {
-			if module.Performing(t) && expect.KeptInPlace(t, t.Host().Name) { // it has just passed, and nothing is booting
+			if module.Performing(t) && !args.OnlyDrained { // The checks have just passed.
 				return nodeHealthyOut{Healthy: true, Problems: []string{}}, nil
 			}
-			_, bad := examine(ctx, t, t.Host().Name, args)
+			bad := examine(ctx, t, t.Host().Name, args).failing()
 			return nodeHealthyOut{Healthy: len(bad) == 0, Problems: append([]string{}, texts(bad)...)}, nil
 		},
 	})
@@ -99,9 +100,10 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		warnOfForeignMaintenance(ctx, t, host)
 		return nil, nil
 	}
+	var first *healthPoll
 	change := module.Change{
 		ID: host + "/verify", Host: host, Action: module.Run, Imperative: true, Summary: "check that " + host + " is healthy",
-		Apply:  func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args) },
+		Apply:  func(ctx context.Context, t module.Target) error { return waitHealthy(ctx, t, host, args, first) },
 		Impact: module.Impact{Routine: true},
 	}
 	if forecast.Of(t).On(host).Any() {
@@ -111,8 +113,9 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 		change.Predicted = "earlier tasks change the node first"
 		return []module.Change{change}, nil
 	}
-	all, bad := examine(ctx, t, host, args)
-	for _, v := range all {
+	first = examine(ctx, t, host, args)
+	bad := first.failing()
+	for _, v := range first.verdicts {
 		if v.Reading.Override == gates.NotNew {
 			t.Warn(host, v.Problem+": "+v.Saw)
 		} else if v.Reading.Override != "" && len(bad) == 0 { // otherwise the wait records it
@@ -131,11 +134,14 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	return []module.Change{change}, nil
 }
 
-// examine makes all checks of a node once. bad are those that are not fulfilled and not ignored.
-func examine(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) (all, bad []gates.Verdict) {
-	all = judgeHealth(t, host, args, readHealthFacts(ctx, t, newHealthPoller(t, host, args)))
-	return all, lists.Filter(all, gates.Verdict.Stops)
+// examine makes all checks of a node once.
+func examine(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) *healthPoll {
+	poll := newHealthPoll(t, host, args, anyCheck)
+	poll.refresh(ctx)
+	return poll
 }
+
+func anyCheck(gates.Verdict) bool { return true }
 
 // newHealthPoller returns the reader of the facts that judgeHealth needs.
 func newHealthPoller(t module.Target, host string, args nodeHealthyArgs) gates.Poller {
@@ -189,8 +195,8 @@ func decideOutcome(host string, policy checks.Policy, verdicts ...gates.Verdict)
 }
 
 // waitHealthy looks again and again until nothing is wrong. Placement groups have a time of their own: copies are made anew for
-// long.
-func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHealthyArgs) error {
+// long. It continues from the first reading, unless that is nil.
+func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHealthyArgs, first *healthPoll) error {
 	began, err := clockOf(ctx, t, host)
 	if err != nil {
 		began = 0 // the phase is not measured
@@ -198,12 +204,12 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 	if rollbacks.Tolerates(t).BrokenNodes { // the downgrade may have been cut off before it did
 		startDaemons(ctx, t, host)
 	}
-	w := waiting{t: t, host: host, args: args}
+	w := waiting{t: t, host: host, args: args, poll: cmp.Or(first, newHealthPoll(t, host, args, anyCheck))}
 	err = w.startServers(ctx)
 	if err == nil {
 		err = w.within(ctx, args.Within, func(v gates.Verdict) bool { return v.Gate != gates.WellPGs })
 	}
-	if err == nil {
+	if err == nil && slices.ContainsFunc(w.all, gates.Verdict.Stops) { // The wait has ended with a full reading.
 		err = w.whole(ctx)
 	}
 	for _, v := range w.all {

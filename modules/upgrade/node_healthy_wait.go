@@ -17,6 +17,7 @@ type waiting struct {
 	t    module.Target
 	host string
 	args nodeHealthyArgs
+	poll *healthPoll
 	all  []gates.Verdict // of the last look
 	told string
 	// least is the least that Ceph has lacked so far, in each of its numbers; nil before the first answer. better says that one of them
@@ -70,7 +71,7 @@ func (w *waiting) whole(ctx context.Context) error {
 	for left := w.args.Ceph; ; {
 		window := min(left, w.args.Stalled)
 		w.better = false
-		bad, err := w.until(ctx, "Ceph has recovered", window, func(gates.Verdict) bool { return true })
+		bad, err := w.until(ctx, "Ceph has recovered", window, anyCheck)
 		if err != nil || len(bad) == 0 {
 			return err
 		}
@@ -87,7 +88,8 @@ func (w *waiting) whole(ctx context.Context) error {
 // when it changes.
 func (w *waiting) until(ctx context.Context, name string, limit time.Duration, counts func(gates.Verdict) bool) ([]gates.Verdict, error) {
 	var last []gates.Verdict
-	poll := newHealthPoll(w.t, w.host, w.args, counts)
+	poll := w.poll
+	poll.isAwaited = counts
 	err := w.t.WaitFor(ctx, module.Condition{
 		Name: name, Timeout: limit, Every: 2 * time.Second,
 		Check: func(ctx context.Context) error {

@@ -216,7 +216,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		next.warnOfSkippedReboot(t)
 		return nil, nil
 	}
-	if next.restart {
+	if next.restart && !expect.AsksOnlyForWork(ctx) {
 		refusals := append(alone(t, host), rejected.RefuseBoot(host, s.Boot)...)
 		if own := r.refuseOwn(ctx, t, host, s); own != nil {
 			if args.Mode != rebootMajor {

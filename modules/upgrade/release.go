@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -26,7 +27,7 @@ import (
 var releaseDoc string
 
 type releaseArgs struct {
-	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"Concurrent migrations; 0 uses the datacenter's max_workers."`
+	Parallel int           `hcl:"parallel,optional" min:"0" max:"64" doc:"Concurrent migrations; 0 uses the drain's limit."`
 	Start    time.Duration `hcl:"start_timeout,optional" default:"5m" min:"1s" doc:"Time limit for a guest's start."`
 	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"Time limit for one migration."`
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a container's shutdown."`
@@ -107,6 +108,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	f.doubts = &suspectMigrations{}
 	f.drainPlanned = drained
 	f.apart = sitegate.Tags(t)
+	f.workers = cmp.Or(args.Parallel, workersOf(w, blockArgsOf(blockwatch.RollOf(t).Hosts).forHost(node)))
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "return " + node + " to service",
@@ -243,6 +245,8 @@ type filling struct {
 	// drainPlanned is set if the same plan drains the node.
 	drainPlanned bool
 	apart        rolling.Apart
+	// workers is how many guests may return at once.
+	workers int
 
 	functions *functionTest
 	// doubts keep further guests from migrating back after one has failed.
@@ -297,11 +301,18 @@ func (f filling) returnsByHA(g guest.Guest) bool {
 
 func (f filling) leave() module.Change {
 	restarts := f.restartsOf(lists.Filter(f.w.Guests, f.returnsByHA)...)
-	return module.Change{
+	c := module.Change{
 		ID: f.node + "/leave-maintenance", Host: f.node, Action: module.Update, Summary: "disable maintenance mode on " + f.node + ", and wait for its HA guests to return",
 		Undoes: []string{f.node + "/maintenance"}, Impact: module.Impact{Routine: true, Stops: restarts},
-		Apply: f.leaveMaintenance,
 	}
+	var others *overlap
+	// An HA guest that starts during the maintenance would be moved away, and other guests may depend on a server.
+	startsUnderHA := slices.ContainsFunc(f.l.Guests, func(d ledgerGuest) bool { return d.DownWithNode() && d.State != "" })
+	if !startsUnderHA && len(f.l.Servers()) == 0 {
+		others = newOverlap(&c, f.workers-len(lists.Filter(f.l.Guests, ledgerGuest.MovesWithoutHA)))
+	}
+	c.Apply = func(ctx context.Context, t module.Target) error { return f.leaveMaintenance(ctx, t, others) }
+	return c
 }
 
 // starts are the guests that were shut down for the node, or went down with it, and are still where they were; and those that were moved
@@ -458,14 +469,10 @@ func (f filling) awaitedMemory() (sum int64) {
 }
 
 func (f filling) comeHome(g guest.Guest) module.Change {
-	workers := f.args.Parallel
-	if workers == 0 {
-		workers = max(f.w.MaxWorkers, 2)
-	}
 	return module.Change{
 		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
 		Impact:  module.Impact{Routine: true, Stops: f.restartsOf(g), Migrations: []module.Moved{{Guest: g.String(), From: g.Node, To: f.node}}},
-		Slots:   map[string]int{"to " + f.node: workers, "from " + g.Node: max(workers/2, 1)},
+		Slots:   map[string]int{"to " + f.node: f.workers, "from " + g.Node: max(f.workers/2, 1)},
 		Summary: fmt.Sprintf("migrate %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
 		Facts: []any{g.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return f.bringHome(ctx, t, g) },

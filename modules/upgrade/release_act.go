@@ -20,7 +20,7 @@ import (
 )
 
 // leaveMaintenance ends the maintenance, confirms that it is gone, and waits for the guests that come back by themselves.
-func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
+func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *overlap) error {
 	if err := f.refuseHAContainers(); err != nil {
 		return module.Untouched(err)
 	}
@@ -43,6 +43,7 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 	if err := v.maintenance(ctx, t, "disable"); err != nil {
 		return err
 	}
+	others.offer(len(f.awayForMaintenance(before)))
 	err = t.WaitFor(ctx, module.Condition{Name: f.node + " is out of maintenance", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {
 		s, err := v.read(ctx, t)
 		if err != nil {
@@ -60,9 +61,11 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target) error {
 	if err != nil {
 		return err
 	}
+	defer func() { f.w.recordMigrationDowntimes(ctx, t, v.migrated) }()
 	if err := f.haHome(ctx, t, v, before); err != nil {
 		return err
 	}
+	others.offer(0)
 	f.awaitHAContainers(ctx, t, v)
 	return nil
 }
@@ -122,7 +125,9 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 				if set.IsZero() {
 					set = before.Now // it came between two looks
 				}
-				f.recordReturn(t, v, haMigration{sid: sid, guest: v.name(s, sid), from: from[sid], to: f.node}, s.Now.Sub(set))
+				m := haMigration{sid: sid, guest: v.name(s, sid), from: from[sid], to: f.node, took: s.Now.Sub(set)}
+				t.Record(f.node, module.Moved{Guest: m.guest, From: m.from, To: m.to, Way: "ha", Why: "return", Took: m.took})
+				v.migrated = append(v.migrated, m)
 				delete(from, sid)
 			}
 			switch where := sid + " " + svc.State + " on " + svc.Node; {
@@ -145,7 +150,6 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 		}
 		return nil
 	}})
-	recordMigrationDowntimes(ctx, t, v.migrated)
 	switch {
 	case ctx.Err() != nil:
 		return err
@@ -165,16 +169,6 @@ func (f filling) awayForMaintenance(s *ha.State) map[string]string {
 		}
 	}
 	return from
-}
-
-// recordReturn reports an HA guest that has returned.
-func (f filling) recordReturn(t module.Target, v *evacuation, m haMigration, took time.Duration) {
-	t.Record(f.node, module.Moved{Guest: m.guest, From: m.from, To: m.to, Way: "ha", Why: "return", Took: took})
-	if strings.HasPrefix(m.sid, "ct:") {
-		t.Record(f.node, module.Downtime{Guest: m.guest, How: "restarted", Took: took})
-	} else {
-		v.migrated = append(v.migrated, m)
-	}
 }
 
 // failsBack reports whether a resource is configured to return to a node that is back.
@@ -279,6 +273,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		Shutdown: f.args.Shutdown, Timeout: f.args.Move, EndStalled: true, OnlyRunning: true,
 		TaskFailed: func() { f.doubts.register(own) },
 	}
+	j.Options.Released = f.l.Maintenance
 	move := func() error { return j.Run(ctx, t) }
 	took, err := timed(ctx, t, f.w.actor, move)
 	if err != nil && restartedInPlace(ctx, t, j, f.w.Now.Unix()) {
@@ -298,7 +293,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	if err != nil {
 		record.Error = moves.FirstLine(err)
 	} else {
-		recordBreak(t, f.node, g, j, took)
+		f.w.recordBreak(ctx, t, g, j, took)
 	}
 	t.Record(f.node, record)
 	if err == nil {

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -13,65 +14,67 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// The run's report shows how long each guest was down. pxrun measures this when it starts a guest itself. If the node's
-// boot or the HA manager was faster, the return to service (type filling) reconstructs the downtime: from the time that
-// the drain noted in a file at the shutdown, to the guest's start in the task log.
+// The run's report shows how long each guest was down. pxrun measures this when it starts a guest itself. If a migration, the node's
+// boot or the HA manager has started the guest, the nodes' task logs tell.
 
 // recordAutostarts records the downtimes of those given guests that the drain has shut down, and reports whether it
 // found any. If a downtime cannot be read, the report uses the time at which the guest was next seen running.
-func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) bool {
-	c := transport.Command{Script: startsScript, Timeout: 20 * time.Second}
-	for _, d := range guests {
-		if d.Fate == rolling.StopsIt {
-			c.Argv = append(c.Argv, d.SID)
-		}
-	}
-	if len(c.Argv) == 0 {
-		return false
-	}
-	r, err := members.Try(ctx, t, f.node, c)
-	if err != nil {
-		return false
-	}
-	found := parseAutostarts(r.Out())
+func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) (found bool) {
 	for _, g := range guests {
-		if d, ok := found[g.SID]; ok {
-			d.Guest = g.Guest
-			t.Record(f.node, d)
-		}
-	}
-	return len(found) > 0
-}
-
-// startsScript takes guests in the form vm:100. It prints the node's Unix time, and then a line "GUEST SHUTDOWN_TIME
-// START_TASK..." for each guest whose shutdown is still noted.
-const startsScript = `date +%s
-for sid in "$@"; do
-	stopped=$(cat "` + stoppedNotes + `$sid" 2>/dev/null) || continue
-	echo "$sid $stopped" $(cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null |
-		grep -E ":(qm|vz)start:${sid#*:}:" | cut -d' ' -f1)
-done`
-
-// parseAutostarts reads the output of startsScript. The last start counts: an earlier one may have failed.
-func parseAutostarts(text string) map[string]module.Downtime {
-	head, rest, _ := strings.Cut(text, "\n")
-	now, _ := strconv.ParseInt(head, 10, 64)
-	out := map[string]module.Downtime{}
-	for line := range strings.Lines(rest) {
-		words := strings.Fields(line)
-		if len(words) < 3 {
+		if g.Fate != rolling.StopsIt {
 			continue
 		}
-		sid, shutdownTime, startTasks := words[0], words[1], words[2:]
-		var started int64
-		for _, task := range tasklog.Parse(strings.Join(startTasks, "\n")) {
-			started = max(started, task.Start.Unix())
-		}
-		if stopped, err := strconv.ParseInt(shutdownTime, 10, 64); err == nil && stopped < started && started <= now {
-			out[sid] = module.Downtime{
-				How: "stopped", Took: time.Duration(started-stopped) * time.Second, Ago: time.Duration(now-started) * time.Second,
+		// pxrun's own start has removed the note of the shutdown.
+		if stopped := f.stoppedAt(ctx, t, g.SID); stopped > 0 {
+			if d, ended := readDowntime(ctx, t, g.SID, time.Unix(stopped, 0), f.node); ended {
+				d.Guest, d.How, found = g.Guest, "stopped", true
+				t.Record(f.node, d)
 			}
 		}
 	}
-	return out
+	return found
+}
+
+// recordRestart records the downtime of a container that a migration has restarted. Without the task logs, it is the migration's time.
+func (w *world) recordRestart(ctx context.Context, t module.Target, m haMigration) {
+	d, _ := readDowntime(ctx, t, m.sid, w.Now, m.from, m.to)
+	t.Record(m.to, module.Downtime{Guest: m.guest, How: "restarted", Took: cmp.Or(d.Took, m.took), Ago: d.Ago})
+}
+
+// guestTasksScript prints the node's Unix time, and the tasks that have stopped or started a guest such as vm:100.
+const guestTasksScript = `date +%s
+cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null | grep -E ":((qm|vz)(start|shutdown)|vzmigrate):${1#*:}:"`
+
+// readDowntime reads a guest's last outage on some nodes, which began at or after a time.
+func readDowntime(ctx context.Context, t module.Target, sid string, since time.Time, nodes ...string) (_ module.Downtime, ended bool) {
+	var tasks string
+	var now int64
+	for _, node := range nodes {
+		r, err := members.Try(ctx, t, node, transport.Command{Script: guestTasksScript, Argv: []string{sid}, Timeout: 20 * time.Second})
+		if err != nil {
+			return module.Downtime{}, false
+		}
+		head, rest, _ := strings.Cut(string(r.Stdout), "\n")
+		now, _ = strconv.ParseInt(head, 10, 64)
+		tasks += rest
+	}
+	return lastDowntime(tasklog.Parse(tasks), since.Truncate(time.Second), time.Unix(now, 0))
+}
+
+// lastDowntime lasts from the beginning of a stop to the end of the last start, which may still be running.
+func lastDowntime(tasks []tasklog.Task, since, now time.Time) (_ module.Downtime, ended bool) {
+	stopped, running, isDown := since, now, false
+	for _, task := range tasks {
+		switch {
+		case task.Start.Before(since), task.Failed():
+		case strings.HasSuffix(task.Kind, "start"):
+			running, isDown, ended = cmp.Or(task.End, now), false, true
+		case !isDown:
+			stopped, isDown, ended = task.Start, true, false
+		}
+	}
+	if !ended || running.After(now) {
+		return module.Downtime{}, false
+	}
+	return module.Downtime{Took: running.Sub(stopped), Ago: now.Sub(running)}, true
 }

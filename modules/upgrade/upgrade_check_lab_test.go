@@ -105,7 +105,7 @@ func TestBaselineExcusesOnlyWhatWasWrongBeforeTheDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := rebootLab(t, nil)
 		problems := func() string {
-			_, bad := examine(t.Context(), tgt, "pve2", nodeHealthyArgs{MaxOffset: time.Second})
+			bad := examine(t.Context(), tgt, "pve2", nodeHealthyArgs{MaxOffset: time.Second}).failing()
 			return fmt.Sprint(texts(bad))
 		}
 		tgt.Must("pve2", "systemctl disable -q --now pve-ha-lrm pve-ha-crm chrony; echo auto eno9 >>/etc/network/interfaces; systemd-run -q --unit=old false")

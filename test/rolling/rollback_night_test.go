@@ -47,6 +47,7 @@ hook "rolling_upgrade" "after_release" {
 	pair := func(s *shape) { s.nodes = 2 }
 	lateCrash := vmCrash // after the release, which would start it again
 	lateCrash.After = 150 * time.Second
+	lateCrash.Value = "100" // without HA, which would start it again too
 	for name, night := range map[string]badNight{
 		"installation": {three(all, with(`guests={100="shutdown"}`)), []lab.Fault{{Kind: "die", Phase: "apt:extract", Target: "pve1"}}},
 		"fallback":     {three(all, with("fallback_kernel=true")), []lab.Fault{{Kind: "kernel-panic", Target: "pve1"}}},

@@ -2,7 +2,11 @@
 // stay on it (ADR 114).
 package expect
 
-import "github.com/pxrun/pxrun/engine/module"
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+)
 
 // Likelihood is how sure a plan is that a node reboots.
 type Likelihood int
@@ -52,6 +56,16 @@ func KeptInPlace(t module.Target, node string) bool {
 	k, ok := t.(Keeper)
 	return ok && k.KeptInPlace(node)
 }
+
+type onlyWorkKey struct{}
+
+// WithOnlyWork marks the plans by which a run finds out whether a host has anything to do. Their refusals have no effect.
+func WithOnlyWork(ctx context.Context) context.Context {
+	return context.WithValue(ctx, onlyWorkKey{}, true)
+}
+
+// AsksOnlyForWork reports whether a module may omit its safety checks, which it makes again when it is performed.
+func AsksOnlyForWork(ctx context.Context) bool { return ctx.Value(onlyWorkKey{}) != nil }
 
 // Lookahead is a target that knows the tasks that are planned after its own.
 type Lookahead interface {

@@ -102,6 +102,8 @@ type Options struct {
 	Ignore []string
 	// Returning says that the guest goes back to its own node, so an option that binds it to one is no reason.
 	Returning bool
+	// Released says that the end of the target's maintenance has been requested.
+	Released bool
 	// Allowance is the memory that may be committed on the target even if it has less, in bytes.
 	Allowance int64
 	// Mine says that the guest's lock, if it is a migration's, belongs to the one who asks: a move that an earlier run began.
@@ -267,7 +269,7 @@ func (d *decision) target() {
 			"bring the node back online").orElsewhere()
 		return
 	}
-	if d.s.HA == nil || d.s.HA.Manager == nil || d.released(d.to) {
+	if d.s.HA == nil || d.s.HA.Manager == nil || d.released(d.to) || d.o.Released {
 		return
 	}
 	status := d.s.HA.Manager.Nodes[d.to]
