@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 
@@ -70,12 +69,9 @@ func (c copies) lists(ctx context.Context, node string, v guest.Volume) bool {
 
 // serves reports whether the leaving node is the server of a storage.
 func (c copies) serves(s config.Section) bool {
-	server := cmp.Or(s.Values["server"], s.Values["portal"])
-	if host, _, err := net.SplitHostPort(server); err == nil {
-		server = host
-	}
+	server := storage.HostOf(cmp.Or(s.Values["server"], s.Values["portal"]))
 	named := strings.HasPrefix(server+".", c.args.Node+".")
-	return named || slices.Contains(slices.Concat(c.addrs, c.own), strings.Trim(server, "[]"))
+	return named || slices.Contains(slices.Concat(c.addrs, c.own), server)
 }
 
 // copyProof is what would show that a node has a volume.
@@ -92,7 +88,7 @@ const (
 // proofOf decides from the configuration alone what a node must be asked about a guest's volume.
 func (c copies) proofOf(node string, g guest.Guest, v guest.Volume) copyProof {
 	s, known := config.FindSection(c.site.Storages, v.Storage)
-	usable := known && !s.Is("disable") && len(storage.NodesOf(s, []string{node})) > 0
+	usable := known && storage.EnabledOn(s, node)
 	replicated := slices.ContainsFunc(g.Jobs, func(j guest.Job) bool { return j.Target == node })
 	switch {
 	case v.Storage == "" && v.Declared:
@@ -149,7 +145,7 @@ func (c copies) ownStorages() (own []config.Section) {
 	for _, s := range c.site.Storages {
 		if c.serves(s) {
 			c.t.Warn(c.args.Node, fmt.Sprintf("the node is the server of storage %s: removing the node loses the only copy of all data on that storage", s.ID))
-		} else if (storage.NodeLocal(s) || claimedShared(s)) && len(storage.NodesOf(s, []string{c.args.Node})) > 0 {
+		} else if (storage.NodeLocal(s) || claimedShared(s)) && storage.DefinedOn(s, c.args.Node) {
 			own = append(own, s)
 		}
 	}

@@ -118,7 +118,8 @@ func (a *args) Validate() error {
 		wrong(set, "options", name+" cannot be set in \"options\": use the arguments \"enabled\", policy_in and policy_out")
 	}
 	for _, name := range a.AllowClosed {
-		wrong(!slices.Contains(fw.FlowNames, name), "allow_closed", fmt.Sprintf("%q is not a known flow: use %s", name, strings.Join(fw.FlowNames, ", ")))
+		known := slices.Contains(fw.FlowNames, name) || strings.HasPrefix(name, fw.StoragePrefix)
+		wrong(!known, "allow_closed", fmt.Sprintf("%q is not a known flow: use %s or storage:ID", name, strings.Join(fw.FlowNames, ", ")))
 	}
 	for i, s := range a.Sets {
 		wrong(strings.EqualFold(s.Name, fw.Own), fmt.Sprintf("ip_set[%d].name", i), "this name is reserved for allow_cluster")

@@ -168,6 +168,7 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		if err := w.fencing(ctx, t); err != nil {
 			return nil, err
 		}
+		w.warnOfServers(ctx, t, w.with(want))
 	}
 	if w.at.scope == fw.Guest {
 		for _, node := range w.affected() { // a second signal could kill a daemon that restarts

@@ -10,10 +10,13 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 var nicLine = lazy.Compile(`(?m)^(net\d+):\s*(.*)$`)
@@ -28,6 +31,22 @@ func unfiltered(text string) (nics []string, all bool) {
 		}
 	}
 	return nics, len(nics) == len(lines)
+}
+
+// warnOfServers names the filtered guests that provide a storage or another service. The cluster's file counts too, because
+// it switches their rules on, and has their groups, aliases and IP sets.
+func (w *world) warnOfServers(ctx context.Context, t module.Target, after texts) {
+	if w.at.scope == fw.Node || !after.file(clusterPlace).Enabled() || module.Performing(t) {
+		return
+	}
+	servers, _ := module.Remember(t, "servers", module.UntilWrite, func() (infra.Servers, error) { // a failure costs only the warning
+		return moves.ReadServers(ctx, t, w.actor, lists.Filter(w.view.Nodes, w.view.Online))
+	})
+	for _, g := range servers.Guests() {
+		if after.file(place{fw.Guest, fmt.Sprint(g.ID)}).Enabled() {
+			t.Warn(g.Node, fmt.Sprintf("%s provides %s: check that the guest's firewall accepts the nodes", g, servers.Provides(g.ID)))
+		}
+	}
 }
 
 // replaceFile replaces the file $1 with standard input in one step, if its checksum is still $2 and that of the input is

@@ -237,7 +237,7 @@ func (w *world) refuseStorage(no func(saw, want, look, fix string) *module.Liste
 		no(fmt.Sprintf("storage %s does not exist", args.Storage), "a storage of the cluster", look, "correct the name, or put a \"storage\" task before this one")
 	case s.Is("disable"):
 		no(fmt.Sprintf("storage %s is disabled", args.Storage), "an enabled storage", look, "enable the storage")
-	case len(storage.NodesOf(s, []string{g.Node})) == 0:
+	case !storage.DefinedOn(s, g.Node):
 		no(fmt.Sprintf("storage %s is not available on %s", args.Storage, g.Node), "a storage that is available on the guest's node", look,
 			"choose another storage, or migrate the guest first")
 	case storage.Rejects(s, content):

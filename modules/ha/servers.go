@@ -25,7 +25,7 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 		return nil
 	}
 	reachable := lists.Filter(states, func(s pve.NodeState) bool { return s.Err == nil })
-	servers, err := readServers(ctx, t, witnesses[0].Host, lists.Map(reachable, func(s pve.NodeState) string { return s.Host }))
+	servers, err := moves.ReadServers(ctx, t, witnesses[0].Host, lists.Map(reachable, func(s pve.NodeState) string { return s.Host }))
 	if err != nil {
 		return module.Refusals{accept.Named(&module.Refusal{
 			Host: node, Gate: gate, Saw: err.Error(), Want: "the list of guests that the cluster depends on",
@@ -66,16 +66,4 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 		}, rolling.VotesProblem(node)))
 	}
 	return refusals
-}
-
-func readServers(ctx context.Context, t module.Target, witness string, nodes []string) (infra.Servers, error) {
-	site, err := moves.Read(ctx, t, witness)
-	if err != nil {
-		return infra.Servers{}, err
-	}
-	locations, coverage, err := gates.Locate(ctx, t, nodes)
-	servers := infra.New(site, gates.ServerRoles(t, site, locations))
-	servers.Exports = infra.FindExports(site, locations)
-	servers.Coverage = coverage
-	return servers, err
 }

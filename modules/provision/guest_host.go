@@ -90,7 +90,7 @@ func (h *nodeHost) disk(volume string, owner int) (size int64, lacks bool) {
 	if _, coming := h.earlier.blueprints[owner]; coming && owner != h.ID {
 		return 0, false
 	}
-	if s, there, planned := h.storage(v.Storage); !there || planned || s.Is("disable") || len(storage.NodesOf(s, []string{h.node.Name})) == 0 {
+	if s, there, planned := h.storage(v.Storage); !there || planned || !storage.EnabledOn(s, h.node.Name) {
 		return 0, !there
 	}
 	if !module.Performing(h.t) || owner == 0 { // one listing serves all guests
@@ -151,7 +151,7 @@ func (h *nodeHost) Mapped(name string) int {
 
 // free is the space that a storage has left.
 func (h *nodeHost) free(name string) (bytes int64, known bool) {
-	if len(storage.NodesOf(h.Storage(name), []string{h.node.Name})) == 0 {
+	if !storage.DefinedOn(h.Storage(name), h.node.Name) {
 		return 0, false
 	}
 	status, ok := getOfNode[struct{ Total, Avail int64 }](h, module.UntilWrite, nil, "storage", name, "status")

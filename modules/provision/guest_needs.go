@@ -202,7 +202,7 @@ func (p *planning) lacksStorage(node, name, content string) lack {
 		l.redirect = p.redirectAdvice("storages", name)
 	case s.Is("disable"):
 		l.Saw, l.Fix = fmt.Sprintf("storage %s is disabled", name), "enable the storage"
-	case len(storage.NodesOf(s, []string{node})) == 0:
+	case !storage.DefinedOn(s, node):
 		l.Saw, l.Fix = fmt.Sprintf("storage %s is available only on %s", name, s.Values["nodes"]), "choose another storage or node"
 	case storage.Rejects(s, content):
 		l.Saw, l.Fix = fmt.Sprintf("storage %s does not allow the content type %s", name, content),
@@ -269,7 +269,7 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
 		return lack{needs: ways, Diagnosis: checks.Diagnosis{Saw: "an earlier task removes " + volume, Look: look, Fix: "keep the file, or use another file"}}
 	}
-	if s, _, _ := p.storage(store); storage.Shared(s) && len(storage.NodesOf(s, []string{p.From})) > 0 {
+	if s, _, _ := p.storage(store); storage.Shared(s) && storage.DefinedOn(s, p.From) {
 		node = p.From // one listing serves all nodes
 	}
 	switch there, err := p.holds(p.ctx, p.t, node, volume); {

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/sourcegraph/conc/iter"
 )
 
@@ -84,7 +85,7 @@ func (c *candidate) choiceOfNodes(l *layout) int {
 		unmapped := func(d guest.Device) bool { return !slices.Contains(c.mapped(d.Mapping), node) }
 		elsewhere := func(v guest.Volume) bool {
 			s, _, _ := c.storage(v.Storage)
-			return s.Values["nodes"] != "" && !slices.Contains(s.List("nodes"), node)
+			return !storage.DefinedOn(s, node)
 		}
 		lacks := slices.ContainsFunc(c.archived.Mapped, unmapped) || slices.ContainsFunc(c.archived.Volumes, elsewhere)
 		return ranks[node] >= 0 && !lacks

@@ -208,8 +208,7 @@ func (d *drill) takesDisks(s config.Section, node string) bool {
 	if d.backup.kind == guest.CT && len(d.backup.unsized) > 0 && s.Type != "zfspool" && s.Values["path"] == "" {
 		return false // a block device has a size (pve-container 6.1.10, LXC.pm, alloc_disk)
 	}
-	return (d.Storage == "" || s.ID == d.Storage) && !s.Is("disable") && !storage.Rejects(s, content) &&
-		len(storage.NodesOf(s, []string{node})) > 0
+	return (d.Storage == "" || s.ID == d.Storage) && storage.EnabledOn(s, node) && !storage.Rejects(s, content)
 }
 
 // lacks says why the copy would crowd other guests on a node and storage; "" if it fits.

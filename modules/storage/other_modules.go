@@ -3,12 +3,11 @@ package storage
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -32,14 +31,11 @@ func CheckChange(ctx context.Context, t module.Target, allowed []string, c *modu
 		}
 	}
 	then := withSettings(*w.Site, forecast.Own(0, *c))
-	var unprotected []string
-	for _, g := range w.Guests {
-		if isBackedUp(w.Site, g) && !isBackedUp(then, g) {
-			unprotected = append(unprotected, g.ID)
-		}
+	if guests := lists.Without(backedUp(w.Site, ""), backedUp(then, "")...); len(guests) > 0 {
+		c.Impact.Off = "the backups of guest " + strings.Join(lists.Map(guests, strconv.Itoa), ", ")
 	}
-	if unprotected != nil {
-		c.Impact.Off = "the backups of guest " + strings.Join(unprotected, ", ")
+	if guests := lists.Without(backedUp(then, "stop"), backedUp(w.Site, "stop")...); len(guests) > 0 {
+		c.Impact.Outages = append(c.Impact.Outages, "Each backup will stop and restart guest "+strings.Join(lists.Map(guests, strconv.Itoa), ", ")+".")
 	}
 	// A plan cannot list the backups on a storage that it adds itself, and must still be applicable.
 	approved := module.SituationOf(t).Approved
@@ -69,8 +65,12 @@ func differencesOf(action module.Action, options forecast.Fields) (diffs []stora
 	return diffs
 }
 
-func isBackedUp(site *storage.Site, g pve.Guest) bool {
-	return slices.ContainsFunc(site.Backups, func(job config.Section) bool {
-		return job.Values["enabled"] != "0" && len(storage.Covered(job, []pve.Guest{g}, site.Pools)) > 0
-	})
+// backedUp lists the guests of the enabled backup jobs that have a mode; "" stands for any.
+func backedUp(site *storage.Site, mode string) (guests []int) {
+	for _, job := range site.Backups {
+		if job.Values["enabled"] != "0" && (mode == "" || job.Values["mode"] == mode) {
+			guests = lists.SortedSet(guests, storage.Covered(job, site.Guests, site.Pools))
+		}
+	}
+	return guests
 }

@@ -72,7 +72,7 @@ func (w *world) declarePruning(ctx context.Context, t module.Target, id string, 
 
 // hasBackups asks the guest's own node, because each node has its own backups on a local storage.
 func hasBackups(ctx context.Context, t module.Target, s config.Section, g pve.Guest) bool {
-	if len(storage.NodesOf(s, []string{g.Node})) == 0 {
+	if !storage.DefinedOn(s, g.Node) {
 		return false
 	}
 	newest, _ := module.Remember(t, "backups "+s.ID+" "+g.Node, module.UntilWrite, func() (map[int]storage.Backup, error) {

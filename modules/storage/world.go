@@ -68,13 +68,13 @@ func withSettings(site storage.Site, earlier forecast.Earlier) *storage.Site {
 				site.Keys = maps.Clone(site.Keys)
 				delete(site.Keys, file)
 			}
-			site.Storages = edited(site.Storages, s.ID, c.Action, s.Options)
+			site.Storages = forecast.Edited(site.Storages, s.ID, c.Action, s.Options)
 		} else if job, _ := forecast.Value[forecast.Object](c); job.Kind == backupJobKind {
 			fields, _ := forecast.Value[forecast.Fields](c) // a removal has none
 			if c.Action == module.Create {
 				site.Backups = append(slices.Clip(site.Backups), config.Section{Type: "vzdump", ID: job.Key})
 			}
-			site.Backups = edited(site.Backups, job.Key, c.Action, fields)
+			site.Backups = forecast.Edited(site.Backups, job.Key, c.Action, fields)
 		}
 	}
 	return &site
@@ -90,18 +90,6 @@ func withPool(pools map[string][]int, p forecast.Pool) map[string][]int {
 	}
 	then[p.Name] = append(then[p.Name], p.Guests...)
 	return then
-}
-
-func edited(sections []config.Section, id string, action module.Action, set forecast.Fields) []config.Section {
-	i := slices.IndexFunc(sections, func(s config.Section) bool { return s.ID == id })
-	if i < 0 {
-		return sections
-	}
-	if sections = slices.Clone(sections); action == module.Delete {
-		return slices.Delete(sections, i, i+1)
-	}
-	sections[i].Values = set.Over(sections[i].Values)
-	return sections
 }
 
 // withGuests is a copy of a site, in which earlier tasks have created and destroyed their guests.

@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
 	"github.com/pxrun/pxrun/modules/internal/keycopy"
@@ -42,10 +43,9 @@ func (x *transition) storageUsers(ctx context.Context, names []string, users map
 	text, err := x.ask(ctx, frame.ReadFile+`present /etc/pve/storage.cfg || exit 0; timeout 10 cat /etc/pve/storage.cfg`)
 	storages, _ := config.ParseSections([]byte(text + "\n")) // Proxmox VE skips the same lines
 	for _, st := range storages {
-		pool, nodes := st.Values["pool"], config.SplitList(st.Values["nodes"])
-		here := len(nodes) == 0 || slices.Contains(nodes, x.Node)
+		pool := st.Values["pool"]
 		needs := func(name string) bool { return name == pool || (path.Dir(name) == pool && notOurs.MatchString(name)) }
-		if st.Type == zfsPool && here && slices.ContainsFunc(names, needs) {
+		if st.Type == zfsPool && storage.DefinedOn(st, x.Node) && slices.ContainsFunc(names, needs) {
 			users["storage "+st.ID] = "storage " + st.ID + " has its volumes in " + pool
 		}
 	}

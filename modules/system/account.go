@@ -262,9 +262,8 @@ func (a accountArgs) checkHome(ctx context.Context, t module.Target, s accountSt
 		return clearance{}, nil
 	}
 	home := path.Clean("/" + s.home)
-	allowed := append([]string{"account " + a.Name}, a.AllowInUse...)
 	// A mount cannot be allowed: userdel would empty it, and then fail on its mount point.
-	return taking{gate: "delete " + home, path: home, users: (*inuse.Host).OfTree, allowed: allowed, firm: "mount"}.check(ctx, t)
+	return taking{gate: "delete " + home, path: home, users: (*inuse.Host).OfTree, owner: a.Name, allowed: a.AllowInUse, firm: "mount"}.check(ctx, t)
 }
 
 func (a accountArgs) removal(host string, s accountState) []module.Change {

@@ -46,8 +46,7 @@ func (a fileArgs) planPermissions(ctx context.Context, t module.Target, logins *
 	if err := a.refuseEntries(t.Host().Name, gate, entries); err != nil {
 		return nil, err
 	}
-	allowed := append([]string{"account " + a.Owner}, a.AllowInUse...)
-	cleared, err := taking{gate: gate, path: root.path, users: usersBesidesMounts, allowed: allowed}.check(ctx, t)
+	cleared, err := taking{gate: gate, path: root.path, users: usersBesidesMounts, owner: a.Owner, allowed: a.AllowInUse}.check(ctx, t)
 	if err != nil {
 		return nil, err
 	}

@@ -37,6 +37,10 @@ type taking struct {
 	// allowed names the users that do not count. Users of the kind firm always count.
 	allowed []string
 	firm    string
+	// owner is an account that does not count either.
+	owner string
+	// warns says that the harm is not certain, so the users get a warning instead of a refusal.
+	warns bool
 }
 
 // clearance is the result of a check that has passed.
@@ -65,7 +69,7 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 	var uses []inuse.Use
 	var names []string
 	for _, u := range k.users(h, k.path) {
-		allowed := u.Kind != k.firm && slices.Contains(k.allowed, u.Name)
+		allowed := u.Kind != k.firm && (slices.Contains(k.allowed, u.Name) || u.Name == "account "+k.owner)
 		key, isKey := u.Key()
 		if allowed && isKey {
 			cleared.keys = append(cleared.keys, key)
@@ -83,8 +87,12 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 	}
 	r := &module.Refusal{Host: host, Gate: k.gate, Want: "a path that nothing else uses", Look: "findmnt"}
 	r.Saw, r.Fix = inuse.Describe(uses)
+	if k.warns {
+		t.Warn(host, k.gate+", and "+r.Saw)
+		return cleared, nil
+	}
 	if !slices.ContainsFunc(uses, func(u inuse.Use) bool { return u.Kind == k.firm }) {
-		permit.Offer(r, permit.List("allow_in_use", names...))
+		permit.Offer(r, permit.List("allow_in_use", slices.Concat(k.allowed, names)...))
 	}
 	return clearance{}, r
 }

@@ -35,7 +35,7 @@ type mountArgs struct {
 	Options []string `hcl:"options,optional" doc:"The mount options."`
 	Ensure  string   `hcl:"ensure,optional" doc:"The desired state. Removal unmounts, and deletes the fstab entry." default:"present" oneof:"present absent"`
 
-	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Unmount although these items use the mount. Copy their names from the error message." example:"[\"account www-data\"]"`
+	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Unmount or restrict the mount although these items use it. Copy their names from the error message." example:"[\"account www-data\"]"`
 }
 
 // Share tells a recovery of a file system on the network, which may hold backups.
@@ -112,19 +112,48 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 		return nil, r
 	}
 	coming := ""
-	switch {
-	case a.Ensure != "absent":
+	if a.Ensure != "absent" {
 		coming, err = a.needMounts(t, s)
-	case s.source != "" || a.listed(s):
+	}
+	if gate, warns := a.threat(s); gate != "" && err == nil {
 		var cleared clearance
-		cleared, err = taking{gate: "unmount " + a.Path, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}.check(ctx, t)
-		coming = cleared.coming
+		cleared, err = taking{gate: gate, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse, warns: warns}.check(ctx, t)
+		coming = cmp.Or(coming, cleared.coming)
 	}
 	if err != nil {
 		return nil, err
 	}
 	changes, err := a.changes(t, s)
 	return predict(changes, coming), err
+}
+
+// takingOption matches the options that take the files, or the right to write them, from the users of a mount.
+var takingOption = lazy.Compile(`^(ro|noauto|subvol(id)?=.*)$`)
+
+// threat names the part of the task that may harm the users of the path; "" if there is none. Another source gets only a
+// warning, because it may have the same files, or be what the users are waiting for.
+func (a mountArgs) threat(s mountState) (gate string, warns bool) {
+	source, options := a.oldEntry(s)
+	exists := s.source != "" || source != ""
+	added := lists.First(lists.Without(inEffect(a.Options), append(inEffect(options), s.options...)...), takingOption.MatchString)
+	switch {
+	case a.Ensure == "absent" && exists:
+		return "unmount " + a.Path, false
+	case a.Ensure == "absent":
+	case exists && added != "":
+		return "add the option " + added + " to the mount " + a.Path, false
+	case a.Source != source && a.Source != s.source && s.facts["same"] == "":
+		return a.Path + " will show the files of " + a.Source, true
+	}
+	return "", false
+}
+
+// inEffect leaves out noauto if the first access mounts the file system.
+func inEffect(options []string) []string {
+	if slices.Contains(options, "x-systemd.automount") {
+		return lists.Without(options, "noauto")
+	}
+	return options
 }
 
 func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, error) {
@@ -145,7 +174,10 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 	c := module.Change{Host: host, Action: module.Update}
 	switch mounted := s.source != ""; {
 	case a.Ensure == "absent" && mounted:
-		c.ID, c.Summary, c.Risk, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, module.RiskDisruptive, s.source
+		c.ID, c.Summary, c.Before = host+"/unmount "+a.Path, "unmount "+a.Path, s.source
+		if len(a.AllowInUse) > 0 { // otherwise nothing uses it
+			c.Risk = module.RiskDisruptive
+		}
 		c.Intent = forecast.MountPoints{Freed: []string{a.Path}}
 		c.Apply = func(ctx context.Context, t module.Target) error { return a.unmount(ctx, t, s.facts["dead"] != "") }
 	case a.Ensure != "absent" && !mounted && s.automatic && !edited:

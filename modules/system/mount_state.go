@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -175,17 +176,11 @@ func binds(options []string) bool {
 	return slices.Contains(options, "bind") || slices.Contains(options, "rbind")
 }
 
-// listed reports whether /etc/fstab has the path.
-func (a mountArgs) listed(s mountState) bool {
-	return slices.ContainsFunc(strings.Split(s.table.text, "\n"), a.lists)
-}
-
-// listedAsBind reports whether /etc/fstab has a bind mount at the path.
-func (a mountArgs) listedAsBind(s mountState) bool {
-	return slices.ContainsFunc(strings.Split(s.table.text, "\n"), func(line string) bool {
-		f := strings.Fields(line)
-		return a.lists(line) && len(f) > 3 && binds(strings.Split(f[3], ","))
-	})
+// oldEntry is what /etc/fstab has for the path. The source is "" if the path is not listed.
+func (a mountArgs) oldEntry(s mountState) (source string, options []string) {
+	f := strings.Fields(lists.First(strings.Split(s.table.text, "\n"), a.lists))
+	f = append(f, "", "", "", "") // the last fields are optional
+	return config.UnescapeMount(f[0]), strings.Split(f[3], ",")
 }
 
 // isMounted reports whether what is mounted is the task's source. The kernel does not keep the source of some types as written.
@@ -197,12 +192,12 @@ func (a mountArgs) isMounted(s mountState) bool {
 }
 
 func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {
-	switch {
+	switch listed, options := a.oldEntry(s); {
 	case s.source == "":
 		return nil
-	case !a.listed(s):
+	case listed == "":
 		return &module.Refusal{Saw: "the mount is not in /etc/fstab, so it was mounted manually or by another program", Fix: "unmount it manually or with that program"}
-	case s.facts["users"] != "" && !a.listedAsBind(s): // fuser names the users of the whole file system
+	case s.facts["users"] != "" && !binds(options): // fuser names the users of the whole file system
 		return &module.Refusal{Saw: "the mount is in use by the processes " + words(s.facts["users"]), Fix: "stop these processes first"}
 	}
 	return nil

@@ -98,7 +98,7 @@ func (c clusterInUse) assertWarned(t *testing.T, edit string) {
 	c.declareEdit(edit, "")
 	code, out := c.run("plan", "site", "-i", c.dir)
 	assert.Zero(t, code, "%s\n%s", edit, out)
-	warns := strings.Contains(out, "\n! ") || strings.Contains(out, "What stops")
+	warns := strings.Contains("\n"+out, "\n! ") || strings.Contains(out, "What stops")
 	assert.True(t, warns, "%s is not announced\n%s", edit, out)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labceph "github.com/pxrun/pxrun/lab/ceph"
@@ -333,11 +333,7 @@ func (c *copied) storage(s *snapshot.Snapshot, one *config.Section) bool {
 	case "pbs":
 		c.export(s, one.ID, v["server"], labstorage.Export{Kind: "pbs", Name: v["datastore"]})
 	case "iscsi":
-		address := v["portal"]
-		if host, _, err := net.SplitHostPort(address); err == nil {
-			address = host
-		}
-		c.export(s, one.ID, address, labstorage.Export{Kind: "iscsi", Name: v["target"]})
+		c.export(s, one.ID, storage.HostOf(v["portal"]), labstorage.Export{Kind: "iscsi", Name: v["target"]})
 	case "zfspool":
 		c.onNodes(v["nodes"], func(h *lab.HostSpec) { h.Pools = added(h.Pools, v["pool"]) })
 	case "lvm":

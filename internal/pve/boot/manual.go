@@ -70,7 +70,7 @@ func (s State) proveMounts() (f findings) {
 		if needsItsMount(entry) {
 			kind = major.Decision
 		}
-		if enabledOn(entry, node) {
+		if storage.EnabledOn(entry, node) {
 			s.proveMount(&f, kind, "storage:"+entry.ID, "the storage "+entry.ID, entry)
 		}
 	}
@@ -110,11 +110,6 @@ func (s State) lockedRoot(entry config.Section) string {
 		}
 	}
 	return ""
-}
-
-func enabledOn(entry config.Section, node string) bool {
-	nodes := entry.List("nodes")
-	return !entry.Is("disable") && (len(nodes) == 0 || slices.Contains(nodes, node))
 }
 
 // needsItsMount reports whether a storage would be inactive without its mount, or guests would lack their disks.

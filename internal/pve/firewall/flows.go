@@ -7,6 +7,8 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Host is the network of a node. An address that is not valid is unknown.
@@ -42,6 +44,8 @@ type Topology struct {
 	Uses map[string]Use
 	// QDevice has port 0 if there is none.
 	QDevice netip.AddrPort
+	// Storages are those of storage.cfg, and shares that a node mounts by itself.
+	Storages []config.Section
 	// SDN has each version of the configuration that must work.
 	SDN []SDN
 	// Spreading says that a node without an address in a network of Uses is about to get one.
@@ -85,7 +89,7 @@ const (
 	WireGuard     = "wireguard"
 )
 
-// FlowNames are the names of all flows.
+// FlowNames are the names of all flows, except those of storages.
 var FlowNames = []string{
 	ControllerSSH, ControllerWeb, NodeSSH, NodeAPI, NodeSPICE, Corosync, Ceph, QDevice, Migration, Replication,
 	VXLAN, BGP, BFD, OSPF, WireGuard,
@@ -160,12 +164,9 @@ func (f Flow) String() string {
 func (t Topology) Flows() (flows []Flow) {
 	for _, h := range t.Hosts {
 		flows = append(flows, h.fromController()...)
+		flows = append(flows, t.storageFlows(h)...)
 		if port := int(t.QDevice.Port()); port != 0 {
-			near := h.toward(t.QDevice.Addr())
-			flows = append(flows, Flow{Name: QDevice, Node: h.Name, With: t.QDevice.String(), Packet: Packet{
-				Direction: Out, Protocol: tcp, Source: near.Prefix.Addr(), Dest: t.QDevice.Addr(), Interface: near.Interface,
-				Ports: Ports{port, port},
-			}})
+			flows = append(flows, t.toServer(QDevice, h, t.QDevice.Addr().String(), Ports{port, port})...)
 		}
 		for _, peer := range t.Hosts {
 			if peer.Name != h.Name {

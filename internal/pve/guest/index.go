@@ -205,5 +205,5 @@ func (d *decision) there(s config.Section, node string) bool {
 		kept := d.x.storages[s.ID]
 		return kept.nodes == nil || kept.nodes[node]
 	}
-	return len(storage.NodesOf(s, []string{node})) > 0
+	return storage.DefinedOn(s, node)
 }

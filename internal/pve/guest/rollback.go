@@ -126,7 +126,7 @@ func (d Detail) DisksOf(snapshot string) (disks []Volume) {
 
 // RefuseDisk returns an error if a disk's storage cannot roll it back (pve-storage 9.1.7, volume_rollback_is_possible).
 func (r Rollback) RefuseDisk(d Detail, disk Volume, at config.Section) error {
-	if at.ID == "" || at.Is("disable") || len(storage.NodesOf(at, []string{d.Node})) == 0 {
+	if at.ID == "" || !storage.EnabledOn(at, d.Node) {
 		return fmt.Errorf("snapshot %s of %s needs %s, whose storage is not available on %s; see `pvesm status`",
 			r.Name, d, disk.File, d.Node)
 	}

@@ -57,7 +57,7 @@ func (l *BackupLists) complete(ctx context.Context, s Snapshot, connect Connecto
 	first, ask := parseLists(s.Nodes[0].answers), map[string][]string{}
 	l.storages = s.outliving()
 	for _, st := range l.storages {
-		i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Err == nil && n.Mounted && usableOn(st, n) })
+		i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Err == nil && n.Mounted && storage.DefinedOn(st, n.Hostname) })
 		_, kept := l.byID[st.ID]
 		switch list, came := first[st.ID]; {
 		case st.Is("disable"):
@@ -84,10 +84,6 @@ func (l *BackupLists) complete(ctx context.Context, s Snapshot, connect Connecto
 			l.byID[id] = list
 		}
 	}
-}
-
-func usableOn(st config.Section, n Node) bool {
-	return len(storage.NodesOf(st, []string{n.Hostname})) > 0
 }
 
 func parseLists(answers frame.Answers) map[string]backupList {

@@ -2,7 +2,6 @@ package health
 
 import (
 	"maps"
-	"net"
 	"net/netip"
 	"path"
 	"slices"
@@ -51,10 +50,7 @@ func leftOut(options map[string]map[string]string) []string {
 func (s Snapshot) outliving() []config.Section {
 	all, own := storage.ParseStorages(s.Nodes[s.shared].answers.Text("h_storage")), s.ownHosts()
 	ours := func(server string) bool {
-		if host, _, err := net.SplitHostPort(server); err == nil {
-			server = host
-		}
-		server = strings.ToLower(strings.Trim(server, "[]"))
+		server = strings.ToLower(storage.HostOf(server))
 		name, _, _ := strings.Cut(server, ".")
 		address, err := netip.ParseAddr(server)
 		return own[server] || own[name] || err == nil && address.IsLoopback() ||

@@ -129,7 +129,7 @@ func (s Servers) isLocatedElsewhere(c config.Section, server string) bool {
 	namesServer := c.Values["server"] != "" || c.Values["portal"] != "" || c.Values["monhost"] != ""
 	for node, answer := range s.Coverage {
 		isWitness := answer == Complete && (namesServer || node != server)
-		if isWitness && storage.Shared(c) && isEnabledOn(c, node) {
+		if isWitness && storage.Shared(c) && storage.EnabledOn(c, node) {
 			return true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 //go:embed disks.sh
@@ -81,7 +82,7 @@ func (d remoteDisks) expandTargets(locations []Location) (all []Location) {
 // diskRoles are the roles of a target for one of its paths. A path that no storage or guest uses has none.
 func diskRoles(site *guest.Site, m Mount) (roles []Role) {
 	for _, s := range site.Storages {
-		if m.Path == devicePathOf(s) && isEnabledOn(s, m.Node) {
+		if m.Path == devicePathOf(s) && storage.EnabledOn(s, m.Node) {
 			roles = append(roles, storagePrefix+Role(s.ID))
 		}
 	}

@@ -45,7 +45,7 @@ func (o addressOwners) serverOf(l Location) string {
 	case !l.isStorageServer():
 		return ""
 	case !l.address.IsValid():
-		return firstLabel(l.hostName())
+		return firstLabel(storage.HostOf(l.host))
 	case l.address.IsLoopback() || slices.Contains(owners, l.node):
 		return l.node
 	case len(owners) == 1:
@@ -111,9 +111,9 @@ func storagesOn(site *guest.Site, role Role, node string) []config.Section {
 	}
 	return lists.Filter(site.Storages, func(c config.Section) bool {
 		if isMount {
-			return isEnabledOn(c, node) && m.holdsStorage(c)
+			return storage.EnabledOn(c, node) && m.holdsStorage(c)
 		}
-		return isEnabledOn(c, node) && restsOn(c, under)
+		return storage.EnabledOn(c, node) && restsOn(c, under)
 	})
 }
 
@@ -160,11 +160,11 @@ func FindHosts(site *guest.Site, locations []Location) map[string][]Role {
 	names := map[netip.Addr]string{}
 	for _, l := range direct {
 		if l.kind == serverKind && l.address.IsValid() {
-			names[l.address] = max(names[l.address], l.hostName())
+			names[l.address] = max(names[l.address], storage.HostOf(l.host))
 		}
 	}
 	for _, l := range direct {
-		name := l.hostName()
+		name := storage.HostOf(l.host)
 		if l.address.IsValid() {
 			name = cmp.Or(names[l.address], l.address.String())
 		}

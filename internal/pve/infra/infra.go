@@ -122,14 +122,10 @@ func describe(roles []Role) string {
 	return strings.Join(lists.AppendNew([]string{}, lists.Map(roles, Role.String)...), ", ")
 }
 
-func isEnabledOn(c config.Section, node string) bool {
-	return !c.Is("disable") && len(storage.NodesOf(c, []string{node})) > 0
-}
-
 // Storages are the enabled storages that a node gets from a server.
 func (s Servers) Storages(server int, node string) (ids []string) {
 	for _, c := range s.storages[server] {
-		if isEnabledOn(c, node) {
+		if storage.EnabledOn(c, node) {
 			ids = append(ids, c.ID)
 		}
 	}

@@ -3,7 +3,6 @@ package infra
 import (
 	_ "embed"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -88,14 +87,6 @@ func (l Location) isStorageServer() bool {
 	return slices.Contains([]string{serverKind, mountKind, targetKind}, l.kind) && !l.routed
 }
 
-// hostName is the host without a port or brackets.
-func (l Location) hostName() string {
-	if host, _, err := net.SplitHostPort(l.host); err == nil {
-		return host
-	}
-	return strings.Trim(l.host, "[]")
-}
-
 func wordAfter(words []string, key string) string {
 	if i := slices.Index(words, key); i >= 0 && i+1 < len(words) {
 		return words[i+1]
@@ -166,8 +157,7 @@ func (l Location) roles(site *guest.Site) (roles []Role) {
 // isNamedBy reports whether the settings of a storage have the location's host.
 func (l Location) isNamedBy(s config.Section) bool {
 	if l.kind == monitorKind {
-		isSeparator := func(r rune) bool { return strings.ContainsRune(",; \t", r) }
-		return slices.Contains(strings.FieldsFunc(s.Values["monhost"], isSeparator), l.host)
+		return slices.Contains(s.List("monhost"), l.host)
 	}
 	return s.Values["server"] == l.host || s.Values["portal"] == l.host
 }

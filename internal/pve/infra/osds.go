@@ -4,6 +4,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // A guest with Ceph OSDs is a storage server, but storage.cfg does not name it. Probe finds the hosts of OSDs among the
@@ -23,5 +24,5 @@ func (l Location) osdRoles(site *guest.Site, g guest.Guest) (roles []Role) {
 }
 
 func (l Location) mayHaveOSDsOf(c config.Section) bool {
-	return (c.Type == "rbd" || c.Type == "cephfs") && isEnabledOn(c, l.node)
+	return (c.Type == "rbd" || c.Type == "cephfs") && storage.EnabledOn(c, l.node)
 }

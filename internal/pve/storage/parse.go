@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"path"
 	"slices"
 	"strconv"
@@ -35,6 +36,20 @@ func NodesOf(s config.Section, all []string) []string {
 		return all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !slices.Contains(only, n) })
+}
+
+// DefinedOn reports whether a storage is meant for a node, even if it is disabled.
+func DefinedOn(s config.Section, node string) bool { return len(NodesOf(s, []string{node})) > 0 }
+
+// EnabledOn reports whether a node may use a storage.
+func EnabledOn(s config.Section, node string) bool { return !s.Is("disable") && DefinedOn(s, node) }
+
+// HostOf is the name or address in a storage's server, portal or monitor, without a port or brackets.
+func HostOf(server string) string {
+	if host, _, err := net.SplitHostPort(server); err == nil {
+		return host
+	}
+	return strings.Trim(server, "[]")
 }
 
 var idForm = lazy.Compile(`(?i)^[a-z][a-z0-9._-]*[a-z0-9]$`)

@@ -5,10 +5,13 @@ package flows
 import (
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
@@ -45,36 +48,44 @@ func (g Gate) Read(ctx context.Context, t module.Target) Gate {
 	return g
 }
 
-func (g Gate) allows(flow string) (allowed bool, argument string, override permit.Permission) {
+func (g Gate) allows(flows ...string) (allowed bool, argument string, override permit.Permission) {
 	argument = "allow_closed"
-	if g.InAllow {
-		argument, flow = "allow", "closed:"+flow
+	names := slices.Clone(g.Allowed)
+	for _, flow := range flows {
+		if g.InAllow {
+			argument, flow = "allow", "closed:"+flow
+		}
+		names = lists.AppendNew(names, flow)
 	}
-	names := append(slices.Clone(g.Allowed), flow)
-	return slices.Contains(g.Allowed, flow), argument, permit.List(argument, names...)
+	return len(names) == len(g.Allowed), argument, permit.List(argument, names...)
 }
 
-// Judge has one refusal for each kind of flow. What is allowed, spare or closed already gets a warning.
+// Judge has one refusal for each kind of flow. Each prints the override for all of them. What is allowed, spare or closed
+// already gets a warning, and so does a storage whose verdict is not certain, as when its server has a name.
 func (g Gate) Judge(losses []fw.Loss, fix string, warn func(host, text string)) (refusals module.Refusals) {
 	closes, stays, spare := map[string][]fw.Loss{}, map[string][]string{}, map[string][]string{}
+	names := append([]string{unproved}, fw.FlowNames...)
 	for _, l := range losses {
 		name := l.Flow.Name
 		if l.Verdict.OnNftables() {
 			name = unproved
 		}
+		names = lists.AppendNew(names, name)
 		switch allowed, argument, _ := g.allows(name); {
 		case l.Flow.Spare != "" && l.Old:
 		case l.Flow.Spare != "":
 			spare[name] = append(spare[name], fmt.Sprintf("%s; %s", l, l.Flow.Spare))
 		case allowed:
 			stays[name] = append(stays[name], fmt.Sprintf("allowed by %s: %s", argument, l))
+		case !l.Verdict.Certain && strings.HasPrefix(name, fw.StoragePrefix):
+			stays[name] = append(stays[name], l.String())
 		case l.Old:
 			stays[name] = append(stays[name], fmt.Sprint("not caused by this change: ", l))
 		default:
 			closes[name] = append(closes[name], l)
 		}
 	}
-	for _, name := range append([]string{unproved}, fw.FlowNames...) {
+	for _, name := range names {
 		if len(stays[name])+len(closes[name]) == 0 {
 			stays[name] = spare[name]
 		}
@@ -82,7 +93,7 @@ func (g Gate) Judge(losses []fw.Loss, fix string, warn func(host, text string)) 
 			warn(g.Host, list[0]+more(len(list)))
 		}
 		if list := closes[name]; len(list) > 0 {
-			_, _, override := g.allows(name)
+			_, _, override := g.allows(slices.Sorted(maps.Keys(closes))...)
 			refusals.Add(permit.With(&module.Refusal{
 				Gate: g.Name, Saw: list[0].String() + more(len(list)), Want: list[0].Flow.Name + " stays open",
 				Fix: remedy(list[0], fix),
@@ -105,6 +116,8 @@ func remedy(l fw.Loss, usual string) string {
 		return "pxrun cannot evaluate the rules of the nftables back end: check them yourself with nft list ruleset"
 	case l.Verdict.Blacklisted():
 		return fmt.Sprintf(`remove %s from the firewall task's ip_set "blacklist", or add the exception "!%[1]s"`, l.Flow.Source)
+	case strings.HasPrefix(l.Flow.Name, fw.StoragePrefix): // allow_cluster does not open it
+		return "accept this traffic in an earlier rule. Otherwise, the guests' disks or backups there fail at the next connection"
 	case l.Flow.Name == fw.ControllerSSH || l.Flow.Name == fw.ControllerWeb:
 		return `add the controller's address to the ip_set "management" of the cluster's firewall task, and make sure that no rule drops traffic from that address`
 	}

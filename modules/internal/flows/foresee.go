@@ -10,11 +10,13 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -51,6 +53,7 @@ func (r Reading) Foresee(t module.Target) (s fw.State, err error) {
 		}
 	}
 	s.Cluster, s.Nodes, s.Uses = fw.Parse(fw.Cluster, files[ClusterFile]), map[string]fw.File{}, uses(files, earlier)
+	s.Storages = r.storages(earlier)
 	conf := r.conf()
 	names := r.members(conf, earlier)
 	for _, state := range members.ForeseeNetwork(t, slices.Clone(r.States)) {
@@ -62,6 +65,25 @@ func (r Reading) Foresee(t module.Target) (s fw.State, err error) {
 	addCorosync(&s.Topology, conf, earlier)
 	s.SDN, err = r.SDN(earlier)
 	return s, err
+}
+
+// shareEntry matches the server, the mount point and the type of a share in fstab.
+var shareEntry = lazy.Compile(`(?m)^\s*(?://)?([^#\s/]+?):?/\S*\s+(\S+)\s+(nfs|cifs)`)
+
+// storages are the cluster's storages after the earlier tasks. The host's own shares count too, since they may hold
+// directory storages and bind mounts.
+func (r Reading) storages(earlier forecast.Earlier) []config.Section {
+	all := storage.ParseStorages([]byte(r.Files[storageFile]))
+	for c, s := range forecast.Each[forecast.Storage](earlier) {
+		if c.Action == module.Create {
+			all = append(all, config.Section{ID: s.ID, Type: s.Options["type"]})
+		}
+		all = forecast.Edited(all, s.ID, c.Action, s.Options)
+	}
+	for _, m := range shareEntry.FindAllStringSubmatch(r.Files[fstab], -1) {
+		all = append(all, config.Section{ID: m[2], Type: m[3], Values: map[string]string{"server": m[1], "nodes": r.Host}})
+	}
+	return all
 }
 
 // conf is nil if the host is in no cluster.

@@ -19,11 +19,13 @@ import (
 const (
 	ClusterFile = "/etc/pve/firewall/cluster.fw"
 	SDNFiles    = runningSDN + " /etc/pve/sdn/zones.cfg /etc/pve/sdn/vnets.cfg /etc/pve/sdn/controllers.cfg /etc/pve/sdn/fabrics.cfg"
-	Settings    = cephFile + " " + datacenterFile + " " + SDNFiles
+	Settings    = cephFile + " " + datacenterFile + " " + storageFile + " " + fstab + " " + SDNFiles
 
 	runningSDN     = "/etc/pve/sdn/.running-config"
 	cephFile       = string(pve.CephFile)
 	datacenterFile = string(pve.DatacenterFile)
+	storageFile    = string(pve.StorageFile)
+	fstab          = "/etc/fstab"
 )
 
 // NodeFile is the path of a node's firewall.

@@ -2,10 +2,12 @@ package forecast
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/config"
 )
 
 // Effect is a set of things that a task may do. It is known without a plan, so a deferred task has it too.
@@ -75,6 +77,19 @@ func (f Fields) Over(have map[string]string) map[string]string {
 	maps.Copy(then, f)
 	maps.DeleteFunc(then, func(name, value string) bool { _, set := f[name]; return set && value == "" })
 	return then
+}
+
+// Edited is a copy of some sections after a change of one of them.
+func Edited(sections []config.Section, id string, action module.Action, set Fields) []config.Section {
+	i := slices.IndexFunc(sections, func(s config.Section) bool { return s.ID == id })
+	if i < 0 {
+		return sections
+	}
+	if sections = slices.Clone(sections); action == module.Delete {
+		return slices.Delete(sections, i, i+1)
+	}
+	sections[i].Values = set.Over(sections[i].Values)
+	return sections
 }
 
 // Storage is a storage that a change adds, changes or removes.

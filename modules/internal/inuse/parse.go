@@ -205,7 +205,7 @@ func (h *Host) addStorages(text []byte, node string) {
 			_, file := storage.KeyFile(s.Type, s.ID)
 			h.addKey("storage-key", s.ID, file, "storage "+s.ID, "%s is the key of the storage "+s.ID)
 		}
-		if nodes := config.SplitList(s.Values["nodes"]); len(nodes) > 0 && !slices.Contains(nodes, node) {
+		if !storage.DefinedOn(s, node) {
 			continue
 		}
 		saw := fmt.Sprintf("the storage %s keeps its files in %%s", s.ID)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -43,6 +45,19 @@ func Read(ctx context.Context, t module.Target, actor string) (*guest.Site, erro
 		}
 		return site, err
 	})
+}
+
+// ReadServers finds the guests and nodes on which some nodes depend. witness is asked for the guests.
+func ReadServers(ctx context.Context, t module.Target, witness string, nodes []string) (infra.Servers, error) {
+	site, err := Read(ctx, t, witness)
+	if err != nil {
+		return infra.Servers{}, err
+	}
+	locations, coverage, err := gates.Locate(ctx, t, nodes)
+	servers := infra.New(site, gates.ServerRoles(t, site, locations))
+	servers.Exports = infra.FindExports(site, locations)
+	servers.Coverage = coverage
+	return servers, err
 }
 
 // Again reads the cluster, and some nodes themselves.
