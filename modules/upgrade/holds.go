@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -54,9 +55,7 @@ func planHoldsBeforeUpgrade(t module.Target, s packages.State) []module.Change {
 }
 
 func warnOfUnmatchedHolds(t module.Target, s packages.State, hold []string) {
-	for _, word := range hold {
-		if len(s.HeldBy(word)) == 0 {
-			t.Warn(t.Host().Name, "hold: no installed package matches "+word+`, so this entry holds nothing; use a package's exact name, or "kernel"`)
-		}
+	if unmatched := s.UnmatchedHolds(hold); len(unmatched) > 0 {
+		t.Warn(t.Host().Name, "hold: no installed package matches "+humanize.Few(unmatched, 10)+`; such an entry holds nothing, so use a package's exact name, or "kernel"`)
 	}
 }

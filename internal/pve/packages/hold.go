@@ -21,19 +21,31 @@ var kernelMeta = lazy.Compile(`^(?:(?:proxmox|pve)-(?:kernel|headers)-[0-9]+\.[0
 // Holds reports whether the words of the argument hold name an installed package. A word is a package, "kernel" or "proxmox-kernel"
 // for all new kernels, or one new kernel, which holds its series.
 func Holds(words []string, name, version string) bool {
+	if !kernelMeta.MatchString(name) {
+		return slices.Contains(words, name)
+	}
 	return slices.ContainsFunc(words, func(word string) bool {
 		if word == "kernel" || word == "proxmox-kernel" {
-			return kernelMeta.MatchString(name)
+			return true
 		}
 		image, _ := KernelOf(word)
 		kernel := RejectKernel("", cmp.Or(image, word))
-		return word == name || (kernel.IsKernel() && kernel.Package == name && !AtLeast(version, kernel.Version))
+		return word == name || (kernel.Package == name && !AtLeast(version, kernel.Version))
 	})
 }
 
 // HeldBy returns the installed packages that the words of the argument hold name.
 func (s State) HeldBy(words ...string) []string {
 	return lists.Filter(slices.Sorted(maps.Keys(s.Versions)), func(name string) bool { return Holds(words, name, s.Versions[name]) })
+}
+
+// UnmatchedHolds returns the words of the argument hold that name no installed package.
+func (s State) UnmatchedHolds(words []string) []string {
+	held := s.HeldBy(words...)
+	kernels := lists.Filter(held, kernelMeta.MatchString)
+	return lists.Filter(lists.Without(words, held...), func(word string) bool {
+		return !slices.ContainsFunc(kernels, func(name string) bool { return Holds([]string{word}, name, s.Versions[name]) })
+	})
 }
 
 // Holding returns the state once the packages that the words name are on hold. Upgrade needs HoldProbe and WithSimulation.

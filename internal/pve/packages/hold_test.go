@@ -1,9 +1,11 @@
 package packages
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +26,23 @@ func TestTheNamesOfAHold(t *testing.T) {
 		"proxmox-kernel-6.17.2-1-pve-signed": "proxmox-kernel-6.17.2-1-pve-signed",
 	} {
 		require.Equal(t, want, strings.Join(s.HeldBy(word), " "), word)
+		require.Equal(t, want == "", slices.Contains(s.UnmatchedHolds([]string{"kernel", word, "rsync"}), word), word)
+	}
+}
+
+// A node has about 800 packages. The hold names half of them, and thousands that are not installed.
+func BenchmarkLongHold(b *testing.B) {
+	s := State{Versions: map[string]string{"proxmox-default-kernel": "2.0.2", "proxmox-kernel-6.17": "6.17.2-1"}}
+	var words []string
+	for i := range 10_000 {
+		words = append(words, fmt.Sprint("package-", i))
+	}
+	for i := range 800 {
+		s.Versions[fmt.Sprint("package-", 9600+i)] = "1"
+	}
+	for b.Loop() {
+		require.Len(b, s.Holding(words).NewHolds, 400)
+		require.Len(b, s.UnmatchedHolds(words), 9600)
 	}
 }
 
