@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -186,25 +187,25 @@ type connection struct {
 	resources []string
 }
 
-// connected joins rules that share resources.
+// connected joins rules that share resources. In the order of their lowest resources, each rule joins only the first set that it
+// touches, so two sets may overlap (pve-ha-manager 5.2.0, Rules/Helpers.pm, find_disjoint_rules_resource_sets).
 func connected(rules []*rule) []connection {
 	var sets []connection
-	for _, r := range rules {
-		now := connection{rules: []*rule{r}, resources: slices.Clone(r.Resources)}
-		var rest []connection
-		for _, set := range sets {
-			if len(common(set.resources, now.resources)) == 0 {
-				rest = append(rest, set)
-				continue
-			}
-			now.rules = append(slices.Clone(set.rules), now.rules...)
-			now.resources = append(now.resources, set.resources...)
+	for _, r := range slices.SortedFunc(slices.Values(rules), byLowestResource) {
+		at := slices.IndexFunc(sets, func(set connection) bool { return len(common(set.resources, r.Resources)) > 0 })
+		if at < 0 {
+			at = len(sets)
+			sets = append(sets, connection{})
 		}
-		slices.Sort(now.resources)
-		now.resources = slices.Compact(now.resources)
-		sets = append(rest, now)
+		set := &sets[at]
+		set.rules = append(set.rules, r)
+		set.resources = slices.Compact(slices.Sorted(slices.Values(slices.Concat(set.resources, r.Resources))))
 	}
 	return sets
+}
+
+func byLowestResource(a, b *rule) int {
+	return cmp.Or(cmp.Compare(slices.Min(a.Resources), slices.Min(b.Resources)), cmp.Compare(a.ID, b.ID))
 }
 
 // messages are the lines that the manager logs when it ignores rules.

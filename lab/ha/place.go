@@ -36,9 +36,10 @@ func compile(rules []*rule, nodes []string) (*placement, []string) {
 			relate(p.apart, r.Resources)
 		}
 	}
+	named := maps.Clone(p.apart)
 	for _, set := range connected(positives) {
 		relate(p.together, set.resources)
-		p.inherit(set.resources)
+		p.inherit(set.resources, named)
 	}
 	return p, bad.messages()
 }
@@ -82,15 +83,16 @@ func relate(into map[string][]string, resources []string) {
 	}
 }
 
-// inherit makes what holds for one of a set that must stay together hold for all of it.
-func (p *placement) inherit(set []string) {
+// inherit makes what holds for one of a set that must stay together hold for all of it. named are the separations that rules
+// state: those that another set has inherited are not passed on.
+func (p *placement) inherit(set []string, named map[string][]string) {
 	for _, sid := range set {
 		home, ok := p.homes[sid]
 		for _, other := range set {
 			if ok && p.homes[other] == nil {
 				p.homes[other] = home
 			}
-			for _, enemy := range slices.Clone(p.apart[sid]) {
+			for _, enemy := range named[sid] {
 				if other != enemy && !slices.Contains(p.apart[other], enemy) {
 					p.apart[other] = append(p.apart[other], enemy)
 					p.apart[enemy] = append(p.apart[enemy], other)

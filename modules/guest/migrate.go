@@ -18,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -193,7 +192,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 // restartedBy lists the containers that restart during a change: its own guest, and those that HA migrates along with that guest.
 func (w *world) restartedBy(change string, steps []step) (guests []sitegate.Guest) {
 	own, _ := lists.Find(steps, func(s step) bool { return changeID(s.guest.ID) == change })
-	together := ha.Together(w.HA.Rules, w.Site.Names(), own.guest.SID())
+	together := w.HA.Recovery(w.Site.Names()).Partners(own.guest.SID())
 	for _, s := range steps {
 		if s.Way == guest.Restart && (s.guest.ID == own.guest.ID || slices.Contains(together, s.guest.SID())) {
 			guests = append(guests, moves.Gated(s.guest))

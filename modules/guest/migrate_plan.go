@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
-	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -46,12 +45,13 @@ func (w *world) withFollowers(t module.Target, chosen []guest.Guest, args *migra
 	targets := map[string]inventory.NodeRef{}
 	maps.Copy(targets, args.Targets)
 	args.Targets = targets
+	rules := w.HA.Recovery(w.Site.Names())
 	for _, g := range chosen {
 		to := args.target(g.ID)
 		if !g.ByHA() || to == g.Node || to == "" {
 			continue
 		}
-		together := ha.Together(w.HA.Rules, w.Site.Names(), g.SID())
+		together := rules.Partners(g.SID())
 		for _, f := range w.Guests {
 			switch named := slices.ContainsFunc(chosen, func(c guest.Guest) bool { return c.ID == f.ID }); {
 			case !f.ByHA() || !slices.Contains(together, f.SID()) || !named && f.Node == to:

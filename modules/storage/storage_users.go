@@ -81,7 +81,7 @@ func (w *world) nodesNeeding(r storage.Reference, s config.Section, state *ha.St
 	nodes := []string{r.Node}
 	for _, resource := range state.Resources {
 		if storage.Shared(s) && strings.HasSuffix(resource.SID, fmt.Sprint(":", r.Guest)) {
-			targets, _ := state.Recovery(state.KnownNodes(w.Nodes)).Targets(resource.SID, r.Node)
+			targets := state.Recovery(state.KnownNodes(w.Nodes)).Targets(resource.SID, r.Node).Nodes
 			nodes = append(nodes, targets...)
 		}
 	}

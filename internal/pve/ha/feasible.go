@@ -29,8 +29,19 @@ func (c Conflict) String() string {
 // Conflicts finds what is wrong with rules on the nodes of a cluster. Disabled and unknown rules take no part. The checks are those
 // of pve-ha-manager 5.2.0 (Rules.pm, check_feasibility, and its plugins). A node that has left the cluster does not invalidate a rule.
 func Conflicts(rules []Rule, nodes []string) []Conflict {
-	var c conflicts
-	c.nodes = nodes
+	c := classify(rules, nodes)
+	c.oneHome()
+	c.negatives()
+	c.sizes()
+	c.opposites()
+	c.mixtures()
+	c.nowhere()
+	return c.found
+}
+
+// classify sorts rules by their kind, without disabled and unknown ones.
+func classify(rules []Rule, nodes []string) *conflicts {
+	c := &conflicts{nodes: nodes}
 	for _, r := range rules {
 		switch {
 		case r.Disabled, r.Unknown() != "":
@@ -42,31 +53,7 @@ func Conflicts(rules []Rule, nodes []string) []Conflict {
 			c.together = append(c.together, r)
 		}
 	}
-	c.oneHome()
-	c.negatives()
-	c.sizes()
-	c.opposites()
-	c.mixtures()
-	c.nowhere()
-	return c.found
-}
-
-// Together lists the resources that positive affinity keeps with one, itself included. Rules that Proxmox VE ignores do not count.
-func Together(rules []Rule, nodes []string, sid string) []string {
-	var c conflicts
-	found := Conflicts(rules, nodes)
-	for _, r := range rules {
-		void := slices.ContainsFunc(found, func(f Conflict) bool { return !f.Kept && slices.Contains(f.Rules, r.ID) })
-		if r.Type == ResourceAffinity && r.Affinity != Negative && !r.Disabled && !void {
-			c.together = append(c.together, r)
-		}
-	}
-	for _, b := range c.bundles() {
-		if slices.Contains(b.resources, sid) {
-			return b.resources
-		}
-	}
-	return nil
+	return c
 }
 
 type conflicts struct {

@@ -256,7 +256,30 @@ func TestRecoveryCountsTheNodesThatAreLeft(t *testing.T) {
 	rules := []ha.Rule{avoiding("a", "vm:1"), avoiding("a,b", "vm:2"), placed("old", true, "a,gone", "vm:3")}
 	recovery := (&ha.State{Rules: rules}).Recovery([]string{"a", "b", "c"})
 	for sid, want := range map[string][]string{"vm:1": {"b"}, "vm:2": nil, "vm:3": nil} {
-		targets, _ := recovery.Targets(sid, "c")
-		require.Equal(t, want, targets, sid)
+		require.Equal(t, want, recovery.Targets(sid, "c").Nodes, sid)
 	}
+}
+
+// The partner on b will have joined vm:1 before a fails, so HA may choose c as well.
+func TestPartnersFailTogether(t *testing.T) {
+	s := ha.State{
+		Rules:     []ha.Rule{affine("pair", ha.Positive, "vm:1", "vm:2")},
+		Resources: []ha.Resource{{SID: "vm:1", State: "started"}, {SID: "vm:2", State: "started"}},
+		Guests:    []ha.Guest{{SID: "vm:1", Node: "a"}, {SID: "vm:2", Node: "b"}},
+	}
+	require.Equal(t, []string{"b", "c"}, s.Recovery([]string{"a", "b", "c"}).Targets("vm:1", "a").Nodes)
+}
+
+// vm:1 and vm:3 are kept apart, and each has a partner. Only vm:4 runs, on b.
+func TestThePartnersOfSeparatedGuestsMayShareANode(t *testing.T) {
+	s := ha.State{
+		Rules: []ha.Rule{
+			affine("left", ha.Positive, "vm:1", "vm:2"), affine("right", ha.Positive, "vm:3", "vm:4"), affine("apart", ha.Negative, "vm:1", "vm:3"),
+		},
+		Resources: []ha.Resource{{SID: "vm:4", State: "started"}},
+		Guests:    []ha.Guest{{SID: "vm:4", Node: "b"}},
+	}
+	recovery := s.Recovery([]string{"a", "b", "c"})
+	require.Equal(t, []string{"c"}, recovery.Targets("vm:1", "a").Nodes)
+	require.Equal(t, []string{"b", "c"}, recovery.Targets("vm:2", "a").Nodes)
 }

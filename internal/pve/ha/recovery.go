@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,160 +9,197 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Recovery predicts where the HA manager restarts a guest whose node has failed. The
+// Recovery predicts where the HA manager puts a guest: after the failure of its node, during maintenance, and to satisfy a rule. The
 // manager considers only groups and rules, never disks or devices (pve-ha-manager 5.2.0, Manager.pm, select_service_node).
 type Recovery struct {
+	// Ignored are the conflicts because of which the manager ignores rules.
+	Ignored []Conflict
+
 	state *State
 	nodes []string
 	// The rules in effect, by guest.
 	home     map[string]Rule
-	apart    map[string][]Rule
+	apart    map[string][]separation
 	together map[string][]string
 }
 
+// separation is a guest whose node must be avoided, and the ID of the rule that says so.
+type separation struct{ guest, rule string }
+
 // Recovery prepares the prediction for a cluster of these nodes.
 func (s *State) Recovery(nodes []string) Recovery {
-	r := Recovery{state: s, nodes: nodes, home: map[string]Rule{}, apart: map[string][]Rule{}, together: map[string][]string{}}
+	r := Recovery{state: s, nodes: nodes, home: map[string]Rule{}, apart: map[string][]separation{}, together: map[string][]string{}}
+	rules := slices.SortedFunc(slices.Values(s.Rules), func(a, b Rule) int { return cmp.Compare(a.ID, b.ID) })
+	r.Ignored = lists.Filter(Conflicts(rules, nodes), func(c Conflict) bool { return !c.Kept })
+	for _, c := range r.Ignored {
+		rules = slices.DeleteFunc(rules, func(rule Rule) bool { return slices.Contains(c.Rules, rule.ID) })
+	}
 	for _, resource := range s.Resources {
 		if g, there := s.Group(resource.Group); there {
 			r.home[resource.SID] = Rule{ID: g.Name, Nodes: g.Nodes, Strict: g.Restricted}
 		}
 	}
-	found := Conflicts(s.Rules, nodes)
-	for _, rule := range s.Rules {
-		ignored := slices.ContainsFunc(found, func(c Conflict) bool { return !c.Kept && slices.Contains(c.Rules, rule.ID) })
-		switch {
-		case ignored, rule.Disabled, rule.Unknown() != "":
-		case rule.Type == NodeAffinity:
-			for _, sid := range rule.Resources {
-				r.home[sid] = rule
-			}
-		case rule.Affinity == Negative:
-			for _, sid := range rule.Resources {
-				r.apart[sid] = append(r.apart[sid], rule)
-			}
-		default:
-			r.joinPartners(rule.Resources)
+	inEffect := classify(rules, nodes)
+	for _, rule := range inEffect.placed {
+		for _, sid := range rule.Resources {
+			r.home[sid] = rule
 		}
 	}
-	for sid, partners := range r.together {
-		if sid == partners[0] {
-			r.shareRules(partners)
-		}
+	for _, b := range inEffect.bundles() {
+		r.joinPartners(b.resources)
+	}
+	for _, rule := range inEffect.apart {
+		r.separate(rule)
 	}
 	return r
 }
 
-// joinPartners makes one set of some guests and their partners.
+// joinPartners records guests that must run together. The node affinity of one applies to all.
 func (r Recovery) joinPartners(guests []string) {
-	var all []string
+	shared := lists.First(guests, r.hasHome)
 	for _, sid := range guests {
-		all = lists.AppendNew(all, sid)
-		all = lists.AppendNew(all, r.together[sid]...)
-	}
-	for _, sid := range all {
-		r.together[sid] = all
-	}
-}
-
-// shareRules applies the rules of each guest to all guests that must run together with it.
-func (r Recovery) shareRules(together []string) {
-	var home Rule
-	var apart []Rule
-	for _, sid := range together {
-		if own, there := r.home[sid]; there {
-			home = own
-		}
-		apart = append(apart, r.apart[sid]...)
-	}
-	for _, sid := range together {
-		r.home[sid] = home
-		r.apart[sid] = apart
-	}
-}
-
-// Targets returns the nodes among which the manager chooses for a guest on the node from, or why there is none.
-func (r Recovery) Targets(sid, from string) (targets []string, why string) {
-	if home := r.home[sid]; home.Strict {
-		if allowed := common(r.nodes, home.Preferred(r.nodes).Names()); len(allowed) == 1 {
-			from = allowed[0] // the manager moves the guest there
+		r.together[sid] = lists.AppendNew(r.together[sid], guests...)
+		if !r.hasHome(sid) {
+			r.home[sid] = r.home[shared]
 		}
 	}
-	others := lists.Without(r.nodes, from)
-	return r.TargetsAmong(sid, others, r.RunsOn)
 }
 
-// RunsOn returns the node of an HA guest that is meant to run, or "".
-func (r Recovery) RunsOn(sid string) string {
-	if resource, _ := r.state.Resource(sid); resource.State != "started" {
-		return ""
-	}
-	g, _ := r.state.Guest(sid)
-	return g.Node
-}
-
-// Partners returns the guests that must run on one node with a guest, including that guest.
-func (r Recovery) Partners(sid string) []string { return r.together[sid] }
-
-// Home returns the node affinity or the group that applies to a guest.
-func (r Recovery) Home(sid string) (Rule, bool) { return r.home[sid], r.home[sid].Nodes != nil }
-
-// Separated returns the guests that must not run on the node of a guest.
-func (r Recovery) Separated(sid string) (others []string) {
-	for _, rule := range r.apart[sid] {
-		for _, other := range rule.Resources {
-			if other != sid && !slices.Contains(r.together[sid], other) {
-				others = lists.AppendNew(others, other)
-				others = lists.AppendNew(others, r.together[other]...)
+// separate keeps each guest of a rule apart from the others and from their partners. The manager does not infer that the partners of
+// two such guests avoid each other (Rules/ResourceAffinity.pm, create_implicit_negative_resource_affinity_rules).
+func (r Recovery) separate(rule Rule) {
+	for _, sid := range rule.Resources {
+		for _, other := range lists.Without(rule.Resources, sid) {
+			r.apart[sid] = append(r.apart[sid], separation{other, rule.ID})
+			for _, partner := range r.Partners(other) {
+				r.apart[sid] = append(r.apart[sid], separation{partner, rule.ID})
+				r.apart[partner] = append(r.apart[partner], separation{sid, rule.ID})
 			}
 		}
 	}
-	return others
 }
 
-// TargetsAmong is Targets when only some nodes are online. nodeOf returns the node that runs an HA guest, or "".
-func (r Recovery) TargetsAmong(sid string, online []string, nodeOf func(sid string) string) (targets []string, why string) {
-	home := r.home[sid]
+// Partners returns the other guests that must run on the node of a guest.
+func (r Recovery) Partners(sid string) []string { return lists.Without(r.together[sid], sid) }
+
+// HasRules reports whether a rule or group says where a guest runs.
+func (r Recovery) HasRules(sid string) bool {
+	return r.hasHome(sid) || r.together[sid] != nil || r.apart[sid] != nil
+}
+
+func (r Recovery) hasHome(sid string) bool { return r.home[sid].Nodes != nil }
+
+// Choice is what the rules leave of the online nodes for a guest.
+type Choice struct {
+	// Nodes are those among which the scheduler chooses.
+	Nodes []string
+	// Why says why there is no node, or which affinity has selected the nodes. It may be empty if there are nodes.
+	Why string
+	// JoinsPartners says that the only node is the one with most of the guest's partners.
+	JoinsPartners bool
+
+	allowed, taken []string
+	partners       map[string]int // by node
+}
+
+// Tolerates reports whether a guest without failback stays on a node, even if the rules prefer another node.
+func (c Choice) Tolerates(node string) bool {
+	return slices.Contains(c.allowed, node) && (c.partners[node] > 0 || !slices.Contains(c.taken, node))
+}
+
+// Choose applies the rules to a guest. online is sorted by name. locate returns the node that runs another HA guest or is about to,
+// and the node that this guest is leaving; "" stands for none.
+func (r Recovery) Choose(sid string, online []string, locate func(sid string) (node, source string)) Choice {
+	c := r.applyNodeAffinity(r.home[sid], online)
+	if len(c.Nodes) == 0 || !r.HasRules(sid) {
+		return c
+	}
+	c.partners = map[string]int{}
+	for _, partner := range r.Partners(sid) {
+		node, _ := locate(partner)
+		c.partners[node]++
+	}
+	var rules []string
+	for _, s := range r.apart[sid] {
+		node, source := locate(s.guest)
+		c.taken = append(c.taken, node, source)
+		rules = lists.AppendNew(rules, s.rule)
+	}
+	c.Nodes = lists.Without(c.Nodes, c.taken...)
+	if len(c.Nodes) == 0 {
+		c.Why = "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(rules, " and ")
+		return c
+	}
+	most := slices.MaxFunc(c.Nodes, func(a, b string) int { return c.partners[a] - c.partners[b] })
+	if c.partners[most] > 0 {
+		c.Nodes = []string{most}
+		c.Why = "kept with other guests by a positive affinity rule"
+		c.JoinsPartners = true
+	}
+	return c
+}
+
+// applyNodeAffinity keeps the nodes of the highest priority. The manager never falls back to a lower one for the sake of other rules.
+func (r Recovery) applyNodeAffinity(home Rule, online []string) Choice {
+	c := Choice{Nodes: online, allowed: online}
 	preferred := home.Preferred(r.nodes)
-	allowed := online
+	listed := common(online, preferred.Names())
 	if home.Strict {
-		allowed = common(r.nodes, preferred.Names())
-		name := "HA rule " + home.ID
-		if home.Type == "" {
-			name = "HA group " + home.ID
-		}
-		remaining := common(allowed, online)
-		switch {
-		case len(remaining) > 0:
-			allowed = remaining
-		case len(allowed) == 0:
-			return nil, name + " allows no node of the cluster"
-		case len(allowed) == 1:
-			return nil, fmt.Sprintf("%s restricts its guests to one node, %s", name, allowed[0])
-		default:
-			return nil, name + " allows none of the remaining nodes"
-		}
+		c.allowed = listed
 	}
-	if listed := common(allowed, preferred.Names()); len(listed) > 0 { // the manager never falls back to a lower priority
+	switch {
+	case len(listed) > 0:
 		best := slices.Max(lists.Map(listed, func(node string) int { return preferred[node] }))
-		allowed = lists.Filter(listed, func(node string) bool { return preferred[node] == best })
+		c.Nodes = lists.Filter(listed, func(node string) bool { return preferred[node] == best })
+		c.Why = fmt.Sprintf("among the nodes in its affinity rule with priority %d", best)
+	case home.Strict:
+		return Choice{Why: r.describeRestriction(home)}
+	case len(online) == 0:
+		c.Why = "the HA manager sees no other node online"
+	case home.Nodes != nil:
+		c.Why = "no node in its affinity rule is available, and the rule is not strict"
 	}
-	taken, rules := r.taken(sid, nodeOf)
-	free := lists.Filter(allowed, func(node string) bool { return !taken[node] })
-	if len(free) == 0 {
-		return nil, "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(rules, " and ")
-	}
-	return free, ""
+	return c
 }
 
-// taken returns the nodes that run a guest from which sid must stay apart, and the rules that say so.
-func (r Recovery) taken(sid string, nodeOf func(string) string) (nodes map[string]bool, rules []string) {
-	nodes = map[string]bool{}
-	for _, rule := range r.apart[sid] {
-		rules = lists.AppendNew(rules, rule.ID)
+// describeRestriction says why a strict rule or a restricted group leaves no node.
+func (r Recovery) describeRestriction(home Rule) string {
+	name := "HA rule " + home.ID
+	if home.Type == "" {
+		name = "HA group " + home.ID
 	}
-	for _, other := range r.Separated(sid) {
-		nodes[nodeOf(other)] = true
+	switch members := r.membersOf(home); len(members) {
+	case 0:
+		return name + " allows no node of the cluster"
+	case 1:
+		return fmt.Sprintf("%s restricts its guests to one node, %s", name, members[0])
 	}
-	return nodes, rules
+	return name + " allows none of the remaining nodes"
+}
+
+// membersOf returns the nodes of a node affinity that are still in the cluster.
+func (r Recovery) membersOf(home Rule) []string {
+	return common(r.nodes, home.Preferred(r.nodes).Names())
+}
+
+// Targets returns the nodes among which the manager chooses after the failure of a guest's node, from, or why there is none.
+func (r Recovery) Targets(sid, from string) Choice {
+	home := r.home[sid]
+	if members := r.membersOf(home); home.Strict && len(members) == 1 {
+		from = members[0] // the manager moves the guest there
+	}
+	return r.TargetsAmong(sid, lists.Without(r.nodes, from))
+}
+
+// TargetsAmong is Targets when only some nodes are online. Unlike a drain, it asks about a failure at any later time: by then the
+// guest's partners have joined it and fail with it, so their present nodes say nothing.
+func (r Recovery) TargetsAmong(sid string, online []string) Choice {
+	return r.Choose(sid, online, func(other string) (node, source string) {
+		resource, _ := r.state.Resource(other)
+		if resource.State != "started" || slices.Contains(r.together[sid], other) {
+			return "", ""
+		}
+		g, _ := r.state.Guest(other)
+		return g.Node, ""
+	})
 }

@@ -34,7 +34,7 @@ func (f Failover) Recover(sids, online []string) map[string]Recovery {
 	}
 	choices := map[string][]string{}
 	for _, sid := range sids { // before any of them has a new node that narrows the choice for the others
-		choices[sid] = m.choices(sid)
+		choices[sid] = m.applyHARules(sid).Nodes
 	}
 	all := map[string]Recovery{}
 	for _, sid := range sids {
@@ -51,15 +51,4 @@ func (f Failover) Recover(sids, online []string) map[string]Recovery {
 		all[sid] = Recovery{Target: m.places[at].name, Choices: choices[sid]}
 	}
 	return all
-}
-
-func (m *sim) choices(sid string) (nodes []string) {
-	beside, avoid := m.ha.neighbours(m, sid)
-	c, top, _ := m.ha.candidates(m, sid, beside, avoid)
-	for at := range m.places {
-		if c.good(m, at, top) {
-			nodes = append(nodes, m.places[at].name)
-		}
-	}
-	return nodes
 }

@@ -69,7 +69,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		}, "pve2", "no node in its affinity rule is available, and the rule is not strict; the HA manager decides"},
 		"nowhere if it is strict": {func(w *world) {
 			w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100"))
-		}, "", "the HA manager has no target for the guest: no other node in its strict node affinity rule is online; the guest would stay on the node"},
+		}, "", "the HA manager has no target for the guest: HA rule where restricts its guests to one node, pve1; the guest would stay on the node"},
 		"a rule that is off says nothing": {func(w *world) {
 			r := affinity(true, ha.Nodes{"pve1": 1}, "vm:100")
 			r.Disabled = true
@@ -96,7 +96,7 @@ func TestTheHAManagersChoiceIsForetold(t *testing.T) {
 		"apart from services on every node": {func(w *world) {
 			w.guest(101, "pve2", gib).guest(102, "pve3", gib).guest(103, "pve4", gib)
 			w.managed(101).managed(102).managed(103).rule(between(ha.Negative, "vm:100", "vm:101", "vm:102", "vm:103"))
-		}, "", "the HA manager has no target for the guest: negative affinity rules exclude all remaining nodes; the guest would stay on the node"},
+		}, "", "the HA manager has no target for the guest: every other allowed node runs a guest that must be kept separate because of HA rule negative; the guest would stay on the node"},
 		"without room there": {func(w *world) {
 			w.guest(101, "pve2", 60*gib)
 		}, "", "it needs 8 GiB of memory, and the HA manager would migrate it to pve2: only 4 GiB free"},
@@ -139,7 +139,7 @@ func TestPoliciesOfGuestsUnderHA(t *testing.T) {
 	}{
 		"shut down through the HA manager": {Shutdown, func(*world) {}, StopsIt, "its policy is shutdown"},
 		"leave cannot be, it is moved":     {Leave, func(*world) {}, Moves, "the node with the fewest HA services; the HA manager decides"},
-		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "cannot migrate: the HA manager has no target for the guest: no other node in its strict node affinity rule is online; the guest would stay on the node"},
+		"leave, and it has nowhere to go":  {Leave, func(w *world) { w.rule(affinity(true, ha.Nodes{"pve1": 1}, "vm:100")) }, Stays, "cannot migrate: the HA manager has no target for the guest: HA rule where restricts its guests to one node, pve1; the guest would stay on the node"},
 		"block":                            {Refuse, func(*world) {}, Blocked, "running, and the guest policy is \"block\""},
 	} {
 		t.Run(name, func(t *testing.T) {

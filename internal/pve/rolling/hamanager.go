@@ -2,25 +2,19 @@ package rolling
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
 
-// placement foretells where the HA manager puts services: by node affinity with its priorities, resource affinity both ways,
-// and its scheduler (reference §5.1). It decides itself, in the end.
+// placement foretells where the HA manager puts services: ha.Recovery applies the rules, and the scheduler chooses among the nodes
+// that they leave (reference §5.1). The manager decides itself, in the end.
 type placement struct {
-	homes    map[string]map[int]int // by service: the nodes it may run on with their priorities
-	strict   map[string]bool
-	together map[string][]string
-	apart    map[string][]string
+	rules    ha.Recovery
 	index    map[string]int // guests by service id
 	failback map[string]bool
 	// unknown are services in rules that cannot be interpreted, with the reason.
 	unknown map[string]string
-	ignored []string // rules that contradict each other, which Proxmox VE ignores
 }
 
 // counts reports whether the HA manager counts a guest as a service of its node.
@@ -56,10 +50,7 @@ func (m *sim) going(i int) int {
 }
 
 func newPlacement(m *sim) *placement {
-	p := &placement{
-		homes: map[string]map[int]int{}, strict: map[string]bool{}, together: map[string][]string{}, apart: map[string][]string{},
-		index: map[string]int{}, failback: map[string]bool{}, unknown: map[string]string{},
-	}
+	p := &placement{index: map[string]int{}, failback: map[string]bool{}, unknown: map[string]string{}}
 	for i := range m.guests {
 		if r := &m.guests[i]; r.ByHA() {
 			p.index[r.SID()] = i
@@ -69,72 +60,21 @@ func newPlacement(m *sim) *placement {
 	if state == nil || len(p.index) == 0 {
 		return p
 	}
-	p.groups(state)
-	p.rules(m, state)
-	return p
-}
-
-// groups reads which guests return to a better node.
-func (p *placement) groups(state *ha.State) {
-	groups := map[string]ha.Group{}
-	for _, g := range state.Groups {
-		groups[g.Name] = g
-	}
+	p.rules = state.Recovery(sortedKeys(m.at))
 	for _, r := range state.Resources {
 		p.failback[r.SID] = r.Failback
-		if g, ok := groups[r.Group]; ok && r.Group != "" {
+		if g, ok := state.Group(r.Group); ok {
 			p.failback[r.SID] = !g.NoFailback
 		}
 	}
-}
-
-func (p *placement) home(m *sim, sid string, nodes ha.Nodes, strict bool) {
-	at := map[int]int{}
-	for name, priority := range nodes {
-		if i, ok := m.at[name]; ok {
-			at[i] = priority
-		}
-	}
-	p.homes[sid], p.strict[sid] = at, strict
-}
-
-// rules reads those of Proxmox VE 9. Rules that contradict each other are ignored by it.
-func (p *placement) rules(m *sim, state *ha.State) {
-	names := make([]string, len(m.places))
-	for i := range m.places {
-		names[i] = m.places[i].name
-	}
-	rules := slices.Clone(state.Rules)
-	slices.SortFunc(rules, func(a, b ha.Rule) int { return cmp.Compare(a.ID, b.ID) })
-	bad := map[string]bool{}
-	for _, c := range ha.Conflicts(rules, names) {
-		if c.Kept {
-			continue
-		}
-		for _, id := range c.Rules {
-			bad[id] = true
-		}
-		p.ignored = append(p.ignored, c.String())
-	}
-	for _, r := range rules {
-		if !r.Disabled && !bad[r.ID] && r.Unknown() != "" {
+	for _, r := range state.Rules {
+		if !r.Disabled && r.Unknown() != "" {
 			for _, sid := range r.Resources {
 				p.unknown[sid] = r.Unknown()
 			}
 		}
 	}
-	recovery := state.Recovery(names)
-	for sid := range p.index {
-		if home, bound := recovery.Home(sid); bound {
-			p.home(m, sid, home.Preferred(names), home.Strict)
-		}
-		if partners := recovery.Partners(sid); len(partners) > 0 {
-			p.together[sid] = lists.Filter(partners, func(other string) bool { return other != sid })
-		}
-		if others := recovery.Separated(sid); len(others) > 0 {
-			p.apart[sid] = others
-		}
-	}
+	return p
 }
 
 // choose is the node on which the HA manager would have a service, and why. at < 0 is none. home is the node that it left for
@@ -145,98 +85,55 @@ func (p *placement) choose(m *sim, i, home int) (at int, why string) {
 	if why := p.unknown[sid]; why != "" {
 		return -1, "no target can be predicted: " + why
 	}
-	beside, avoid := p.neighbours(m, sid)
-	stays := beside[now] > 0 || !avoid[now]
-	if home >= 0 && !p.failback[sid] && p.allowed(m, sid, now) && stays {
-		return now, "its failback is off"
-	}
-	c, top, some := p.candidates(m, sid, beside, avoid)
-	if home >= 0 && c.good(m, home, top) {
-		return home, "the HA manager migrates it back"
+	c := m.applyHARules(sid)
+	if home >= 0 {
+		mayStay := slices.Contains(c.Nodes, m.places[now].name)
+		switch {
+		case !p.failback[sid] && c.Tolerates(m.places[now].name):
+			return now, "its failback is off"
+		case slices.Contains(c.Nodes, m.places[home].name):
+			return home, "the HA manager migrates it back"
+		case mayStay && c.JoinsPartners:
+			return now, "a positive affinity rule keeps it with the guests on that node"
+		case mayStay:
+			return now, "it is on the HA manager's preferred node"
+		}
 	}
 	prefers := m.preference(i)
 	at = -1
-	for k := range m.places {
-		if c.good(m, k, top) && (at < 0 || prefers(k, at)) {
+	for _, name := range c.Nodes {
+		if k := m.at[name]; at < 0 || prefers(k, at) {
 			at = k
 		}
 	}
-	switch {
-	case at < 0:
-		return -1, c.nowhere(some)
-	case home >= 0 && c.most == now:
-		return now, "a positive affinity rule keeps it with the guests on that node"
-	case home >= 0 && c.good(m, now, top):
-		return now, "it is on the HA manager's preferred node"
-	}
-	return at, c.reason(top, m.criterion())
+	return at, cmp.Or(c.Why, m.criterion())
 }
 
-// candidates applies the rules to a service with these neighbours. top and some are the results of candidates.top.
-func (p *placement) candidates(m *sim, sid string, beside map[int]int, avoid map[int]bool) (c candidates, top int, some bool) {
-	homes, bound := p.homes[sid]
-	c = candidates{homes: homes, bound: bound, strict: p.strict[sid], avoid: avoid, most: -1}
-	top, some = c.top(m)
-	// Companions on nodes that are ruled out do not count (pve-ha-manager 5.2.0, apply_positive_resource_affinity).
-	maps.DeleteFunc(beside, func(at, _ int) bool { return !c.good(m, at, top) })
-	c.most = majority(beside)
-	return c, top, some
+// applyHARules returns what the rules leave a service of the nodes that are there.
+func (m *sim) applyHARules(sid string) ha.Choice {
+	online := make([]string, 0, len(m.places))
+	for at := range m.places {
+		if p := &m.places[at]; p.haOnline && !p.out {
+			online = append(online, p.name)
+		}
+	}
+	return m.ha.rules.Choose(sid, online, m.locateService)
+}
+
+// locateService returns the node on which the HA manager counts a service, and the node that the service is leaving.
+func (m *sim) locateService(sid string) (node, source string) {
+	i, managed := m.ha.index[sid]
+	if !managed || !m.guests[i].counts() {
+		return "", ""
+	}
+	if from, migrating := m.departed[i]; migrating {
+		source = m.places[from].name
+	}
+	return m.places[m.guests[i].at].name, source
 }
 
 // hasRules reports whether a rule or group says where a service runs.
-func (p *placement) hasRules(sid string) bool {
-	return len(p.homes[sid])+len(p.together[sid])+len(p.apart[sid]) > 0 || p.unknown[sid] != ""
-}
-
-// allowed reports whether a service may be on a node at all.
-func (p *placement) allowed(m *sim, sid string, at int) bool {
-	if !m.places[at].haOnline || m.places[at].out {
-		return false
-	}
-	_, named := p.homes[sid][at]
-	return named || !p.strict[sid]
-}
-
-// neighbours are where the services are that one must run beside, and those that it must avoid.
-func (p *placement) neighbours(m *sim, sid string) (beside map[int]int, avoid map[int]bool) {
-	for _, other := range p.together[sid] {
-		if i, ok := p.index[other]; ok && m.present(i) {
-			if beside == nil {
-				beside = map[int]int{}
-			}
-			beside[m.guests[i].at]++
-		}
-	}
-	for _, other := range p.apart[sid] {
-		if i, ok := p.index[other]; ok && m.present(i) {
-			if avoid == nil {
-				avoid = map[int]bool{}
-			}
-			avoid[m.guests[i].at] = true
-			if from, migrating := m.departed[i]; migrating {
-				avoid[from] = true
-			}
-		}
-	}
-	return beside, avoid
-}
-
-// present reports whether the HA manager counts a service on a node that is there.
-func (m *sim) present(i int) bool {
-	at := &m.places[m.guests[i].at]
-	return m.guests[i].counts() && at.haOnline && !at.out
-}
-
-// majority is the node with the most neighbours, the first by name of equals; -1 without any.
-func majority(beside map[int]int) int {
-	best := -1
-	for at, n := range beside {
-		if best < 0 || n > beside[best] || n == beside[best] && at < best {
-			best = at
-		}
-	}
-	return best
-}
+func (p *placement) hasRules(sid string) bool { return p.rules.HasRules(sid) || p.unknown[sid] != "" }
 
 // used is the share of a node's memory that would be used with so much more on it.
 func (p *place) used(more int64) float64 {

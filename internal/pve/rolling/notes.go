@@ -17,8 +17,8 @@ func (m *sim) warnings(p *Proof) []string {
 	if m.s.Ceph != nil {
 		out = append(out, m.s.Ceph.Warnings...)
 	}
-	for _, rule := range m.ha.ignored {
-		out = append(out, "the HA manager ignores rules that contradict each other: "+rule)
+	for _, rule := range m.ha.rules.Ignored {
+		out = append(out, "the HA manager ignores rules that contradict each other: "+rule.String())
 	}
 	out = append(out, m.schedulerWarnings()...)
 	out = append(out, m.nobody()...)
