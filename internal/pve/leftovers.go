@@ -84,8 +84,9 @@ func ParseLeftovers(node string, addrs []string, result transport.Result) ([]Lef
 	if known := knownOf(node, addrs, text("known"), text("hostkey")); len(known) > 0 {
 		left = append(left, Leftover{Kind: LeftKnownHost, Saw: fmt.Sprintf("%s about %s in /etc/pve/priv/known_hosts", counted(len(known), "line"), node), Lines: known})
 	}
+	now, _ := ParseUnixTime(firstLine(text("now")))
 	for _, l := range folderOf(node, text("folder")) {
-		if why := heldByHAMaster(node, text("manager"), parseUnixTime(firstLine(text("now")))); l.Keep == "" && why != "" {
+		if why := heldByHAMaster(node, text("manager"), now); l.Keep == "" && why != "" {
 			if slices.ContainsFunc(strings.Fields(string(text("files"))), func(name string) bool { return name != "lrm_status" }) {
 				left = append(left, Leftover{Kind: LeftFiles, ID: node, Saw: "certificates and settings in " + l.Saw})
 			}

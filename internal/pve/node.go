@@ -182,30 +182,16 @@ func (p parser) identity() {
 	p.Kernel = id["kernel"]
 	p.Arch = id["arch"]
 	p.CPUs = atoi(id["cpus"])
-	p.Time = parseUnixTime(id["time"])
+	p.Time, _ = ParseUnixTime(id["time"])
 	p.BootID = id["boot_id"]
 	p.MachineID = id["machine_id"]
 	p.HandedOverBy = id["handover"]
 	p.Restart.Run = id["sent_run"]
 	p.Restart.BootID = id["sent_boot_id"]
-	p.Restart.At = parseUnixTime(id["sent_at"])
+	p.Restart.At, _ = ParseUnixTime(id["sent_at"])
 	if text, ok := p.text("fqdn"); ok {
 		p.FQDN = firstLine(text)
 	}
-}
-
-// parseUnixTime reads seconds with a fraction, as date +%s.%N prints them; the zero time if it is none.
-func parseUnixTime(s string) time.Time {
-	whole, fraction, _ := strings.Cut(s, ".")
-	seconds, err := strconv.ParseInt(whole, 10, 64)
-	if err != nil {
-		return time.Time{}
-	}
-	nanos, err := strconv.ParseInt((fraction + "000000000")[:9], 10, 64)
-	if err != nil || nanos < 0 {
-		nanos = 0
-	}
-	return time.Unix(seconds, nanos)
 }
 
 func (p parser) system() {

@@ -54,7 +54,7 @@ func MaintenanceProblem(node string) checks.Problem {
 // TimeProblem is a clock that is not synchronised, or is off by the offset.
 func TimeProblem(node string, offset time.Duration) checks.Problem {
 	p := checks.Problem{Check: "time", Node: node}
-	if offset.Abs() > time.Second {
+	if offset.Abs() > MaxSkewAtStart {
 		p.Level = Worse
 	}
 	return p

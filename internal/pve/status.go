@@ -515,9 +515,6 @@ func (r *Report) linkCause(node, peer string) (cause, brief string) {
 	return r.withoutQuorum(), fmt.Sprintf("the corosync links between %s and %s are down", min(node, peer), max(node, peer))
 }
 
-// maxOffset is the offset of clocks from which Ceph complains.
-const maxOffset = 50 * time.Millisecond
-
 func (r *Report) clock(s NodeState) {
 	switch t := s.Tracking; {
 	case t == nil:
@@ -526,7 +523,7 @@ func (r *Report) clock(s NodeState) {
 			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset), Saw: "the clock is not synchronised",
 			Look: "chronyc tracking", Remedy: "check the time servers in /etc/chrony/chrony.conf",
 		})
-	case t.Offset.Abs() > maxOffset:
+	case t.Offset.Abs() > MaxClockOffset:
 		r.add(Finding{
 			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset),
 			Saw: "the clock is off by " + humanize.Span(t.Offset), Look: "chronyc tracking", Remedy: "wait for chrony, or run chronyc makestep",

@@ -305,10 +305,3 @@ type siteView struct {
 	absent  []string // nodes that do not answer and are excused
 	joining bool     // an earlier task of the plan joins nodes
 }
-
-// clock is what a node's clock said, compared with the controller's.
-type clock struct {
-	host   string
-	offset time.Duration // of the node's clock against the controller's
-	within time.Duration // how exact that is: half of the time that asking took
-}

@@ -1,21 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -158,70 +156,32 @@ func (q question) judgeLink(r reach.Result, args preflightArgs) (problem, bool) 
 	return problem{}, false
 }
 
-// readClocks asks all nodes for their time at once. The answer of a node is known to half of the time that asking took.
-func readClocks(ctx context.Context, t module.Target, hosts []string, now func() time.Time) ([]clock, error) {
-	clocks, errs := make([]clock, len(hosts)), make([]error, len(hosts))
+// readClocks asks all nodes for their time at once. The full read of a node takes too long to compare clocks by it.
+func readClocks(ctx context.Context, t module.Target, hosts []string, now func() time.Time) ([]pve.ClockReading, error) {
+	clocks, errs := make([]pve.ClockReading, len(hosts)), make([]error, len(hosts))
+	began := now()
 	p := pool.New().WithMaxGoroutines(64)
 	for i, host := range hosts {
-		p.Go(func() { clocks[i], errs[i] = readClock(ctx, t, host, now) })
+		p.Go(func() {
+			asked := now().Sub(began)
+			answer, err := members.ReadClock(ctx, t, host)
+			clocks[i] = pve.NewClockReading(host, answer, asked, now().Sub(began))
+			errs[i] = gates.RefuseUnread(host, err)
+		})
 	}
 	p.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
-	}
-	return clocks, nil
-}
-
-func readClock(ctx context.Context, t module.Target, host string, now func() time.Time) (clock, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return clock{}, err
-	}
-	before := now()
-	r, err := conn.Run(ctx, transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: 10 * time.Second})
-	took := now().Sub(before)
-	if err != nil {
-		return clock{}, fmt.Errorf("%s: cannot read the clock: %w", host, err)
-	}
-	said, err := unixTime(r.Out())
-	if err != nil {
-		return clock{}, gates.RefuseUnread(host, unread.Output("date +%s.%N", r.Out()))
-	}
-	return clock{host: host, offset: said.Sub(before.Add(took / 2)), within: took / 2}, nil
-}
-
-func unixTime(s string) (time.Time, error) {
-	whole, fraction, _ := strings.Cut(strings.TrimSpace(s), ".")
-	seconds, err := strconv.ParseInt(whole, 10, 64)
-	if err != nil {
-		return time.Time{}, err
-	}
-	nanos, err := strconv.ParseInt((fraction + "000000000")[:9], 10, 64)
-	if err != nil {
-		return time.Time{}, err
-	}
-	return time.Unix(seconds, nanos), nil
+	return clocks, cmp.Or(errs...)
 }
 
 // compareClocks finds clocks that are further from the middle one than is allowed, beyond what asking may have cost.
-func compareClocks(clocks []clock, most time.Duration) []problem {
-	if len(clocks) < 2 {
-		return nil
-	}
-	sorted := slices.Clone(clocks)
-	slices.SortFunc(sorted, func(a, b clock) int { return int(max(-1, min(1, a.offset-b.offset))) })
-	middle := sorted[(len(sorted)-1)/2]
-	var found []problem
-	for _, c := range clocks {
-		apart := c.offset - middle.offset
-		if c.host == middle.host || apart.Abs()-c.within-middle.within <= most {
+func compareClocks(clocks []pve.ClockReading, most time.Duration) (found []problem) {
+	for _, skew := range pve.Skews(clocks) {
+		if skew.Ahead.Abs() <= most {
 			continue
 		}
 		found = append(found, problem{
-			is:    pve.TimeProblem(c.host, apart),
-			check: checkTime, host: c.host, saw: fmt.Sprintf("the node's clock differs by %s from the clock of %s", humanize.Span(apart.Round(time.Millisecond)), middle.host),
+			is: pve.TimeProblem(skew.Node, skew.Ahead), check: checkTime, host: skew.Node,
+			saw:  fmt.Sprintf("the node's clock differs by %s from the clock of %s", humanize.Span(skew.Ahead.Round(time.Millisecond)), skew.Reference),
 			want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
 			cure: "set the clock: chronyc makestep",
 		})

@@ -395,9 +395,9 @@ func readBackups(ctx context.Context, t module.Target, host, id string) (map[int
 func nodeClock(ctx context.Context, t module.Target, states []pve.NodeState) (time.Time, error) {
 	var last error
 	for _, s := range states {
-		r, err := members.Try(ctx, t, s.Host, transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: 10 * time.Second})
+		now, err := members.ReadClock(ctx, t, s.Host)
 		if err == nil {
-			return unixTime(r.Out())
+			return now, nil
 		}
 		last = err
 	}

@@ -162,11 +162,14 @@ func TestMembersAreNotMeasuredAgain(t *testing.T) {
 }
 
 func TestClocksAreComparedWithinWhatIsKnown(t *testing.T) {
-	clocks := []clock{
-		{"pve1", 100 * time.Millisecond, time.Millisecond},
-		{"pve2", 130 * time.Millisecond, time.Millisecond},
-		{"pve3", 900 * time.Millisecond, time.Millisecond},
-		{"pve4", -700 * time.Millisecond, time.Second}, // a slow answer proves nothing
+	read := func(node string, offset, took time.Duration) pve.ClockReading {
+		return pve.NewClockReading(node, time.Unix(1000, 0).Add(offset+took/2), 0, took)
+	}
+	clocks := []pve.ClockReading{
+		read("pve1", 100*time.Millisecond, 2*time.Millisecond),
+		read("pve2", 130*time.Millisecond, 2*time.Millisecond),
+		read("pve3", 900*time.Millisecond, 2*time.Millisecond),
+		read("pve4", -700*time.Millisecond, 2*time.Second), // a slow answer proves nothing
 	}
 	found := compareClocks(clocks, 500*time.Millisecond)
 	require.Len(t, found, 1)

@@ -105,12 +105,11 @@ func timed(ctx context.Context, t module.Target, node string, do func() error) (
 
 // nodeTime is a node's clock in milliseconds; 0 if it cannot be told.
 func nodeTime(ctx context.Context, t module.Target, node string) int64 {
-	r, err := members.Try(ctx, t, node, transport.Command{Argv: []string{"date", "+%s%3N"}, Timeout: 10 * time.Second})
+	now, err := members.ReadClock(ctx, t, node)
 	if err != nil {
 		return 0
 	}
-	n, _ := strconv.ParseInt(r.Out(), 10, 64)
-	return n
+	return now.UnixMilli()
 }
 
 // recordBreak reports for how long a guest did not answer while it moved.

@@ -21,11 +21,9 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed node_healthy.md
@@ -197,15 +195,13 @@ func decideOutcome(host string, policy checks.Policy, verdicts ...gates.Verdict)
 // waitHealthy looks again and again until nothing is wrong. Placement groups have a time of their own: copies are made anew for
 // long. It continues from the first reading, unless that is nil.
 func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHealthyArgs, first *healthPoll) error {
-	began, err := clockOf(ctx, t, host)
-	if err != nil {
-		began = 0 // the phase is not measured
-	}
+	// The host's own clock may yet be set after its boot.
+	began := nodeTime(ctx, t, neighbour(t, host))
 	if rollbacks.Tolerates(t).BrokenNodes { // the downgrade may have been cut off before it did
 		startDaemons(ctx, t, host)
 	}
 	w := waiting{t: t, host: host, args: args, poll: cmp.Or(first, newHealthPoll(t, host, args, anyCheck))}
-	err = w.startServers(ctx)
+	err := w.startServers(ctx)
 	if err == nil {
 		err = w.within(ctx, args.Within, func(v gates.Verdict) bool { return v.Gate != gates.WellPGs })
 	}
@@ -218,8 +214,8 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 	if err == nil && args.UpgradedTo != nil {
 		err = confirmUpgraded(ctx, t, host, args.policy(t))
 	}
-	if ended, errClock := clockOf(ctx, t, host); errClock == nil && began > 0 && ended > began {
-		t.Record(host, module.Phase{Name: "verify", Took: ended - began})
+	if ended := nodeTime(ctx, t, neighbour(t, host)); began > 0 && ended > began {
+		t.Record(host, module.Phase{Name: "verify", Took: time.Duration(ended-began) * time.Millisecond})
 	}
 	if _, refused := errors.AsType[module.Refusals](err); refused && w.osdsAreSettled() {
 		return endNooutAfter(ctx, t, host, err)
@@ -239,15 +235,6 @@ func texts(bad []gates.Verdict) []string {
 		out[i] = v.Gate + ": " + v.Saw
 	}
 	return out
-}
-
-// clockOf is the time by the clock of another node, whose clock nobody sets now; of the node itself if there is no other.
-func clockOf(ctx context.Context, t module.Target, host string) (time.Duration, error) {
-	r, err := members.Try(ctx, t, neighbour(t, host), transport.Command{Argv: []string{"date", "+%s.%N"}, Timeout: askTimeout})
-	if err != nil {
-		return 0, err
-	}
-	return seconds(r.Out())
 }
 
 // neighbour is another node of the cluster that is not under way itself; the node itself if there is none.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -286,19 +285,13 @@ func askStart(ctx context.Context, t module.Target, host string) (id string, sin
 		return "", 0, errors.New("no output")
 	}
 	if len(f) == 3 {
-		now, errNow := seconds(f[1])
-		sent, errSent := seconds(f[2])
+		now, errNow := pve.ParseUnixTime(f[1])
+		sent, errSent := pve.ParseUnixTime(f[2])
 		if errNow == nil && errSent == nil {
-			since = max(now-sent, 0)
+			since = max(now.Sub(sent), 0)
 		}
 	}
 	return f[0], since, nil
-}
-
-// seconds reads the answer of date +%s.%N.
-func seconds(text string) (time.Duration, error) {
-	n, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	return time.Duration(n * float64(time.Second)), err
 }
 
 func firstOf(text string) string {

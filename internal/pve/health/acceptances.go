@@ -119,7 +119,7 @@ func (s Snapshot) blindSpots() (all []blindSpot) {
 	}
 	for _, n := range s.Nodes {
 		// Clocks may be apart although chrony is content. Only preflight can tell that from a late answer.
-		if !n.Time.IsZero() && n.Time.Sub(s.Nodes[s.shared].Time).Abs() > time.Second {
+		if !n.Time.IsZero() && n.Time.Sub(s.Nodes[s.shared].Time).Abs() > pve.MaxSkewAtStart {
 			all = append(all, blindSpot{check: "time"})
 		}
 		for _, check := range slices.Sorted(maps.Keys(quietReads)) {

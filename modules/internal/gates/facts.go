@@ -34,7 +34,7 @@ type Facts struct {
 	// Clocks are what the nodes' clocks said when they were asked, by the nodes' names in the cluster.
 	Clocks map[string]time.Time
 	// Spans are the same to be compared with each other, by host.
-	Spans map[string]Span
+	Spans map[string]pve.ClockReading
 	// HA is what the HA manager says; nil if no quorate node could tell.
 	HA *ha.State
 	// Running are the guests whose processes exist on the node, with an error if that could not be told.
@@ -119,7 +119,7 @@ type reader struct {
 
 // Read reads everything that the gates rest on: each node in one round trip, then Ceph.
 func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Facts {
-	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]Span{}}, said: map[string]frame.Answers{}, began: time.Now()}
+	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]pve.ClockReading{}}, said: map[string]frame.Answers{}, began: time.Now()}
 	r.f.spares = offline.Nodes(t)
 	names := clusterOf(t, node)
 	r.f.States = make([]pve.NodeState, len(names))
@@ -212,7 +212,7 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 	r.said[host] = answers
 	state := pve.NodeOf(host, answers)
 	if !state.Time.IsZero() {
-		r.f.Spans[host] = spanOf(state.Time, asked, answered)
+		r.f.Spans[host] = pve.NewClockReading(nameOf(state), state.Time, asked, answered)
 	}
 	return state
 }
@@ -284,7 +284,7 @@ func (r *reader) elsewhere(ctx context.Context) {
 func ReadStates(
 	ctx context.Context, hosts []string, q pve.CorosyncQuery, connect func(context.Context, string) (transport.Conn, error), ahead ...transport.Command,
 ) Facts {
-	f := Facts{Spans: map[string]Span{}, Clocks: map[string]time.Time{}}
+	f := Facts{Spans: map[string]pve.ClockReading{}, Clocks: map[string]time.Time{}}
 	var mu sync.Mutex
 	began := time.Now()
 	f.States = wait.All(hosts, 64, func(host string) pve.NodeState {
@@ -297,7 +297,7 @@ func ReadStates(
 		mu.Lock()
 		defer mu.Unlock()
 		if !s.Time.IsZero() {
-			f.Spans[host] = spanOf(s.Time, asked, time.Since(began))
+			f.Spans[host] = pve.NewClockReading(nameOf(s), s.Time, asked, time.Since(began))
 			f.Clocks[nameOf(s)] = s.Time
 		}
 		return s

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/stretchr/testify/assert"
 )
@@ -44,7 +45,7 @@ func TestAProblemIsPreviewedAndAcceptedByItsName(t *testing.T) {
 			gone(f, 4)
 			f.HA.Manager = &ha.Manager{Maintenance: []string{"pve4"}}
 		}, another: "*"},
-		"time:pve3+apart": {cause: func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }, another: "time:pve3"},
+		"time:pve3+apart": {cause: func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }, another: "time:pve3"},
 		"ha:vm100": {cause: func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "error"}}}
 		}, another: "offline:pve1"},

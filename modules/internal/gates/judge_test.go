@@ -36,7 +36,7 @@ func cluster(n, device int, change func(*Facts)) Facts {
 	if device > 0 {
 		conf.Device = &pve.ConfDevice{Host: "192.0.2.50", Votes: device}
 	}
-	f := Facts{Node: "pve2", Proxmox: true, Running: map[int]guest.Kind{}, Spans: map[string]Span{}, HA: &ha.State{Now: time.Unix(1000, 0), LRMs: map[string]ha.LRM{}, Unread: map[string]string{}}}
+	f := Facts{Node: "pve2", Proxmox: true, Running: map[int]guest.Kind{}, Spans: map[string]pve.ClockReading{}, HA: &ha.State{Now: time.Unix(1000, 0), LRMs: map[string]ha.LRM{}, Unread: map[string]string{}}}
 	for i := 1; i <= n; i++ {
 		q := &pve.QuorumStatus{Quorate: true, Expected: n + device, Total: n + device, Quorum: (n+device)/2 + 1, Members: append([]pve.QuorumMember{}, rows...)}
 		if device > 0 {
@@ -49,7 +49,7 @@ func cluster(n, device int, change func(*Facts)) Facts {
 			}
 		}
 		f.States = append(f.States, s)
-		f.Spans[s.Host] = spanOf(f.HA.Now, 0, 300*time.Millisecond)
+		f.Spans[s.Host] = pve.NewClockReading(s.Host, f.HA.Now, 0, 300*time.Millisecond)
 	}
 	if change != nil {
 		change(&f)
@@ -172,19 +172,23 @@ func TestGates(t *testing.T) {
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
-		"a clock is ahead": {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(11*time.Minute), 0, time.Second) }), Options{}, map[string]string{
+		"a clock is ahead": {cluster(3, 0, func(f *Facts) {
+			f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(11*time.Minute), 0, time.Second)
+		}), Options{}, map[string]string{
 			Clocks: "the clock of pve3 is 10m59s ahead of the clock of pve2",
 		}},
-		"its own clock is behind": {cluster(3, 0, func(f *Facts) { f.Spans["pve2"] = spanOf(f.HA.Now.Add(-3*time.Second), 0, 0) }), Options{}, map[string]string{
+		"its own clock is behind": {cluster(3, 0, func(f *Facts) { f.Spans["pve2"] = pve.NewClockReading("pve2", f.HA.Now.Add(-3*time.Second), 0, 0) }), Options{}, map[string]string{
 			Clocks: "the clock of pve2 is 2.7s behind the clock of pve1",
 		}},
-		"two clocks are apart": {cluster(2, 1, func(f *Facts) { f.Spans["pve2"] = spanOf(f.HA.Now.Add(-time.Minute), 0, 0) }), Options{}, map[string]string{
+		"two clocks are apart": {cluster(2, 1, func(f *Facts) { f.Spans["pve2"] = pve.NewClockReading("pve2", f.HA.Now.Add(-time.Minute), 0, 0) }), Options{}, map[string]string{
 			Clocks: "the clock of pve1 is 59.7s ahead of the clock of pve2",
 		}},
-		"a clock is a little ahead":     {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(2*time.Second), 0, 0) }), Options{}, nil},
-		"an answer that took long":      {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(20*time.Second), 0, 25*time.Second) }), Options{}, nil},
-		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
-		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = spanOf(f.HA.Now.Add(time.Hour), 0, 0) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{Clocks}})}, nil},
+		"a clock is a little ahead": {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(2*time.Second), 0, 0) }), Options{}, nil},
+		"an answer that took long": {cluster(3, 0, func(f *Facts) {
+			f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(20*time.Second), 0, 25*time.Second)
+		}), Options{}, nil},
+		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
+		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{Clocks}})}, nil},
 		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: cannot read the clock"}},
 		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node reported the HA state", Others: "no quorate node could report"}},
 		"a guest is recovered": {cluster(3, 0, func(f *Facts) {

@@ -1,0 +1,64 @@
+package pve
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The limits for clocks answer two questions: how far a clock is from NTP time, which chrony reports (Tracking), and how far the
+// clocks of nodes are from each other, which pxrun measures (Skews). Nodes with different time servers can pass the first and fail
+// the second.
+const (
+	// MaxClockOffset limits the offset from NTP time. Ceph warns of its monitors' clocks from here on (mon_clock_drift_allowed).
+	// status uses it, and it is the default of max_offset in time_sync and node_healthy.
+	MaxClockOffset = 50 * time.Millisecond
+	// MaxSkewAtStart is the default of preflight's max_time_offset, and a clock beyond it is reported as "+apart". It is below
+	// MaxSkewDuringRun so that a run which may start is not stopped halfway by a little more drift.
+	MaxSkewAtStart = time.Second
+	// MaxSkewDuringRun stops a run before it takes a node down. From here on, HA reports a time drift for the timestamps of other
+	// nodes (pve-ha-manager 5.2.0, API2/HA/Status.pm). Ceph tolerates less, and has its own check.
+	MaxSkewDuringRun = 2 * time.Second
+)
+
+// ClockReading bounds a node's time at the moment when pxrun began to read all nodes. The bounds are wide if the answer was slow.
+type ClockReading struct {
+	Node     string
+	From, To time.Time
+}
+
+// NewClockReading takes a node's answer, and when it was requested and received, counted from the beginning of the read.
+func NewClockReading(node string, answer time.Time, asked, answered time.Duration) ClockReading {
+	return ClockReading{Node: node, From: answer.Add(-answered), To: answer.Add(-asked)}
+}
+
+// Skew is the difference between the clocks of two nodes.
+type Skew struct {
+	Node, Reference string
+	// Ahead is the least difference that the readings prove. It is negative if Node is behind.
+	Ahead time.Duration
+}
+
+// Skews compares each clock with the median one, so that a single wrong clock is not blamed on the others.
+func Skews(clocks []ClockReading) (skews []Skew) {
+	sorted := slices.SortedStableFunc(slices.Values(clocks), func(a, b ClockReading) int { return a.From.Compare(b.From) })
+	for _, c := range clocks {
+		median := sorted[(len(sorted)-1)/2]
+		ahead := max(c.From.Sub(median.To), 0)
+		behind := max(median.From.Sub(c.To), 0)
+		skews = append(skews, Skew{Node: c.Node, Reference: median.Node, Ahead: ahead - behind})
+	}
+	return skews
+}
+
+// ParseUnixTime reads the output of date +%s or date +%s.%N. If only the fraction is invalid, the whole seconds come with the error.
+func ParseUnixTime(text string) (time.Time, error) {
+	whole, fraction, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(whole, 10, 64)
+	if err != nil {
+		return time.Time{}, err
+	}
+	nanos, err := strconv.ParseUint((fraction + "000000000")[:9], 10, 64)
+	return time.Unix(seconds, int64(nanos)), err
+}
