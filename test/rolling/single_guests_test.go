@@ -85,7 +85,7 @@ var guestFaults = []single{
 		name: "the HA manager takes the request, and its guest does not move", shape: three(),
 		what: strikes(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:101", Every: true}),
 		code: partly, says: []string{"vm 101 (guest101)", "pve1", "pxrun resume"},
-		stands: asBefore,
+		stands: putBack,
 	},
 	{
 		name: "a guest moves though its task failed", shape: three(),
@@ -180,7 +180,7 @@ var guestFaults = []single{
 			m.fault(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
 		}),
 		code: partly, says: []string{"migrate vm 100 (guest100) back from pve3", "migration aborted", "pve1 failed", "pxrun resume"},
-		stands: "100 on pve3, 102 on pve3, pve1 new, pve1 out", knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
+		stands: "100 on pve3, pve1 new, pve1 out", knows: "pve1/drain/vm:100 pve1/ledger",
 	},
 	{
 		name: "a guest cannot be started again", shape: three(withCeph, with(`guests={"100"="shutdown"}`, "release_within=10m"), mayStop(100)),
@@ -204,12 +204,12 @@ var guestFaults = []single{
 	{
 		name: "the HA manager's migration never converges, and the policy is to block", shape: three(with("move_within=3m")),
 		what: strikes(lab.Fault{Kind: "guest-dirty", Value: "101"}),
-		code: partly, says: []string{"vm 101 (guest101)", "on_stall", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"vm 101 (guest101)", "on_stall", "pxrun resume"}, stands: putBack,
 	},
 	{
 		name: "the HA manager's migration never converges, and the drain's time is over", shape: three(with("drain_within=25m")),
 		what: strikes(lab.Fault{Kind: "guest-dirty", Value: "101"}),
-		code: partly, says: []string{"25m", "pxrun resume"}, stands: asBefore,
+		code: partly, says: []string{"25m", "pxrun resume"}, stands: putBack,
 	},
 	{
 		name:  "the HA manager's migration never converges, and the policy is to shut down",

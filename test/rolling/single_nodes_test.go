@@ -125,7 +125,7 @@ var deadlineFaults = []single{
 	{
 		name: "a node is not given back in time", shape: three(with("release_within=1m")),
 		what: when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-dirty", Value: "100"}) }),
-		code: partly, says: []string{" 1m", "pve1 failed", "pxrun resume"}, stands: "100 on pve3, 102 on pve3, pve1 new, pve1 out", knows: "pve1/drain/ct:102 pve1/drain/vm:100 pve1/ledger",
+		code: partly, says: []string{" 1m", "pve1 failed", "pxrun resume"}, stands: "100 on pve3, pve1 new, pve1 out", knows: "pve1/drain/vm:100 pve1/ledger",
 	},
 }
 
