@@ -44,6 +44,9 @@ func readJobs(v *vfs.View) (jobs []job, digest string) {
 	for _, s := range parseJobs(raw) {
 		guestID, _, _ := strings.Cut(s.ID, "-")
 		if id, err := strconv.Atoi(guestID); err == nil && s.Type == "local" {
+			if value, set := s.Values["disable"]; set { // the file has only the flag's name
+				s.Values["disable"] = cmp.Or(value, "1")
+			}
 			jobs = append(jobs, job{id: s.ID, guest: id, values: s.Values})
 		}
 	}
