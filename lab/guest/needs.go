@@ -66,6 +66,18 @@ func (a *actor) provides(k *kind, id int, c *Config, incoming bool) error {
 	return nil
 }
 
+// iommuIsOff reports whether a boot argument has turned off all IOMMUs, or those of the processor's vendor.
+func (h *Host) iommuIsOff() bool {
+	cpus, _ := h.m.FS.ReadFile("/proc/cpuinfo")
+	own := "intel_iommu=off"
+	if strings.Contains(string(cpus), "AuthenticAMD") {
+		own = "amd_iommu=off"
+	}
+	line, _ := h.m.FS.ReadFile("/proc/cmdline")
+	arguments := strings.Fields(string(line))
+	return slices.Contains(arguments, "iommu=off") || slices.Contains(arguments, own)
+}
+
 // lacks is the message with which one option fails on the node; "" if it does not.
 func (a *actor) lacks(k *kind, key, value string) string {
 	opts, words := pvecfg.Properties(value), append(strings.Fields(value), "", "", "", "")
@@ -85,6 +97,8 @@ func (a *actor) lacks(k *kind, key, value string) string {
 		source, _ := a.m.FS.ReadFile("/sys/devices/virtual/misc/hw_random/rng_current")
 		ok := cmp.Or(opts["source"], opts[""]) != "/dev/hwrng" || len(source) > 0 && strings.TrimSpace(string(source)) != "none"
 		return unless(ok, "Cannot start VM with passed-through RNG device")
+	case "hostpci":
+		return unless(!a.iommuIsOff(), "cannot prepare PCI pass-through, IOMMU not present")
 	case "hugepages":
 		mib, _ := strconv.Atoi(value)
 		return unless(mib == 0 || a.has(fmt.Sprintf("/sys/kernel/mm/hugepages/hugepages-%dkB", mib<<10)), "your system doesn't support hugepages of %d MB", mib)

@@ -27,22 +27,27 @@ type Args[E block] struct {
 	object.Common
 }
 
+// traitsOf returns the traits of one kind of mapping.
+func traitsOf(rank int, makes traits.Thing, file string, needs ...traits.Ref) traits.Traits {
+	return traits.Traits{
+		Topic:         traits.Guests,
+		Rank:          rank,
+		Effects:       forecast.Maps,
+		Makes:         traits.Ref{Thing: makes, In: "label|name"},
+		Needs:         needs,
+		Part:          traits.BeforeRestore,
+		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{file}},
+		NotInSnapshot: true,
+	}
+}
+
 type usbArgs struct {
 	Args[usbBlock]
 }
 
 // Traits implements traits.Declarer.
 func (usbArgs) Traits() traits.Traits {
-	return traits.Traits{
-		Topic:         traits.Guests,
-		Rank:          8,
-		Effects:       forecast.Maps,
-		Makes:         traits.Ref{Thing: traits.USBMapping, In: "label|name"},
-		Needs:         []traits.Ref{{Thing: traits.USB, In: "id|path"}},
-		Part:          traits.BeforeRestore,
-		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{"mapping/usb.cfg"}},
-		NotInSnapshot: true,
-	}
+	return traitsOf(8, traits.USBMapping, "mapping/usb.cfg", traits.Ref{Thing: traits.USB, In: "id|path"})
 }
 
 type dirArgs struct {
@@ -51,16 +56,7 @@ type dirArgs struct {
 
 // Traits implements traits.Declarer.
 func (dirArgs) Traits() traits.Traits {
-	return traits.Traits{
-		Topic:         traits.Guests,
-		Rank:          9,
-		Effects:       forecast.Maps,
-		Makes:         traits.Ref{Thing: traits.DirMapping, In: "label|name"},
-		Needs:         []traits.Ref{{Thing: traits.Path, In: "path", Form: traits.AbsolutePath}},
-		Part:          traits.BeforeRestore,
-		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{"mapping/directory.cfg"}},
-		NotInSnapshot: true,
-	}
+	return traitsOf(9, traits.DirMapping, "mapping/directory.cfg", traits.Ref{Thing: traits.Path, In: "path", Form: traits.AbsolutePath})
 }
 
 type pciArgs struct {
@@ -71,16 +67,7 @@ type pciArgs struct {
 
 // Traits implements traits.Declarer.
 func (pciArgs) Traits() traits.Traits {
-	return traits.Traits{
-		Topic:         traits.Guests,
-		Rank:          7,
-		Effects:       forecast.Maps,
-		Makes:         traits.Ref{Thing: traits.PCIMapping, In: "label|name"},
-		Needs:         []traits.Ref{{Thing: traits.PCI, In: "path", Form: traits.PCIAddress}},
-		Part:          traits.BeforeRestore,
-		Import:        traits.Import{Runbook: "mappings", First: true, Files: []string{"mapping/pci.cfg"}},
-		NotInSnapshot: true,
-	}
+	return traitsOf(7, traits.PCIMapping, "mapping/pci.cfg", traits.Ref{Thing: traits.PCI, In: "path", Form: traits.PCIAddress})
 }
 
 type pciBlock struct {

@@ -6,7 +6,6 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,7 +64,7 @@ func define[A declaration](name string, k kind, what, doc string) module.Module 
 			return k.check(ctx, s, a.allowed(), step)
 		},
 		Describe: func(_ A, step reconcile.Step, c *module.Change) {
-			forecast.Add(c, forecast.Mapping{Name: k.file + "/" + step.Want.Key, Nodes: nodesAfter(step)})
+			forecast.Add(c, forecast.Mapping{Name: k.file + "/" + step.Want.Key, Nodes: nodesOf(entriesAfter(step))})
 		},
 		Calls: func(step reconcile.Step, usual api.Call) []api.Call {
 			if k.name != "dir" && slices.ContainsFunc(parseEntries(step.Want.Values["map"]), func(e entry) bool { return e["id"] == "" }) {
@@ -168,29 +167,26 @@ func judgePCI(t module.Target, subject string, e, device entry, want object.Valu
 
 // diff compares the entries node by node. On one node their order counts: a guest gets the first device that is free.
 func diff(have, want object.Values) []object.Difference {
-	byNode := func(values object.Values) object.Values {
-		values, entries := maps.Clone(values), parseEntries(values["map"])
-		slices.SortStableFunc(entries, func(a, b entry) int { return strings.Compare(a["node"], b["node"]) })
-		if entries != nil {
-			values["map"] = fmt.Sprint(entries)
-		}
-		return values
-	}
-	diffs := object.FieldsOf[pciArgs]().Diff(byNode(have), byNode(want))
-	for i, d := range diffs {
-		diffs[i].Have, diffs[i].Want = have[d.Name], want[d.Name]
-	}
-	return diffs
+	return slices.DeleteFunc(object.FieldsOf[pciArgs]().Diff(have, want), func(d object.Difference) bool {
+		return d.Name == "map" && sortedByNode(d.Have) == sortedByNode(d.Want)
+	})
 }
 
-func nodesAfter(step reconcile.Step) (nodes []string) {
+func sortedByNode(lines string) string {
+	entries := parseEntries(lines)
+	slices.SortStableFunc(entries, func(a, b entry) int { return strings.Compare(a["node"], b["node"]) })
+	return fmt.Sprint(entries)
+}
+
+func entriesAfter(step reconcile.Step) []entry {
 	if step.Want.Absent {
 		return nil
 	}
-	for _, e := range parseEntries(cmp.Or(step.Want.Values["map"], step.Have["map"])) {
-		nodes = append(nodes, e["node"])
-	}
-	return nodes
+	return parseEntries(cmp.Or(step.Want.Values["map"], step.Have["map"]))
+}
+
+func nodesOf(entries []entry) []string {
+	return lists.Map(entries, func(e entry) string { return e["node"] })
 }
 
 func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string, step reconcile.Step) error {
@@ -208,16 +204,37 @@ func (k kind) check(ctx context.Context, s *reconcile.Session, allowed []string,
 	return nil
 }
 
-// CheckUsers refuses to take the entry of its node from a guest. name has the form "pci/gpu" or "directory/media".
+// CheckUsers refuses to take the mapping from a node on which a guest may have to start. If that node keeps an entry, only
+// the admin knows whether it suits the guest, so that causes a warning. name has the form "pci/gpu" or "directory/media".
 func CheckUsers(ctx context.Context, s *reconcile.Session, name string, allowed []string, step reconcile.Step) error {
-	before, after := nodesAfter(reconcile.Step{Have: step.Have}), nodesAfter(step)
-	lost := lists.Without(before, after...)
-	if step.Action == "" || len(lost) == 0 {
+	after := entriesAfter(step)
+	changed := nodesOf(lists.Filter(parseEntries(step.Have["map"]), func(e entry) bool {
+		kept := storedAt(after, e)
+		return kept == nil || kept["id"] != e["id"]
+	}))
+	if len(changed) == 0 {
 		return nil
 	}
-	return s.CheckUsers(ctx, "the mapping", allowed, func(g guest.Guest) bool {
-		uses := slices.ContainsFunc(g.Mapped, func(d guest.Device) bool { return d.Mapping == name })
-		return uses && (step.Want.Absent || slices.Contains(lost, g.Node))
+	lost := lists.SortedSet(lists.Without(changed, nodesOf(after)...))
+	changesHA := forecast.Of(s.Target).Some(func(c forecast.Change) bool { return strings.HasPrefix(c.ID, "ha/") })
+	return s.CheckUsers(ctx, "the mapping on "+strings.Join(lost, ", "), allowed, func(site *guest.Site, g guest.Guest) bool {
+		if !slices.ContainsFunc(slices.Concat(g.Mapped, g.PendingMapped), func(d guest.Device) bool { return d.Mapping == name }) {
+			return false
+		}
+		needed := site.StartNodes(g)
+		doubtful := lists.Common(changed, needed)
+		if changesHA { // only the run knows where HA may restart the guest
+			needed = []string{g.Node}
+			doubtful = changed
+		}
+		if step.Want.Absent || lists.Overlap(needed, lost) {
+			return true
+		}
+		for _, node := range doubtful {
+			s.Target.Warn(node, fmt.Sprintf(
+				"the mapping %s loses a device or directory on this node, so guest %d may get another one, or fail to start here", name, g.ID))
+		}
+		return false
 	})
 }
 

@@ -198,7 +198,7 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 	case refusal != nil:
 		return nil, refusal.Refusal(host, "kernel settings of "+host)
 	case !p.Empty():
-		return []module.Change{kernelChange(host, p)}, nil
+		return []module.Change{kernelChange(host, p)}, warnOfGuests(ctx, t, conn, p)
 	case len(p.Reboot) > 0:
 		finding.Report(t, finding.Finding{
 			Subject: "the kernel settings", Host: host, State: finding.Pending,

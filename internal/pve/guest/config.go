@@ -36,6 +36,9 @@ func Parse(kind Kind, id int, node, text string) Guest {
 	g.Cards = cardsOf(c.current)
 	g.ties(c)
 	g.Pending = c.pendingKeys()
+	var added Guest
+	added.hardware(c.pending)
+	g.PendingMapped = added.Mapped
 	return g
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -77,6 +78,8 @@ type Guest struct {
 	Snapshots []string
 	// Pending are the options that the guest's next start changes or deletes.
 	Pending []string
+	// PendingMapped are the mapped devices that these changes add.
+	PendingMapped []Device `json:"-"`
 	// Ties are what its other options ask of a node. Emulated says that a VM runs without KVM.
 	Ties     []Tie
 	Emulated bool
@@ -280,6 +283,14 @@ func (s *Site) Runs(g Guest) (running, known bool) {
 		return running, true
 	}
 	return g.Status == "running" || g.Status == "paused", g.Status != "" && g.Status != "unknown"
+}
+
+// StartNodes returns the node of a guest, and those on which HA may restart the guest after that node has failed.
+func (s *Site) StartNodes(g Guest) (nodes []string) {
+	if g.ByHA() {
+		nodes = s.HA.Recovery(s.Names()).Targets(g.SID(), g.Node).Nodes
+	}
+	return lists.AppendNew(nodes, g.Node)
 }
 
 // Online reports whether a node is in the cluster and there.

@@ -41,7 +41,7 @@ func (f Field) Same(have, want string) bool {
 		return false
 	}
 	// Of any other option only the value tells the type.
-	if strings.Contains(want, "\n") {
+	if strings.Contains(have+want, "\n") {
 		return slices.EqualFunc(strings.Split(have, "\n"), strings.Split(want, "\n"), f.Same)
 	}
 	return config.SameValue(have, want) || config.Number(want) == have ||

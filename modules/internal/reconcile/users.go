@@ -14,7 +14,7 @@ import (
 
 // CheckUsers refuses a change that takes something from guests that need it to start, such as "the mapping".
 // allowed is the task's argument allow_in_use.
-func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string, loses func(guest.Guest) bool) error {
+func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string, loses func(*guest.Site, guest.Guest) bool) error {
 	site, _, err := guest.ReadWhole(ctx, s.Node, s.Conn)
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string,
 	for _, g := range site.Guests {
 		name, earlier := fmt.Sprint("guest ", g.ID), forecast.Of(s.Target)
 		switch {
-		case !loses(g) || slices.Contains(allowed, name):
+		case !loses(site, g) || slices.Contains(allowed, name):
 		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
 			s.Forecast = cmp.Or(s.Forecast, "an earlier task may remove "+what+" from "+name)
 		default:
@@ -37,6 +37,6 @@ func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string,
 		return nil
 	}
 	r := s.Refuse(strings.Join(users, ", ")+" would not start without "+what, "no guest that needs what the change removes",
-		"change or remove the guest's device first, with an earlier task")
+		"with an earlier task, change or remove the guest's device, or keep the guest and its HA rule off the affected nodes")
 	return permit.With(r, permit.List("allow_in_use", slices.Concat(allowed, users)...))
 }
