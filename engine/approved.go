@@ -78,7 +78,7 @@ func (h *HostPlan) refuse(changes []module.Change) error {
 			why = h.beyondForecast(was, c)
 		case was == nil:
 			why = "this change was not planned"
-		case was.Action != c.Action || was.Risk != c.Risk || was.Final == "" && c.Final != "":
+		case was.Action != c.Action || (c.Risk != module.RiskNone && was.Risk != c.Risk) || was.Final == "" && c.Final != "":
 			why = fmt.Sprintf("this change was planned as %q", was.Summary)
 		}
 		if fields := h.unplannedFields(was, c); why == "" && h.Condition == "" && len(fields) > 0 {

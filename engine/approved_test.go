@@ -31,6 +31,8 @@ func TestApplyDoesOnlyWhatThePlanShowed(t *testing.T) {
 		refusal      string
 	}{
 		"the same fields":      {planned: two, now: two},
+		"a risk has ended":     {planned: change{ID: "a", Action: module.Delete, Risk: module.RiskDisruptive}, now: remove},
+		"a risk has begun":     {planned: remove, now: change{ID: "a", Action: module.Delete, Risk: module.RiskDisruptive}, refusal: "was planned as"},
 		"fewer fields":         {planned: two, now: one},
 		"another old value":    {planned: one, now: update(fields{"x": 7}, fields{"x": 2})},
 		"one more field":       {planned: one, now: two, refusal: noY},

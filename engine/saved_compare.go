@@ -54,6 +54,8 @@ func alignChange(c, saved module.Change) module.Change {
 	}
 	// Which pending undos a change settles is only bookkeeping.
 	c.Undoes = saved.Undoes
+	// The approval covers a change that has lost its risk, such as the removal of a package whose service has stopped since.
+	c.Risk = cmp.Or(c.Risk, saved.Risk)
 	return c
 }
 

@@ -42,6 +42,23 @@ func TestASavedPlanComparesTheHiddenValuesOfASensitiveTask(t *testing.T) {
 	}
 }
 
+func TestASavedPlanCoversAChangeThatHasLostItsRisk(t *testing.T) {
+	with := func(risk module.Risk) *Plan {
+		h := HostPlan{Host: "a", Changes: []module.Change{{ID: "x", Host: "a", Risk: risk}}}
+		return &Plan{Format: PlanFormat, Tasks: []TaskPlan{{Step: "t", Hosts: []HostPlan{h}}}}
+	}
+	saved := func(risk module.Risk) *Plan {
+		var file bytes.Buffer
+		require.NoError(t, with(risk).Save(&file, nil))
+		plan, err := LoadPlan(&file)
+		require.NoError(t, err)
+		return plan
+	}
+	require.NoError(t, saved(module.RiskDisruptive).Same(with(module.RiskNone)))
+	require.Error(t, saved(module.RiskDisruptive).Same(with(module.RiskDestructive)))
+	require.Error(t, saved(module.RiskNone).Same(with(module.RiskDisruptive)))
+}
+
 func TestHiddenValuesAreNeverDigestedWithoutTheKey(t *testing.T) {
 	digest := func(key string) string { return sensitivePlan(key, "set", "hunter", "").values().ValuesDigest }
 	require.Empty(t, digest(""))
