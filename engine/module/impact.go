@@ -30,7 +30,7 @@ type Impact struct {
 	// with their Effects: "the HA daemons restart".
 	Packages []Version `json:"-"`
 	Effects  []string  `json:"-"`
-	// Permanent names an irreversible effect that Change.Final and Change.Risk do not already announce: "larger disks".
+	// Permanent names an irreversible effect that Change.Final and Change.Risk do not already announce: "the removal of the account ann".
 	Permanent string `json:"permanent"`
 	// WayBack describes how to roll back the reversible part of the change.
 	WayBack string `json:"-"`

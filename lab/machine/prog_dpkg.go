@@ -249,6 +249,9 @@ func (p *Proc) dpkgFiles(names []string) int {
 		for _, program := range slices.Sorted(maps.Keys(pkg.Programs)) {
 			p.Println("/usr/bin/" + lastName(program))
 		}
+		for _, u := range pkg.Units {
+			p.Println("/usr/lib/systemd/system/" + canonicalUnit(u.Name))
+		}
 	}
 	return 0
 }

@@ -112,11 +112,15 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 		return nil, err
 	}
 	applied := map[string]string{}
+	risk := module.RiskNone
 	for path := range pending {
 		applied[path] = "applied"
+		if conf.objects[path]["state"] != "new" { // no traffic depends on a new object
+			risk = module.RiskDisruptive
+		}
 	}
 	c := module.Change{
-		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: module.RiskDisruptive, Predicted: s.Forecast,
+		ID: "sdn/apply", Host: s.Node, Action: module.Update, Risk: risk, Predicted: s.Forecast,
 		Before: pending, After: applied,
 		Summary: summary + ", which reloads the network of all nodes",
 		Apply:   func(ctx context.Context, t module.Target) error { return applySDN(ctx, t, s.Node, view.Nodes, conf) },

@@ -143,6 +143,9 @@ func (c sdnConfig) foresee(change forecast.Change) {
 	}
 	fields, _ := forecast.Value[forecast.Fields](change)
 	c.objects[at] = fields.Over(c.objects[at])
+	if change.Action == module.Create {
+		c.objects[at]["state"] = "new"
+	}
 }
 
 // matching returns the sorted names of the objects whose paths match a glob, and that pass a filter, which may be nil.

@@ -4,12 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
-	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/testkit"
-	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/stretchr/testify/require"
 )
@@ -39,10 +36,7 @@ func joined(lines []string) string {
 }
 
 func TestMovesOfEarlierTasksCount(t *testing.T) {
-	coming := earlierMoves(forecast.Own(forecast.Moves,
-		module.Change{ID: changeID(100), Intent: []rolling.Relocation{{Guest: guest.Guest{ID: 100}, To: "pve2"}}},
-		module.Change{ID: "guest/101/scsi0"}))
-	require.Equal(t, map[int]string{100: "pve2"}, coming)
+	coming := map[int]string{100: "pve2"}
 	steps := []step{{guest: guest.Guest{ID: 100, Kind: guest.VM, Node: "pve1"}, Move: guest.Move{Target: "pve3", Reasons: []guest.Reason{{Saw: "pve3 is offline"}}}}}
 	require.Empty(t, refuse(steps, coming), "it is judged when it is there")
 	require.Len(t, refuse(steps, nil), 1)

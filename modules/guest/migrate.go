@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -170,7 +171,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	if err := w.consult(ctx, t, steps, args.options()); err != nil {
 		return nil, err
 	}
-	coming := earlierMoves(forecast.Of(t))
+	coming := members.ForeseeGuests(t).Moved
 	if refusals := refuse(steps, coming); len(refusals) > 0 {
 		return nil, refusals
 	}

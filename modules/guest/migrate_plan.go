@@ -176,17 +176,6 @@ func (s step) mover(actor string, args migrateArgs) *moves.Move {
 // changeID names the move of a guest.
 func changeID(id int) string { return fmt.Sprintf("guest/%d", id) }
 
-// earlierMoves are the guests that earlier tasks of the plan are going to move, with where to.
-func earlierMoves(earlier forecast.Earlier) map[int]string {
-	out := map[int]string{}
-	for c, all := range forecast.Each[[]rolling.Relocation](earlier) {
-		if c.Does(forecast.Moves) {
-			out[all[0].Guest.ID] = all[0].To
-		}
-	}
-	return out
-}
-
 // foretold are the moves of guests that do not exist yet, while earlier tasks may make them.
 func foretold(w *world, t module.Target, args migrateArgs) []module.Change {
 	if !forecast.Of(t).AnyFor(forecast.Need{Thing: traits.Guest}) {

@@ -168,12 +168,15 @@ func (w *rewiring) touched() (names []string) {
 
 func (w *rewiring) change() module.Change {
 	c := module.Change{
-		ID: w.host + "/network", Host: w.host, Action: module.Update, Risk: module.RiskDisruptive, Predicted: w.forecast,
+		ID: w.host + "/network", Host: w.host, Action: module.Update, Predicted: w.forecast,
 		Summary: "change " + strings.Join(w.touched(), ", ") + " and reload the network",
 		Before:  masked(w.file.String()), After: masked(w.merged.String()),
 		Slots:  map[string]int{"network": 1},
 		Intent: members.Network{Interfaces: w.merged.String(), Hosts: w.newHosts, Links: w.After(), Names: w.names},
 		Apply:  w.apply,
+	}
+	if w.Interrupts() || len(w.unapplied()) > 0 {
+		c.Risk = module.RiskDisruptive
 	}
 	_, c.Impact.Warnings = w.sizes()
 	if w.newHosts != w.hosts {

@@ -242,6 +242,9 @@ func withWholeKeys(fields map[string]string) any {
 	return secret.ShowAs(compared, fields)
 }
 
+// attachmentKey matches the keys of devices, and the other keys that name a file of the node or of a storage.
+var attachmentKey = lazy.Compile(`\d$|^(rootfs|args|hookscript|cicustom)$`)
+
 func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit, afterStop bool) module.Change {
 	names, before, after := differences(edit)
 	l, have := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID])
@@ -264,8 +267,8 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 			maps.Copy(c.Slots, p.storageSlots(g.Node, []string{v.Storage}))
 		}
 	}
-	if len(edit.Resize) > 0 {
-		c.Impact.Permanent = "larger disks"
+	if len(edit.Raw) > 0 || slices.ContainsFunc(append(slices.Collect(maps.Keys(edit.Set)), edit.Delete...), attachmentKey.MatchString) {
+		c.Intent = forecast.Refits
 	}
 	if env.Running {
 		guestconf.NoteInterruptions(&c, g, have, edit.Set, edit.Delete)

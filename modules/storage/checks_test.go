@@ -42,7 +42,7 @@ func TestSomeNodeMustListTheStorages(t *testing.T) {
 
 func TestWhereAGuestIsNotReplicatedTo(t *testing.T) {
 	for target, want := range map[inventory.NodeRef]string{
-		"pve1": "an earlier task creates guest 100 on the target node pve1",
+		"pve1": "an earlier task puts guest 100 on the target node pve1",
 		"pve2": "",
 		"pve3": "storage tank is not available on pve3",
 		"pve9": "pve9 is not a node of the cluster",

@@ -148,13 +148,16 @@ func (w *world) decide(a replicationArgs) (decision, *module.Refusal) {
 	}
 	d := decision{source: g.Node, target: string(a.Target)}
 	_, added := w.earlier.Added[a.Guest]
+	if len(w.jobsOf(a, d.source)) == 0 { // an existing job follows its guest
+		d.source = cmp.Or(w.earlier.Moved[a.Guest], d.source)
+	}
 	jobs := w.jobsOf(a, d.source)
 	matching := slices.IndexFunc(jobs, func(j storage.Job) bool { return j.Removing == "" && len(a.compare(j)) == 0 })
 	switch {
-	case d.source == d.target && added:
-		return refuse(fmt.Sprintf("an earlier task creates guest %d on the target node %s", a.Guest, a.Target),
+	case d.source == d.target && len(jobs) == 0 && (added || d.source != g.Node):
+		return refuse(fmt.Sprintf("an earlier task puts guest %d on the target node %s before the guest has a replica", a.Guest, a.Target),
 			"a target other than the guest's own node", "",
-			"create the guest on another node, or choose another target")
+			"put the replication task before the HA or migrate task, create the guest on another node, or choose another target")
 	case d.source == d.target && len(jobs) == 0:
 		return refuse(fmt.Sprintf("guest %d is on the target node %s", a.Guest, a.Target),
 			"a target other than the guest's own node", "cat /etc/pve/.vmlist",

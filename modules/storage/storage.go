@@ -393,7 +393,7 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Delete, Summary: fmt.Sprintf("remove the entry of storage %s (%s); its data is kept", a.ID, have.Type),
 		Facts: []any{have.Type}, Intent: forecast.Storage{ID: a.ID},
-		Before: have.Values, Risk: module.RiskDisruptive, Predicted: w.Coming,
+		Before: have.Values, Predicted: w.Coming,
 		Apply: func(ctx context.Context, t module.Target) error { return remove(ctx, t, actor, a, w.keyWork(a)) },
 	}}, nil
 }

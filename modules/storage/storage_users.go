@@ -28,11 +28,11 @@ func (w *world) checkUsers(ctx context.Context, t module.Target, a storageArgs, 
 	if err != nil {
 		return err
 	}
-	users := lists.Without(w.strandedUsers(have, diffs, state), a.AllowInUse...)
-	if len(users) == 0 {
+	if lists.ContainsAll(a.AllowInUse, w.strandedUsers(have, diffs, state, forecast.Earlier{})) {
 		return nil
 	}
-	if forecast.Of(t).May(forecast.Guests | forecast.Moves) {
+	users := lists.Without(w.strandedUsers(have, diffs, state, forecast.Of(t)), a.AllowInUse...)
+	if len(users) == 0 {
 		w.forecast = "an earlier task may move the users of storage " + a.ID
 		return nil
 	}
@@ -44,19 +44,21 @@ func (w *world) checkUsers(ctx context.Context, t module.Target, a storageArgs, 
 }
 
 // strandedUsers names the guests, backup jobs and other storages that can use a storage now, and not after an edit.
-func (w *world) strandedUsers(have config.Section, diffs []storage.Difference, state *ha.State) (users []string) {
+// It leaves out the guests that earlier tasks may free.
+func (w *world) strandedUsers(have config.Section, diffs []storage.Difference, state *ha.State, earlier forecast.Earlier) (users []string) {
 	then := withDifferences(have, diffs)
 	loses := func(content string, nodes []string) bool {
 		return !lists.ContainsAll(usableOn(then, content, nodes), usableOn(have, content, nodes))
 	}
 	relocated := slices.ContainsFunc(diffs, func(d storage.Difference) bool { return slices.Contains(volumeOptions, d.Option) })
 	for _, r := range w.Drives {
-		if r.Storage() == have.ID && (relocated || loses(r.Content(), w.nodesNeeding(r, have, state))) {
+		if r.Storage() == have.ID && (relocated || loses(r.Content(), w.nodesNeeding(r, have, state))) && !earlier.MayFree(r.Guest) {
 			users = lists.AppendNew(users, fmt.Sprint("guest ", r.Guest))
 		}
 	}
+	mayFollow := earlier.May(forecast.Moves) && len(usableOn(then, "backup", w.Nodes)) > 0 // a job runs where its guests are
 	for _, job := range w.Backups {
-		if job.Values["storage"] == have.ID && job.Values["enabled"] != "0" && loses("backup", w.nodesOfJob(job)) {
+		if job.Values["storage"] == have.ID && job.Values["enabled"] != "0" && loses("backup", w.nodesOfJob(job)) && !mayFollow {
 			users = append(users, "backup job "+job.ID)
 		}
 	}

@@ -58,7 +58,7 @@ func TestWhomAnEditStrands(t *testing.T) {
 		{"san", "nodes", "pve1", []string{"storage vg"}},
 	} {
 		have, _ := site.Storage(c.id)
-		require.Equal(t, c.users, w.strandedUsers(have, []storage.Difference{{Option: c.option, Want: c.value}}, state), "%+v", c)
+		require.Equal(t, c.users, w.strandedUsers(have, []storage.Difference{{Option: c.option, Want: c.value}}, state, forecast.Earlier{}), "%+v", c)
 	}
 }
 

@@ -173,7 +173,7 @@ func (x *transition) checkUsers(ctx context.Context) error {
 		kind, id, _ := strings.Cut(name, " ")
 		changed := map[string]bool{
 			"storage": earlier.Storage(id) != "",
-			"guest":   earlier.Changes("guest/" + id),
+			"guest":   earlier.MayFree(id),
 			"account": earlier.Changes(x.Node + "/account"),
 			"export":  x.earlier.May(forecast.Opaque) || x.earlier.Some(editsExports),
 			"key":     x.earlier.May(forecast.Opaque),

@@ -76,7 +76,8 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 		}
 		switch {
 		case allowed && !isKey:
-		case forecast.Of(t).Awaits(forecast.Opaque), forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
+		case forecast.Of(t).Awaits(forecast.Opaque), u.Kind == "guest" && forecast.Of(t).MayFree(strings.TrimPrefix(u.Name, "guest ")),
+			forecast.Of(t).Some(func(c forecast.Change) bool { return mayEnd(c, host, u) }):
 			cleared.coming = "after an earlier task, the path may no longer be used by " + u.Name
 		case !allowed:
 			uses, names = append(uses, u), append(names, u.Name)
@@ -104,8 +105,6 @@ func mayEnd(p forecast.Change, host string, u inuse.Use) bool {
 		return p.Does(forecast.Storages) && p.Action == module.Delete
 	case p.Does(forecast.Storages):
 		return u.Kind == "storage" && p.Action != module.Create
-	case p.Does(forecast.Guests):
-		return u.Kind == "guest" && p.Action != module.Create
 	case isAccount:
 		return p.Host == host && p.Action == module.Delete && u.Name == "account "+string(name)
 	case p.Does(forecast.Opaque):

@@ -31,6 +31,8 @@ func debian(t *testing.T, l *testkit.Local, installed, repo map[string]string) (
 	done; exit ${r:-0}`, root))
 	l.Program(t, "apt-cache", fmt.Sprintf(`shift; for p in "$@"; do [ -e %[1]s/repo/$p ] || continue
 		echo "$p:"; echo "  Installed: $(cat %[1]s/db/$p 2>/dev/null || echo '(none)')"; echo "  Candidate: $(cat %[1]s/repo/$p)"; done`, root))
+	l.Program(t, "pidof", "false") // nothing runs
+	l.Program(t, "systemctl", "false")
 	l.Program(t, "apt-mark", "true") // nothing is held
 	l.Program(t, "date", "echo 1000000")
 	l.Program(t, "stat", fmt.Sprintf(`case $3 in
@@ -235,7 +237,10 @@ func TestPackageShowsWhatComesAlongAndItsRisk(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(root, "also"), []byte("Inst libx (2 Debian:13 [amd64])\nRemv systemd-timesyncd [257]\nConf chrony (4)\n"), 0o600))
 	changes := testkit.Plan(t, get(t, "package"), target, `names = ["chrony"]`)
 	require.Equal(t, `{"also installed":"libx","also removed":"systemd-timesyncd","chrony":"4"}`, asJSON(t, changes[0].After))
-	require.Equal(t, module.RiskDisruptive, changes[0].Risk)
+	require.Equal(t, module.RiskNone, changes[0].Risk)
+
+	l.Program(t, "pidof", "true")
+	require.Equal(t, module.RiskDisruptive, testkit.Plan(t, get(t, "package"), target, `names = ["chrony"]`)[0].Risk)
 }
 
 func TestPackageWithInterruptedDpkgIsRefused(t *testing.T) {

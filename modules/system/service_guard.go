@@ -5,15 +5,18 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -104,8 +107,10 @@ func (a serviceArgs) no(host, verb, saw, want, look, fix string) error {
 }
 
 var (
-	// cephUnit matches Ceph's daemons, and the targets and slices that contain them.
-	cephUnit = lazy.Compile(`^(ceph\.target|ceph-(osd|mon|mgr|mds)(\.target|@.*)|system-ceph.x2d(osd|mon|mgr|mds)\.slice)$`)
+	// cephUnit matches the Ceph daemons that serve guests, and the targets and slices that contain them. No I/O needs a manager.
+	cephUnit = lazy.Compile(`^(ceph\.target|ceph-(osd|mon|mds)(\.target|@.*)|system-ceph.x2d(osd|mon|mds)\.slice)$`)
+	// redundantUnit matches a single daemon for which others can take over, with its kind and ID.
+	redundantUnit = lazy.Compile(`^ceph-(mon|mds)@(\w.*)\.service$`)
 	// guestUnit matches the units whose stop takes the network, the disks or the processes from a node's guests.
 	// multipathd and iscsid are not among them: the kernel keeps their maps and sessions.
 	guestUnit = lazy.Compile(`^((networking|openvswitch-switch|open-iscsi|pve-guests|lxc|lxcfs|pve-container@.*)\.service|qemu\.slice)$`)
@@ -122,14 +127,30 @@ func dependsOn(g guest.Guest, unit string) bool {
 	return !strings.Contains(unit, "@")
 }
 
+// cephTolerates reports whether a unit is the only one of Ceph that the runbook stops, and Ceph has a replacement for it.
+// Ceph answers for one daemon, whereas tasks act on their hosts at the same time and do not wait for a daemon to rejoin.
+func cephTolerates(ctx context.Context, t module.Target, unit string) bool {
+	daemon := redundantUnit.FindStringSubmatch(unit)
+	stops := 0
+	for _, host := range t.Site().Hosts {
+		for _, a := range depends.DeclaredOn[*serviceArgs](t, host.Name) {
+			if a.disrupts() && cephUnit.MatchString(a.unit()) {
+				stops++
+			}
+		}
+	}
+	return daemon != nil && stops == 1 &&
+		members.Do(ctx, t, t.Host().Name, transport.Command{Argv: []string{"ceph", daemon[1], "ok-to-stop", daemon[2]}, Timeout: 30 * time.Second}) == nil
+}
+
 // guardGuests refuses to stop or restart a unit that guests need. If that problem is accepted, the change names the guests.
 func guardGuests(ctx context.Context, t module.Target, c *module.Change, unit string) error {
 	r := &module.Refusal{Host: c.Host, Gate: c.Summary, Want: "no interruption of guests", Look: "systemctl status " + unit}
 	var err error
 	switch {
-	case cephUnit.MatchString(unit):
+	case cephUnit.MatchString(unit) && !cephTolerates(ctx, t, unit):
 		c.Impact.Stops, _ = moves.Stops(ctx, t, c.Host, moves.OnCeph) // refused even if the guests are unknown
-		r.Saw = "the task does not ask Ceph whether these daemons may stop, and acts on its hosts at the same time. Guests on Ceph may freeze"
+		r.Saw = "Ceph has not confirmed that these daemons may stop, and tasks act on their hosts at the same time. Guests on Ceph may freeze"
 		r.Fix = "after an update, use a ceph_restart task or the runbook rolling_restart. " +
 			"Otherwise, use the runbook maintenance or rolling_reboot, which take one node at a time and wait for Ceph"
 	case !guestUnit.MatchString(unit) || t.Host().Node == nil:

@@ -36,14 +36,14 @@ func TestWhichUnitsGuestsNeed(t *testing.T) {
 	guests := []guest.Guest{{Kind: guest.VM, ID: 100}, {Kind: guest.CT, ID: 200}, {Kind: guest.CT, ID: 201}}
 	for want, names := range map[string][]string{
 		"ceph": {
-			"ceph.target", "ceph-osd.target", "ceph-mds.target", "ceph-osd@3", "ceph-osd@3.service", "ceph-mon@pve1", "ceph-mgr@pve1",
+			"ceph.target", "ceph-osd.target", "ceph-mds.target", "ceph-osd@3", "ceph-osd@3.service", "ceph-mon@pve1",
 			`system-ceph\x2dosd.slice`,
 		},
 		"vm:100ct:200ct:201": {"networking", "networking.service", "openvswitch-switch", "open-iscsi", "pve-guests"},
 		"ct:200ct:201":       {"lxc", "lxcfs"},
 		"ct:200":             {"pve-container@200"},
 		"vm:100":             {"qemu.slice"},
-		"":                   {"ceph-crash", "multipathd", "iscsid", "lxc-net", "pve-container@20", "chrony"},
+		"":                   {"ceph-crash", "ceph-mgr@pve1", "ceph-mgr.target", "multipathd", "iscsid", "lxc-net", "pve-container@20", "chrony"},
 	} {
 		for _, name := range names {
 			unit := serviceArgs{Name: name}.unit()

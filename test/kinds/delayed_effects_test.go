@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -167,7 +168,8 @@ func (c clusterInUse) apply(t *testing.T, edit string) (plan string, harmed bool
 	code, plan := c.run("apply", "site", "--auto-approve", "-i", c.dir)
 	assert.Zero(t, code, "%s\n%s", edit, plan)
 	c.runJobs()
-	assert.Empty(t, announced().Unnamed(before), "%s\n%s", edit, plan)
+	unnamed := lists.Without(announced().Unnamed(before), "partly/raw-command") // the result below also covers a command's harm
+	assert.Empty(t, unnamed, "%s\n%s", edit, plan)
 	lost, _ := before.Lost()
 	harmed = len(lost)+len(admin.Downtimes(c.lab.Guests().Outages()[outages:])) > 0
 	c.shell("rm -f /srv/shared-disks/vault/dump/*.vma /srv/shared-disks/vault/dump/*.tar") // the next edit's jobs would prune today's backups
@@ -309,6 +311,9 @@ var (
 
 var forbiddenEdits = []string{
 	`vm id = 110; template = true`,
+	`ha_group name = "far"; nodes = { pve3 = 1 }; resources = ["ct:112"]`,
+	`container id = 112; memory = 1024 THEN ha_resource resources = ["ct:112"] THEN ` +
+		`ha_rule name = "far"; type = "node-affinity"; resources = ["ct:112"]; nodes = { pve3 = 1 }`,
 	`vm id = 111; disk "scsi1" { ensure = "absent" }`,
 	`vm id = 111; disk "scsi1" { size = "512M" }`,
 	`vm id = 111; disk "scsi1" { storage = "local-lvm" }`,
@@ -382,6 +387,10 @@ var harmlessEdits = []string{
 	`storage id = "local-zfs"; nodes = ["pve1", "pve2"]`,
 	`storage id = "local-zfs"; content = ["images"]`,
 	`storage id = "spare"; disable = true`,
+	`storage id = "spare"` + absent,
+	`image storage = "shared-disks"; name = "agent.yaml"; content = "#cloud-config"`,
+	`vm id = 111; disk "scsi1" { size = "2G" }`,
+	`container id = 112; rootfs { size = "2G" }`,
 	nightlyJob + `pool = "prod"; prune_backups = "keep-daily=20,keep-weekly=4"`,
 	briefJob + `pool = "test"; enabled = false`,
 	apiEdit + `"/storage/vault"; values = { prune-backups = "keep-daily=30" }`,
@@ -395,9 +404,11 @@ var harmlessEdits = []string{
 	`container id = 112; mount "mp0" { backup = true }`,
 	`pool id = "lab"; guests = []`,
 	`mapping_dir name = "media"; map {; node = "pve1"; path = "/srv/media"; }`,
+	`network ` + onPve1 + `bridge "vmbr8" { ensure = "absent" }`,
 	homeRule + `nodes = { pve1 = 2, pve3 = 1 }; strict = true`,
 	`ha_resource resources = ["vm:110"]; max_restart = 3`,
 	`ha_resource resources = ["vm:110"]` + absent,
+	`ha_group name = "anywhere"; nodes = { pve1 = 1, pve2 = 1 }; resources = ["vm:111"]`,
 	`ceph_pool name = "vm"; autoscale = "off"`,
 	`ceph_flag flag = "noout"`,
 	`zfs_dataset ` + onPve1 + `name = "tank/media"; properties = { compression = "zstd" }`,

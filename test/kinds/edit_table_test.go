@@ -138,3 +138,45 @@ func alarmsOf(plan *engine.Plan) (alarms []string) {
 	}
 	return alarms
 }
+
+// withoutHarmfulEdit has the modules that need no harmful row, each with the reason.
+var withoutHarmfulEdit = map[string]string{
+	"command": "pxrun cannot know what the site's code does",
+	"lua":     "pxrun cannot know what the site's code does",
+	"script":  "pxrun cannot know what the site's code does",
+
+	"ceph_config":   "pxrun cannot know what a setting of Ceph does",
+	"ceph_fs":       "it only creates file systems",
+	"metric_server": "no guest and no data depends on where metrics are sent",
+	"syslog":        "no guest and no data depends on where a copy of the log is sent",
+	"node_options":  "its settings stop no guest and delete nothing",
+	"sysctl":        "pxrun cannot know what a kernel setting does",
+	"time_sync":     "only step = true disturbs programs, which needs a wrong clock",
+	"watchdog":      "its one setting takes effect at the next boot",
+}
+
+// A State module declares what must be true of a host. The other modules check something or are steps of a runbook.
+func TestEveryModuleThatChangesAHostIsInTheTableOfEdits(t *testing.T) {
+	var harmless, harmful []string
+	for _, table := range editTables {
+		harmless = append(harmless, modulesOf(table.harmless)...)
+		harmful = append(harmful, modulesOf(slices.Concat(table.forbidden, table.acceptable, table.warned, table.named))...)
+	}
+	for _, m := range builtIn.All() {
+		name := m.Spec().Name
+		if m.Spec().Purpose != module.State {
+			continue
+		}
+		assert.True(t, slices.Contains(harmless, name), "%s needs a harmless row: see addEdits", name)
+		isExempt := withoutHarmfulEdit[name] != ""
+		assert.NotEqual(t, isExempt, slices.Contains(harmful, name), "%s needs either a harmful row or a reason in withoutHarmfulEdit", name)
+	}
+}
+
+func modulesOf(rows []string) (names []string) {
+	for _, row := range rows {
+		tasks := strings.Split(row, " THEN ")
+		names = append(names, strings.Fields(tasks[len(tasks)-1])[0])
+	}
+	return names
+}

@@ -32,6 +32,8 @@ func TestScenarioTasksThatInterruptGuests(t *testing.T) {
 
 		h.shellOn("pve1", "qm create 100 --name web --memory 256 && qm start 100")
 		h.shellOn("pve2", "qm create 101 --name db --memory 256 --scsi0 vm:1 && qm start 101 && qm create 102 --scsi0 vm:1")
+		plan(0, service("ceph-mon@pve1", "stopped"))
+		h.shellOn("pve3", "systemctl stop ceph-mon@pve3; sleep 20")
 		for _, c := range []struct{ name, state, subject, stops, keeps string }{
 			{"networking", "restarted", "networking.service", "vm 100 (web)", "vm 101"},
 			{"ceph-osd.target", "restarted", "ceph-osd.target", "vm 101 (db)", "vm 100"},
@@ -43,6 +45,7 @@ func TestScenarioTasksThatInterruptGuests(t *testing.T) {
 			require.Contains(t, stops, c.stops)
 			require.NotContains(t, stops, c.keeps)
 		}
+		h.shellOn("pve3", "systemctl start ceph-mon@pve3; sleep 20")
 		plan(0, service("ceph-mon@pve1", "started"))
 		plan(0, service("pveproxy", "restarted"))
 

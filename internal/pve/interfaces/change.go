@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,21 @@ func (c Change) Names() (names []string) {
 		names = append(append(names, i.Name), i.lower()...)
 	}
 	return lists.SortedSet(names)
+}
+
+// Interrupts reports whether the change may disturb traffic. Comments, new interfaces without a route or hook, and
+// bridges that carry no address, no guest and no traffic between ports do not.
+func (c Change) Interrupts() bool {
+	return len(c.Lost()) > 0 || slices.ContainsFunc(c.Names(), func(name string) bool {
+		old, existed := c.Old.Get(name)
+		now, _ := c.New.Get(name)
+		old.Comments = now.Comments
+		hasAddress := slices.ContainsFunc(c.Old, func(i Interface) bool {
+			return (len(i.Addresses) > 0 || i.Dynamic4 || i.Dynamic6) && c.leadsTo(i.Name, name)
+		})
+		idle := !existed || (old.Kind == Bridge && len(old.Ports) < 2 && !hasAddress && c.guestsOn(name) == nil)
+		return !reflect.DeepEqual(old, now) && (!idle || len(now.Gateways)+len(now.Hooks) > 0)
+	})
 }
 
 // Resized are the interfaces from which the change alters how large a packet may be on its way to the cable, or leads

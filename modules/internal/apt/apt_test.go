@@ -20,7 +20,6 @@ func FuzzWhatAptSays(f *testing.F) {
 		e := apt.ParseSimulation(out)
 		_ = e.Refuse("h", "g")
 		e.Shown(map[string]any{"x": nil})
-		e.Risk()
 		apt.Unfetched(transport.Result{Stdout: []byte(out)})
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -101,9 +102,16 @@ func (e Effects) Refuse(host, gate string) *module.Refusal {
 // clusterPackages restart what a node's membership hangs on when they are upgraded.
 var clusterPackages = []string{"corosync", "pve-cluster", "pve-ha-manager", "libknet1", "libknet1t64", "libc6", "systemd", "pve-manager"}
 
-// Risk is what the change may cost.
-func (e Effects) Risk() module.Risk {
-	if len(e.Removes) > 0 {
+// checkIdle succeeds if no program and no unit of some packages runs.
+const checkIdle = `set -ef
+files=$(dpkg-query -L "$@")
+names=$(echo "$files" | sed -nE 's/@\./@*./; s,.*/(s?bin|systemd/system|init\.d)/([^/]+)$,\2,p')
+! pidof $names && ! systemctl is-active $names`
+
+// readRisk finds out what the change may cost. A removal interrupts only what runs.
+func (e Effects) readRisk(ctx context.Context, t module.Target, host string) module.Risk {
+	idle := transport.Command{Argv: append([]string{"sh", "-c", checkIdle, "sh"}, e.Removes...), Timeout: simulateLimit}
+	if len(e.nodePackages()) > 0 || (len(e.Removes) > 0 && members.Do(ctx, t, host, idle) != nil) {
 		return module.RiskDisruptive
 	}
 	for name := range e.Upgrades {

@@ -103,7 +103,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		if err := r.refuse(ctx, t, host, c.Summary, effects); err != nil {
 			return nil, err
 		}
-		c.After, c.Risk = effects.Shown(todo.wanted), effects.Risk()
+		c.After, c.Risk = effects.Shown(todo.wanted), effects.readRisk(ctx, t, host)
 	case todo.refresh, earlier.On(host).AnyFor(forecast.Need{Thing: forecast.Package}),
 		earlier.Awaits(forecast.Sources | forecast.Files | forecast.Opaque):
 		// The lists may know more once they are fresh, or an earlier task has added to them.

@@ -1,8 +1,10 @@
 package forecast
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -26,6 +28,7 @@ const (
 	Storages                            // adds, changes or removes a storage
 	Maps                                // adds, changes or removes a resource mapping
 	Guests                              // creates, changes or destroys a guest
+	Refits                              // changes the devices or files that a guest uses; only a change has it, not a module
 	Moves                               // moves a guest or a disk
 	Ceph                                // changes Ceph
 	Files                               // writes whole files
@@ -137,6 +140,14 @@ func (e Earlier) Storage(id string) (last module.Action) {
 		}
 	}
 	return last
+}
+
+// MayFree reports whether earlier tasks may move or destroy the guest with an ID, or take a device or file from it.
+// Other changes, such as of its memory, are no reason to postpone a refusal until the run.
+func (e Earlier) MayFree(id any) bool {
+	return e.Awaits(Guests|Moves) || e.Some(func(c Change) bool {
+		return (c.Does(Refits|Moves) || c.Action == module.Delete) && strings.HasPrefix(c.ID+"/", fmt.Sprintf("guest/%v/", id))
+	})
 }
 
 // MayAddStorage is MayAdd for a storage.

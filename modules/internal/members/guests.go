@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -21,6 +22,8 @@ type Guests struct {
 	Removed map[int]bool
 	// Status is "running" or "stopped" for the guests that they start or stop.
 	Status map[int]string
+	// Moved has the nodes to which they, or the HA manager because of them, migrate guests.
+	Moved map[int]string
 
 	earlier forecast.Earlier
 }
@@ -34,11 +37,15 @@ func ForeseeGuest(t module.Target, id int) Guests {
 }
 
 func foreseeGuests(t module.Target, changes forecast.Earlier) Guests {
-	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}}
+	g := Guests{Added: map[int]guest.Guest{}, Removed: map[int]bool{}, Status: map[int]string{}, Moved: map[int]string{}}
 	g.earlier = forecast.Of(t)
 	for c := range changes.All() {
 		if power, ok := forecast.Value[forecast.Power](c); ok {
 			g.Status[power.Guest] = power.Status
+		}
+		moves, _ := forecast.Value[[]rolling.Relocation](c)
+		for _, move := range moves {
+			g.Moved[move.Guest.ID] = move.To
 		}
 		if id, ok := forecast.Value[forecast.Destroyed](c); ok {
 			g.Removed[int(id)] = true

@@ -126,10 +126,9 @@ func (e Edit) read(ctx context.Context, t module.Target, host string, manager *r
 	return site, err
 }
 
-// mayRemove reports whether earlier tasks may remove an obstacle to a move.
+// mayRemove reports whether earlier tasks may remove an obstacle to a move without changing the guest's devices.
 func mayRemove(earlier forecast.Earlier, obstacle guest.Code) bool {
-	effects := forecast.Opaque | forecast.CallsAPI | forecast.Files | forecast.Guests | forecast.Moves | forecast.Storages |
-		forecast.Drains | forecast.Joins
+	effects := forecast.Opaque | forecast.CallsAPI | forecast.Files | forecast.Storages | forecast.Drains | forecast.Joins
 	switch obstacle {
 	case guest.HasSnapshot: // the removal of a snapshot has no effect of its own
 		return earlier.Any()
@@ -162,7 +161,8 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 	for _, why := range guest.CanMove(site, g, r.To, guest.Options{LocalDisks: true, Restart: true, Mine: true}).Reasons {
 		device := passthrough && why.Code == guest.LocalDevice
 		fails := device || slices.Contains(hopeless, why.Code)
-		if fails && !mayRemove(forecast.Of(t), why.Code) && !module.SituationOf(t).Comparing {
+		mayPass := forecast.Of(t).MayFree(g.ID) || mayRemove(forecast.Of(t), why.Code)
+		if fails && !mayPass && !module.SituationOf(t).Comparing {
 			return &module.Refusal{
 				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would repeatedly fail to migrate %s to %s: %s", g, r.To, why.Saw),
 				Want: why.Want, Look: why.Look, Fix: "fix the cause, or choose nodes that let the guest stay on " + g.Node,

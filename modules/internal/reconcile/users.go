@@ -24,10 +24,10 @@ func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string,
 	}
 	var users []string
 	for _, g := range site.Guests {
-		name, earlier := fmt.Sprint("guest ", g.ID), forecast.Of(s.Target)
+		name := fmt.Sprint("guest ", g.ID)
 		switch {
 		case !loses(site, g) || slices.Contains(allowed, name):
-		case earlier.Changes(fmt.Sprint("guest/", g.ID)) || earlier.Awaits(forecast.Guests) || earlier.May(forecast.Moves):
+		case forecast.Of(s.Target).MayFree(g.ID):
 			s.Forecast = cmp.Or(s.Forecast, "an earlier task may remove "+what+" from "+name)
 		default:
 			users = append(users, name)
