@@ -33,10 +33,12 @@ var exemptLists = map[string]string{
 		metric_server.remove notification_matcher.remove realm.remove`,
 }
 
-var listTables = map[string]struct {
+type listTable struct {
 	newSite func(*testing.T) *site
 	rows    []listRow
-}{
+}
+
+var listTables = map[string]listTable{
 	"one node":    {newListSite(1), slices.Concat(accessLists, objectLists, guestLists, hostLists, networkLists, firewallLists())},
 	"four nodes":  {newListSite(4), nodeLists},
 	"Ceph":        {siteAfter(joinTasks + terse(listCeph+`mons = ["pve1"]`)), cephLists},

@@ -21,13 +21,15 @@ import (
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/modules"
+	example "github.com/pxrun/pxrun/modules/testdata/recipe"
 	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/sourcegraph/conc"
 	"github.com/stretchr/testify/require"
 )
 
 var (
-	builtIn = module.NewRegistry(modules.All()...)
+	// builtIn also has the example of docs/internals/recipes.md, so that the example must satisfy each table of modules.
+	builtIn = module.NewRegistry(modules.All()...).With(example.All()...)
 	common  lab.Common
 )
 
