@@ -298,6 +298,9 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		}
 	}
 	s.Policies.NoSuccessor = s.Policies.Permanent && len(r.Hosts) == 1 && !expect.RunsLater(t, "node_join", r.Hosts[0].Name)
+	if rollbacks.OfOwnRun(t) { // An automatic rollback may begin seconds after a boot, and is not tried again.
+		w.awaitRecovery(ctx, t)
+	}
 	s.Ceph = w.cephFacts(ctx, t, asked, slices.Concat(r.Away, r.Failed))
 	if w.ceph != nil {
 		o := gateOptions{Away: slices.Concat(r.Away, r.Failed), Policy: policy}

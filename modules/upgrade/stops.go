@@ -125,6 +125,22 @@ func (w *world) awaitCeph(ctx context.Context, t module.Target, node string, wai
 	}}
 }
 
+// awaitRecovery gives the OSDs of a node that has just booted time to catch up. Ceph is judged afterwards in any case.
+func (w *world) awaitRecovery(ctx context.Context, t module.Target) {
+	busy := func() string { return w.ceph.Status.InState("peering", "activating", "recover", "backfill") }
+	if w.ceph == nil || busy() == "" {
+		return
+	}
+	recovered := func(ctx context.Context) error {
+		w.askCeph(ctx, t, []string{w.ceph.From})
+		if why := busy(); why != "" {
+			return errors.New(why)
+		}
+		return nil
+	}
+	_ = t.WaitFor(ctx, module.Condition{Name: "Ceph has recovered", Check: recovered, Timeout: 10 * time.Minute, Every: 5 * time.Second})
+}
+
 // monitors are the nodes with a monitor.
 func (w *world) monitors() []string {
 	if w.ceph.Conf == nil {

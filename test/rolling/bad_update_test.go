@@ -41,13 +41,15 @@ func TestScenarioBadUpdates(t *testing.T) {
 
 // keptNights are seeds whose features have once kept a node out of service.
 var keptNights = map[uint64][]string{
-	35:    {disabledJob, acceptedJob, haContainer},
-	34:    {slowNode, longAbsence},
-	50:    {automaticRollback},
-	118:   {advisedRollback},
-	192:   {disabledJob, haContainer, slowNode, longAbsence},
-	193:   {disabledJob, slowNode},
-	20578: {failsLast, sameQEMU, haVM, automaticRollback},
+	35: {disabledJob, acceptedJob, haContainer},
+	34: {slowNode, longAbsence},
+	50: {automaticRollback},
+	// Its rollback begins while Ceph is recovering.
+	1035797495: {automaticRollback},
+	118:        {advisedRollback},
+	192:        {disabledJob, haContainer, slowNode, longAbsence},
+	193:        {disabledJob, slowNode},
+	20578:      {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
 // playDrawnNight returns the features of the night.
