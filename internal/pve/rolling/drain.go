@@ -66,8 +66,11 @@ func (m *sim) drainAlike(nodes []int) []leaving {
 	}
 	slices.SortFunc(all, func(a, b leaving) int { return cmp.Compare(a.i, b.i) })
 	m.takePeersFromHA(all)
+	// The containers that pxrun takes from the HA manager move first, and so change where it sends the others.
+	taken := func(l *leaving) bool { return m.guests[l.i].ByHA() }
+	m.byUs(all, taken)
 	m.byManager(all)
-	m.byUs(all)
+	m.byUs(all, func(l *leaving) bool { return !taken(l) })
 	m.noteSimultaneousStops(all)
 	return all
 }

@@ -46,12 +46,12 @@ const (
 	fitting               // the fullest that has room: what is left for big guests stays in one piece
 )
 
-// byUs finds nodes for all guests that pxrun moves itself. Guests are spread over the nodes as long as all find room so; then
+// byUs finds nodes for the selected guests that pxrun moves itself. Guests are spread over the nodes as long as all find room so; then
 // they are packed, the biggest first; then, within bounds, all ways are tried.
-func (m *sim) byUs(all []leaving) {
+func (m *sim) byUs(all []leaving, selected func(*leaving) bool) {
 	var movers []*mover
 	for k := range all {
-		if l := &all[k]; l.moves && !l.ha {
+		if l := &all[k]; l.moves && !l.ha && selected(l) {
 			r := &m.guests[l.i]
 			movers = append(movers, &mover{leaving: l, r: r, fit: m.fit(r.class), no: map[int]guest.Move{}, asked: -1, choice: -1})
 		}

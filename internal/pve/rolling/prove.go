@@ -70,7 +70,8 @@ func prove(s *Situation) *Proof {
 // placed with regard to those, as in the proof.
 func Targets(s Situation, node string, away []string) []Plan {
 	s.Away = slices.Concat(s.Away, away)
-	if !s.Pack && len(s.Nodes) > 1 {
+	// Where the containers of gates go decides whether the HA manager's targets have room.
+	if !s.Pack && (len(s.Nodes) > 1 || len(s.Apart) > 0) {
 		s.lead = lists.AppendNew([]string{node}, s.names()...)
 		ahead := s
 		ahead.Nodes = lists.Map(s.Nodes, func(n Node) Node {
