@@ -14,7 +14,7 @@ import (
 // migratePhases are the points of guests' starts, stops, migrations and disk moves at which a fault can strike. Those of
 // migrations are also reached as "migrate:transfer:100", for the one guest.
 var migratePhases = []string{
-	"guest:worker", "guest:template", "guest:start:vm", "guest:start:ct",
+	"guest:worker", "guest:template", "guest:start:vm", "guest:start:ct", "guest:running",
 	"guest:arrived", "guest:arrived:vm", "guest:arrived:ct",
 	"guest:create", "guest:clone", "guest:restore", "guest:start", "guest:stop", "migrate:start", "migrate:locked", "migrate:copying", "migrate:connected", "migrate:transfer", "migrate:moved", "move-disk:copying",
 }

@@ -332,6 +332,7 @@ func (a *actor) launch(ctx context.Context, k *kind, id int, o startOptions, say
 	}
 	if !i.incoming {
 		a.arrived(i)
+		return a.node.Phase(ctx, "guest:running", 0) // the task ends after the guest is listed as running
 	}
 	return nil
 }

@@ -335,7 +335,7 @@ func (e emptying) maintain(plans []rolling.Plan, enter bool, guests leavingGuest
 		c.Apply = members.InOrder(func(ctx context.Context, t module.Target) error { return e.w.syncHAReplicas(ctx, t, plans, e.args) }, f.run)
 	}
 	if len(guests.moving) > 0 && len((&ledger{Guests: guests.decided}).Servers()) == 0 {
-		f.overlap = newOverlap(&c, e.workers-len(guests.moving))
+		f.overlap = newOverlap(&c, "from "+e.node, e.workers, len(guests.moving))
 	}
 	if len(guests.moving)+len(guests.restarts) > 0 {
 		c.Invalidates = f.deviated // their targets were chosen by the memory that the HA guests would leave

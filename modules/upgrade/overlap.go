@@ -19,10 +19,16 @@ type overlap struct {
 	begin func()
 }
 
-func newOverlap(waits *module.Change, spare int) *overlap {
+// newOverlap takes the number of pxrun's own migrations, and the slot that limits them. If they could fill it, the wait takes one place.
+func newOverlap(waits *module.Change, slot string, limit, own int) *overlap {
 	begun := make(chan struct{})
 	waits.Overlap = begun
-	return &overlap{spare: max(spare, 0), begin: sync.OnceFunc(func() { close(begun) })}
+	o := &overlap{spare: max(limit-own, 0), begin: sync.OnceFunc(func() { close(begun) })}
+	if o.spare == 0 && limit > 1 {
+		o.spare = 1
+		waits.Slots = map[string]int{slot: limit}
+	}
+	return o
 }
 
 // offer takes the number of migrations that the HA manager has yet to finish.

@@ -309,7 +309,7 @@ func (f filling) leave() module.Change {
 	// An HA guest that starts during the maintenance would be moved away, and other guests may depend on a server.
 	startsUnderHA := slices.ContainsFunc(f.l.Guests, func(d ledgerGuest) bool { return d.DownWithNode() && d.State != "" })
 	if !startsUnderHA && len(f.l.Ignored) == 0 && len(f.l.Servers()) == 0 {
-		others = newOverlap(&c, f.workers-len(lists.Filter(f.l.Guests, ledgerGuest.MovesWithoutHA)))
+		others = newOverlap(&c, "to "+f.node, f.workers, len(lists.Filter(f.l.Guests, ledgerGuest.MovesWithoutHA)))
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return f.leaveMaintenance(ctx, t, others) }
 	return c

@@ -3,11 +3,12 @@ package upgrade
 import (
 	"cmp"
 	"context"
-	"strconv"
+	"errors"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -45,20 +46,36 @@ func (w *world) recordRestart(ctx context.Context, t module.Target, m haMigratio
 const guestTasksScript = `date +%s
 cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/active 2>/dev/null | grep -E ":((qm|vz)(start|shutdown)|vzmigrate):${1#*:}:"`
 
-// readDowntime reads a guest's last outage on some nodes, which began at or after a time.
-func readDowntime(ctx context.Context, t module.Target, sid string, since time.Time, nodes ...string) (_ module.Downtime, ended bool) {
-	var tasks string
-	var now int64
+// readDowntime reads a guest's last outage on some nodes, which began at or after a time. A container is listed as running
+// some seconds before it serves, so this waits for the end of its start. The next guest of its gate stops only afterwards.
+func readDowntime(ctx context.Context, t module.Target, sid string, since time.Time, nodes ...string) (d module.Downtime, ended bool) {
+	read := func(ctx context.Context) error {
+		tasks, now := readGuestTasks(ctx, t, sid, nodes)
+		d, ended = lastDowntime(tasks, since.Truncate(time.Second), now)
+		if ended && !tasks[len(tasks)-1].Ended() {
+			return errors.New("its task is still running")
+		}
+		return nil
+	}
+	if read(ctx) != nil {
+		_ = t.WaitFor(ctx, module.Condition{Name: sid + " has started", Check: read, Timeout: time.Minute, Every: time.Second})
+	}
+	return d, ended
+}
+
+// readGuestTasks returns no task unless all nodes answer. now is the time of the last node.
+func readGuestTasks(ctx context.Context, t module.Target, sid string, nodes []string) (_ []tasklog.Task, now time.Time) {
+	var lines string
 	for _, node := range nodes {
 		r, err := members.Try(ctx, t, node, transport.Command{Script: guestTasksScript, Argv: []string{sid}, Timeout: 20 * time.Second})
 		if err != nil {
-			return module.Downtime{}, false
+			return nil, now
 		}
 		head, rest, _ := strings.Cut(string(r.Stdout), "\n")
-		now, _ = strconv.ParseInt(head, 10, 64)
-		tasks += rest
+		now, _ = pve.ParseUnixTime(head)
+		lines += rest
 	}
-	return lastDowntime(tasklog.Parse(tasks), since.Truncate(time.Second), time.Unix(now, 0))
+	return tasklog.Parse(lines), now
 }
 
 // lastDowntime lasts from the beginning of a stop to the end of the last start, which may still be running.

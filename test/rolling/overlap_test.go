@@ -79,18 +79,22 @@ func TestScenarioParallelCountsTheMigrationsOfHA(t *testing.T) {
 	s := mixedGuests()
 	s.guests = []placed{member("pve1", 201, "qemu"), member("pve1", 202, "qemu"), member("pve1", 203, "qemu")}
 	s.guests[0].ha = true
-	for parallel, want := range map[string]int{"1": 1, "6": 3} {
+	for parallel, want := range map[string]int{"1": 1, "2": 2, "6": 3} {
 		t.Run(parallel, func(t *testing.T) {
 			inService(t, s, "", func(t *testing.T, v service) {
 				_, err := v.lab.AddFault(lab.Fault{Kind: "slow", Value: "1m", Phase: "migrate:locked", Every: true})
 				require.NoError(t, err)
-				most := 0
+				most, mostWithHA := 0, 0
 				countLocks := func() {
-					locks, _ := v.on("pve3", "cat /etc/pve/nodes/*/qemu-server/*.conf")
-					most = max(most, strings.Count(locks, "lock: migrate"))
+					locked, _ := v.on("pve3", "grep -l 'lock: migrate' /etc/pve/nodes/*/qemu-server/*.conf")
+					count := strings.Count(locked, ".conf")
+					most = max(most, count)
+					if strings.Contains(locked, "201.conf") {
+						mostWithHA = max(mostWithHA, count)
+					}
 				}
 				v.beside(countLocks, func() { v.succeed(mixedReboot + " --limit pve1 --arg parallel=" + parallel) })
-				require.Equal(t, want, most)
+				require.Equal(t, []int{want, want}, []int{most, mostWithHA})
 			})
 		})
 	}
@@ -114,6 +118,53 @@ func TestScenarioNoGuestMovesBeforeHAHasChosenAsPlanned(t *testing.T) {
 		v.succeed(mixedReboot + " --limit pve1")
 		started, ended := v.positions()
 		require.Greater(t, started["pve1/drain/ct:202"], ended["pve1/maintenance"])
+	})
+}
+
+// pxrun migrates a gate's HA container before the maintenance. The HA manager then counts it on its new node.
+func TestScenarioHAsTargetsAreForetoldAfterTheContainersOfGates(t *testing.T) {
+	const drainOnce = `rolling "nodes" {
+  over = ["pve1"]
+  task "drain" "out" { containers = "restart_container" }
+}`
+	vm := func(node string, id, memory int) placed {
+		g := member(node, id, "qemu")
+		g.Tags = nil
+		g.MemoryMiB = memory
+		return g
+	}
+	// pve3 has less free memory than pve2, and in the second case too little for vm 202.
+	for name, memory := range map[string]int{"spread": 512, "packed": 8192} {
+		t.Run(name, func(t *testing.T) {
+			s := mixedGuests()
+			s.guests = []placed{member("pve1", 201, "lxc"), vm("pve1", 202, memory), vm("pve2", 203, 512), vm("pve3", 204, 26000)}
+			s.guests[0].ha = true
+			s.guests[1].ha = true
+			inService(t, s, apartGate, func(t *testing.T, v service) {
+				v.declare(apartGate + inRunbook(drainOnce))
+				v.succeed("apply own")
+				require.Contains(t, v.plannedTarget("vm:202"), v.lab.Guests().Where(202)[0])
+			})
+		})
+	}
+}
+
+func TestScenarioAGatesNextGuestStopsAfterAStartHasEnded(t *testing.T) {
+	inService(t, mixedGuests(), apartGate, func(t *testing.T, v service) {
+		const rest = 40 * time.Second
+		_, err := v.lab.AddFault(lab.Fault{Kind: "slow", Value: rest.String(), Phase: "guest:running", Every: true})
+		require.NoError(t, err)
+		v.succeed(mixedReboot + " --limit pve1")
+		stops := v.stops()
+		require.Len(t, stops, 4)
+		for i, stop := range stops[1:] {
+			assert.GreaterOrEqual(t, stop.Start, stops[i].Start+stops[i].Duration+rest)
+		}
+		for _, e := range v.c.events() {
+			if d, isDowntime := e.Body.(module.Downtime); isDowntime {
+				assert.Greater(t, d.Took, rest, d.Guest)
+			}
+		}
 	})
 }
 
