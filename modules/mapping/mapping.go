@@ -216,7 +216,7 @@ func CheckUsers(ctx context.Context, s *reconcile.Session, name string, allowed 
 		return nil
 	}
 	lost := lists.SortedSet(lists.Without(changed, nodesOf(after)...))
-	changesHA := forecast.Of(s.Target).Some(func(c forecast.Change) bool { return strings.HasPrefix(c.ID, "ha/") })
+	changesHA := forecast.Of(s.Target).ChangesHA()
 	return s.CheckUsers(ctx, "the mapping on "+strings.Join(lost, ", "), allowed, func(site *guest.Site, g guest.Guest) bool {
 		if !slices.ContainsFunc(slices.Concat(g.Mapped, g.PendingMapped), func(d guest.Device) bool { return d.Mapping == name }) {
 			return false

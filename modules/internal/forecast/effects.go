@@ -150,6 +150,11 @@ func (e Earlier) MayFree(id any) bool {
 	})
 }
 
+// ChangesHA reports whether earlier tasks change an HA resource, group or rule.
+func (e Earlier) ChangesHA() bool {
+	return e.Some(func(c Change) bool { return strings.HasPrefix(c.ID, "ha/") })
+}
+
 // MayAddStorage is MayAdd for a storage.
 func (e Earlier) MayAddStorage(id string) string {
 	return e.MayAdd(Storages|Ceph, "storage "+id, Need{Thing: traits.Storage, Name: id})
