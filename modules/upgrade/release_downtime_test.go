@@ -20,7 +20,7 @@ func TestDowntimeLastsFromTheStopToTheEndOfTheLastStart(t *testing.T) {
 	shutdown, migration := task("vzshutdown", 1010, 1014, "OK"), task("vzmigrate", 1015, 1017, "OK")
 	for name, c := range map[string]struct {
 		tasks     []tasklog.Task
-		took, ago time.Duration
+		took, ago int
 	}{
 		"moved by HA":       {[]tasklog.Task{shutdown, migration, task("vzstart", 1035, 1046, "OK")}, 36, 954},
 		"still starting":    {[]tasklog.Task{migration, task("vzstart", 1990, 0, "")}, 985, 0},
@@ -31,7 +31,7 @@ func TestDowntimeLastsFromTheStopToTheEndOfTheLastStart(t *testing.T) {
 		"in the future":     {tasks: []tasklog.Task{task("qmstart", 4096, 4098, "OK")}},
 	} {
 		got, ended := lastDowntime(c.tasks, time.Unix(1000, 0), time.Unix(2000, 0))
-		assert.Equal(t, module.Downtime{Took: c.took * time.Second, Ago: c.ago * time.Second}, got, name)
+		assert.Equal(t, module.Downtime{Took: time.Duration(c.took) * time.Second, Ago: time.Duration(c.ago) * time.Second}, got, name)
 		assert.Equal(t, c.took > 0, ended, name)
 	}
 }

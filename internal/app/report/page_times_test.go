@@ -14,7 +14,7 @@ import (
 
 // timed is an event of pve1, at a number of seconds after its turn began. Tasks are named after their modules.
 type timed struct {
-	at   time.Duration
+	at   int
 	task string
 	body event.Body
 }
@@ -78,7 +78,7 @@ func TestTimeOfANodeIsDividedWithoutOverlap(t *testing.T) {
 			n.tell(0, "upgrade", "pve2", event.ChangeStarted{Change: module.Change{ID: "pve2/upgrade"}})
 			n.tell(0, "", "pve1", event.NodeStarted{Block: "nodes"})
 			for _, e := range c.events {
-				n.tell(began.Add(e.at*s).Sub(n.at), e.task, "pve1", e.body)
+				n.tell(began.Add(time.Duration(e.at)*s).Sub(n.at), e.task, "pve1", e.body)
 			}
 			times := report.NewPage(report.PageOf{}, n.events).Times
 			require.NotEmpty(t, times)
