@@ -176,7 +176,7 @@ func (c sdnConfig) vnetsOn(node string) []string {
 }
 
 // strands reports whether a pending change removes a guest's VNet from its node, or the VLANs that the guest uses in it.
-func (c sdnConfig) strands(_ *guest.Site, g guest.Guest) bool {
+func (c sdnConfig) strands(g guest.Guest) bool {
 	return slices.ContainsFunc(g.Cards, func(card guest.Card) bool {
 		at := sdn + "/vnets/" + card.Bridge
 		vnet := c.objects[at]

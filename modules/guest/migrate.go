@@ -193,7 +193,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 // restartedBy lists the containers that restart during a change: its own guest, and those that HA migrates along with that guest.
 func (w *world) restartedBy(change string, steps []step) (guests []sitegate.Guest) {
 	own, _ := lists.Find(steps, func(s step) bool { return changeID(s.guest.ID) == change })
-	together := w.HA.Recovery(w.Site.Names()).Partners(own.guest.SID())
+	together := lists.Without(w.HA.Recovery(w.Site.Names()).Partners(own.guest.SID()), own.guest.SID())
 	for _, s := range steps {
 		if s.Way == guest.Restart && (s.guest.ID == own.guest.ID || slices.Contains(together, s.guest.SID())) {
 			guests = append(guests, moves.Gated(s.guest))

@@ -51,7 +51,7 @@ func (w *world) withFollowers(t module.Target, chosen []guest.Guest, args *migra
 		if !g.ByHA() || to == g.Node || to == "" {
 			continue
 		}
-		together := rules.Partners(g.SID())
+		together := lists.Without(rules.Partners(g.SID()), g.SID())
 		for _, f := range w.Guests {
 			switch named := slices.ContainsFunc(chosen, func(c guest.Guest) bool { return c.ID == f.ID }); {
 			case !f.ByHA() || !slices.Contains(together, f.SID()) || !named && f.Node == to:

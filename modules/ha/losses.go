@@ -21,7 +21,8 @@ import (
 func (w *world) recoveredAs(s *ha.State, g ha.Guest) string {
 	resource, _ := s.Resource(g.SID)
 	service, _ := s.Service(g.SID)
-	targets := s.Recovery(w.nodes).TargetsAmong(g.SID, lists.Without(w.online, g.Node)).Nodes
+	recovery := s.Recovery(w.nodes)
+	targets, _ := recovery.TargetsAmong(g.SID, lists.Without(w.online, g.Node), recovery.RunsOn)
 	parked := resource.State == "disabled" && service.State == "stopped"
 	if resource.State == "ignored" || parked || len(targets) == 0 {
 		return ""

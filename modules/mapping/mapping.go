@@ -217,7 +217,7 @@ func CheckUsers(ctx context.Context, s *reconcile.Session, name string, allowed 
 	}
 	lost := lists.SortedSet(lists.Without(changed, nodesOf(after)...))
 	changesHA := forecast.Of(s.Target).ChangesHA()
-	return s.CheckUsers(ctx, "the mapping on "+strings.Join(lost, ", "), allowed, func(site *guest.Site, g guest.Guest) bool {
+	return s.CheckUsersInSite(ctx, "the mapping on "+strings.Join(lost, ", "), allowed, func(site *guest.Site, g guest.Guest) bool {
 		if !slices.ContainsFunc(slices.Concat(g.Mapped, g.PendingMapped), func(d guest.Device) bool { return d.Mapping == name }) {
 			return false
 		}

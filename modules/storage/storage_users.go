@@ -83,7 +83,7 @@ func (w *world) nodesNeeding(r storage.Reference, s config.Section, state *ha.St
 	nodes := []string{r.Node}
 	for _, resource := range state.Resources {
 		if storage.Shared(s) && strings.HasSuffix(resource.SID, fmt.Sprint(":", r.Guest)) {
-			targets := state.Recovery(state.KnownNodes(w.Nodes)).Targets(resource.SID, r.Node).Nodes
+			targets, _ := state.Recovery(state.KnownNodes(w.Nodes)).Targets(resource.SID, r.Node)
 			nodes = append(nodes, targets...)
 		}
 	}

@@ -108,12 +108,12 @@ func (f *Failover) Guest(s *ha.State, sid string) Guest {
 }
 
 func (f *Failover) gapsOf(g Guest, recovery ha.Recovery, nodes []string) (gaps []Gap) {
-	targets := recovery.Targets(g.SID(), g.Node)
-	if len(targets.Nodes) == 0 {
-		return []Gap{{Why: targets.Why, Fix: "change the HA group or rule so that it allows another node"}}
+	targets, why := recovery.Targets(g.SID(), g.Node)
+	if len(targets) == 0 {
+		return []Gap{{Why: why, Fix: "change the HA group or rule so that it allows another node"}}
 	}
 	for _, need := range f.requirements(g, nodes) {
-		lacking := lists.Without(targets.Nodes, need.nodes...)
+		lacking := lists.Without(targets, need.nodes...)
 		elsewhere := slices.ContainsFunc(need.nodes, func(node string) bool { return node != g.Node })
 		switch {
 		case len(lacking) == 0:

@@ -288,7 +288,7 @@ func (s *Site) Runs(g Guest) (running, known bool) {
 // StartNodes returns the node of a guest, and those on which HA may restart the guest after that node has failed.
 func (s *Site) StartNodes(g Guest) (nodes []string) {
 	if g.ByHA() {
-		nodes = s.HA.Recovery(s.Names()).Targets(g.SID(), g.Node).Nodes
+		nodes, _ = s.HA.Recovery(s.Names()).Targets(g.SID(), g.Node)
 	}
 	return lists.AppendNew(nodes, g.Node)
 }

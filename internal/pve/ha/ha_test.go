@@ -256,7 +256,7 @@ func TestRecoveryCountsTheNodesThatAreLeft(t *testing.T) {
 	rules := []ha.Rule{avoiding("a", "vm:1"), avoiding("a,b", "vm:2"), placed("old", true, "a,gone", "vm:3")}
 	recovery := (&ha.State{Rules: rules}).Recovery([]string{"a", "b", "c"})
 	for sid, want := range map[string][]string{"vm:1": {"b"}, "vm:2": nil, "vm:3": nil} {
-		require.Equal(t, want, recovery.Targets(sid, "c").Nodes, sid)
+		require.Equal(t, want, onlyNodes(recovery.Targets(sid, "c")), sid)
 	}
 }
 
@@ -267,7 +267,7 @@ func TestPartnersFailTogether(t *testing.T) {
 		Resources: []ha.Resource{{SID: "vm:1", State: "started"}, {SID: "vm:2", State: "started"}},
 		Guests:    []ha.Guest{{SID: "vm:1", Node: "a"}, {SID: "vm:2", Node: "b"}},
 	}
-	require.Equal(t, []string{"b", "c"}, s.Recovery([]string{"a", "b", "c"}).Targets("vm:1", "a").Nodes)
+	require.Equal(t, []string{"b", "c"}, onlyNodes(s.Recovery([]string{"a", "b", "c"}).Targets("vm:1", "a")))
 }
 
 // vm:1 and vm:3 are kept apart, and each has a partner. Only vm:4 runs, on b.
@@ -280,6 +280,8 @@ func TestThePartnersOfSeparatedGuestsMayShareANode(t *testing.T) {
 		Guests:    []ha.Guest{{SID: "vm:4", Node: "b"}},
 	}
 	recovery := s.Recovery([]string{"a", "b", "c"})
-	require.Equal(t, []string{"c"}, recovery.Targets("vm:1", "a").Nodes)
-	require.Equal(t, []string{"b", "c"}, recovery.Targets("vm:2", "a").Nodes)
+	require.Equal(t, []string{"c"}, onlyNodes(recovery.Targets("vm:1", "a")))
+	require.Equal(t, []string{"b", "c"}, onlyNodes(recovery.Targets("vm:2", "a")))
 }
+
+func onlyNodes(nodes []string, _ string) []string { return nodes }

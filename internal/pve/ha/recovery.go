@@ -71,7 +71,7 @@ func (r Recovery) separate(rule Rule) {
 	for _, sid := range rule.Resources {
 		for _, other := range lists.Without(rule.Resources, sid) {
 			r.apart[sid] = append(r.apart[sid], separation{other, rule.ID})
-			for _, partner := range r.Partners(other) {
+			for _, partner := range lists.Without(r.together[other], other) {
 				r.apart[sid] = append(r.apart[sid], separation{partner, rule.ID})
 				r.apart[partner] = append(r.apart[partner], separation{sid, rule.ID})
 			}
@@ -79,8 +79,19 @@ func (r Recovery) separate(rule Rule) {
 	}
 }
 
-// Partners returns the other guests that must run on the node of a guest.
-func (r Recovery) Partners(sid string) []string { return lists.Without(r.together[sid], sid) }
+// Partners returns the guests that must run on one node with a guest, including that guest.
+func (r Recovery) Partners(sid string) []string { return r.together[sid] }
+
+// Home returns the node affinity or the group that applies to a guest.
+func (r Recovery) Home(sid string) (Rule, bool) { return r.home[sid], r.hasHome(sid) }
+
+// Separated returns the guests that must not run on the node of a guest.
+func (r Recovery) Separated(sid string) (others []string) {
+	for _, s := range r.apart[sid] {
+		others = lists.AppendNew(others, s.guest)
+	}
+	return others
+}
 
 // HasRules reports whether a rule or group says where a guest runs.
 func (r Recovery) HasRules(sid string) bool {
@@ -115,7 +126,7 @@ func (r Recovery) Choose(sid string, online []string, locate func(sid string) (n
 		return c
 	}
 	c.partners = map[string]int{}
-	for _, partner := range r.Partners(sid) {
+	for _, partner := range lists.Without(r.together[sid], sid) {
 		node, _ := locate(partner)
 		c.partners[node]++
 	}
@@ -183,23 +194,35 @@ func (r Recovery) membersOf(home Rule) []string {
 }
 
 // Targets returns the nodes among which the manager chooses after the failure of a guest's node, from, or why there is none.
-func (r Recovery) Targets(sid, from string) Choice {
+func (r Recovery) Targets(sid, from string) (targets []string, why string) {
 	home := r.home[sid]
 	if members := r.membersOf(home); home.Strict && len(members) == 1 {
 		from = members[0] // the manager moves the guest there
 	}
-	return r.TargetsAmong(sid, lists.Without(r.nodes, from))
+	return r.TargetsAmong(sid, lists.Without(r.nodes, from), r.RunsOn)
+}
+
+// RunsOn returns the node of an HA guest that is meant to run, or "".
+func (r Recovery) RunsOn(sid string) string {
+	if resource, _ := r.state.Resource(sid); resource.State != "started" {
+		return ""
+	}
+	g, _ := r.state.Guest(sid)
+	return g.Node
 }
 
 // TargetsAmong is Targets when only some nodes are online. Unlike a drain, it asks about a failure at any later time: by then the
 // guest's partners have joined it and fail with it, so their present nodes say nothing.
-func (r Recovery) TargetsAmong(sid string, online []string) Choice {
-	return r.Choose(sid, online, func(other string) (node, source string) {
-		resource, _ := r.state.Resource(other)
-		if resource.State != "started" || slices.Contains(r.together[sid], other) {
+// nodeOf returns the node that runs an HA guest, or "".
+func (r Recovery) TargetsAmong(sid string, online []string, nodeOf func(sid string) string) (targets []string, why string) {
+	c := r.Choose(sid, online, func(other string) (node, source string) {
+		if slices.Contains(r.together[sid], other) {
 			return "", ""
 		}
-		g, _ := r.state.Guest(other)
-		return g.Node, ""
+		return nodeOf(other), ""
 	})
+	if len(c.Nodes) == 0 {
+		return nil, c.Why
+	}
+	return c.Nodes, ""
 }

@@ -14,7 +14,12 @@ import (
 
 // CheckUsers refuses a change that takes something from guests that need it to start, such as "the mapping".
 // allowed is the task's argument allow_in_use.
-func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string, loses func(*guest.Site, guest.Guest) bool) error {
+func (s *Session) CheckUsers(ctx context.Context, what string, allowed []string, loses func(guest.Guest) bool) error {
+	return s.CheckUsersInSite(ctx, what, allowed, func(_ *guest.Site, g guest.Guest) bool { return loses(g) })
+}
+
+// CheckUsersInSite is CheckUsers for a loss that depends on the cluster too, such as on its HA rules.
+func (s *Session) CheckUsersInSite(ctx context.Context, what string, allowed []string, loses func(*guest.Site, guest.Guest) bool) error {
 	site, _, err := guest.ReadWhole(ctx, s.Node, s.Conn)
 	if err != nil {
 		return err
