@@ -117,7 +117,7 @@ func orphanedLockError(ctx context.Context, t module.Target, g guest.Guest) erro
 		}
 	}
 	return fmt.Errorf("%s is locked (migrate), but no migration is running: the guest's last migration was interrupted%s\n"+
-		"  next: check that the guest is not running on another node; then, on %s: %s\n  then: pxrun resume", g, saw, g.Node, fix)
+		"  next: check that the guest is not running on another node; then, on %s: %s", g, saw, g.Node, fix)
 }
 
 // lockedGuests returns the IDs of the guests whose locks the drains of the simulated run p would wait for.

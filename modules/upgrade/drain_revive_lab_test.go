@@ -317,3 +317,22 @@ func TestAVMThatAnErrorHasPausedIsNotResumedByItsWayHome(t *testing.T) {
 		})
 	}
 }
+
+func TestAVMThatItsMigrationHasLeftPausedIsNotBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := oneGuest(t, "", false)
+		tgt.Converge(drainModule(), restartAndReturn)
+		host := tgt.Lab.Guests().Where(100)[0]
+		tgt.Must(host, "qm set 100 --lock migrate")
+		tgt.Fault(lab.Fault{Kind: "guest-io-error", Target: host})
+		changes, err := tgt.Plan(release(), "")
+		require.NoError(t, err)
+		require.ErrorContains(t, tgt.Apply(changes), "qm unlock 100; qm resume 100")
+
+		tgt.Must(host, "qm unlock 100; qm resume 100")
+		require.NoError(t, tgt.Sleep(t.Context(), 15*time.Second))
+		tgt.Converge(release(), "")
+		require.Equal(t, []string{"pve1"}, tgt.Lab.Guests().Where(100))
+	})
+}

@@ -98,7 +98,7 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 		}
 		dead = slices.DeleteFunc(findDeadGuests(ctx, t, f.l, site), func(d deadGuest) bool { return f.explained(ctx, t, d) })
 		if len(dead) == 0 {
-			return nil
+			return findPausedMigration(ctx, t, f.l, site)
 		}
 		failed := errors.New(strings.Join(sawOf(dead), "; "))
 		if slices.ContainsFunc(dead, func(d deadGuest) bool { return d.lasting }) {
@@ -131,6 +131,19 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 		return err
 	}
 	return failedReturns
+}
+
+// findPausedMigration fails for a VM that has a process, but that an interrupted migration has left paused.
+func findPausedMigration(ctx context.Context, t module.Target, l ledger, site *guest.Site) error {
+	for _, g := range site.Guests {
+		if _, ran := l.Find(g.SID()); !ran || g.Lock != "migrate" || g.Kind != guest.VM {
+			continue
+		}
+		if state, _ := moves.QEMUState(ctx, t, g.Node, g.ID); state != "running" && state != "stopped" {
+			return orphanedLockError(ctx, t, g)
+		}
+	}
+	return nil
 }
 
 // explained reports whether a guest is down because a person or a running task has stopped it, or as accepted.
