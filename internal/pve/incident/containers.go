@@ -38,10 +38,12 @@ func containerEnds(journal []entry, tasks []task) []end {
 			ends = append(ends, now)
 		case unitStarted:
 			started[now.guest] = e
-			if !slices.ContainsFunc(tasks, now.duringStart) {
-				for i, earlier := range ends {
-					ends[i].rebooted = earlier.rebooted || now.reboots(earlier)
-				}
+			if i := slices.IndexFunc(tasks, now.duringStart); i >= 0 {
+				tasks = slices.Concat(tasks[:i], tasks[i+1:]) // a task explains one start
+				continue
+			}
+			for i, earlier := range ends {
+				ends[i].rebooted = earlier.rebooted || now.reboots(earlier)
 			}
 		}
 	}

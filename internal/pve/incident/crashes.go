@@ -188,7 +188,10 @@ func (e end) ranAgainAfter(earlier task, all []task) bool {
 	})
 }
 
-func (e end) duringBackup(t task) bool { return t.Kind == "vzdump" && e.during(t) }
+// A backup of several guests has no ID.
+func (e end) duringBackup(t task) bool {
+	return t.Kind == "vzdump" && (t.ID == "" || t.ID == e.guest[2:]) && e.during(t)
+}
 
 func (e end) during(t task) bool {
 	return !e.at.Before(t.Start) && (t.End.IsZero() || e.at.Sub(t.End) <= endsWithin)

@@ -141,6 +141,8 @@ func TestQuietEndsOfContainers(t *testing.T) {
 		{name: "stopped at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzstop:200", "OK") }},
 		{name: "backed up at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzdump:200", "OK") }},
 		{name: "rebooted at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.container(105, unitStarted) }},
+		{name: "rebooted as its start ends", after: func(w *world) { w.pve1.lives(100, 1); w.pve1.container(102, unitStarted) }},
+		{name: "another is backed up", want: crash, after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzdump:100", "OK") }},
 		{name: "twice", after: func(w *world) { w.pve1.lives(100, 60); w.pve1.lives(170, 60) }},
 		{name: "again and again", want: crash, after: func(w *world) {
 			for at := 100; at < 300; at += 70 {
