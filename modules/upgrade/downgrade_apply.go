@@ -250,7 +250,7 @@ func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	down := r.StillDown()
 	for _, g := range guests {
 		if slices.Contains(down, nameInIncidents(g)) {
-			t.Warn(g.Node, fmt.Sprintf("%s has crashed and is not running. To start it: %s start %d", g, g.Kind.Tool(), g.ID))
+			t.Warn(g.Node, fmt.Sprintf("%s has crashed and is not running. To start it, run on %s: %s start %d", g, g.Node, g.Kind.Tool(), g.ID))
 		}
 	}
 }

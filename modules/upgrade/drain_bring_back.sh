@@ -15,7 +15,11 @@ if [ "$kind" = lxc ]; then set -- --restart 1; else set -- --online 1 --with-loc
 managed=$(ha_state "$sid") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "@caveat@$id is under HA now, and stays on $from"; exit 0; }
 locate
-case $status in running | paused | suspended | prelaunch) ;; *) revive "$sid" "$to" "$from"; exit ;; esac
+case $status in
+running | paused | suspended | prelaunch) ;;
+*-error) stays="it is paused ($status)" ;;
+*) revive "$sid" "$to" "$from"; exit ;;
+esac
 [ -z "$stays" ] || { echo "@caveat@$id stays on $from, because $stays"; exit 0; }
 timeout -k 5 60 pvesh get "/nodes/$to/qemu" >/dev/null 2>&1 || { echo "$to does not answer: $id stays on $from" >&2; exit 1; }
 if [ "$kind" = qemu ]; then

@@ -100,7 +100,7 @@ revive() (
 	[ "${sid%:*}" = vm ] || tool=pct
 	locate
 	if [ "$status" = prelaunch ] && on "$at" "qm config $id" | grep -q '^lock: backup'; then status=stopped; fi
-	case $status in running | paused | suspended | prelaunch | gone) exit 0 ;; esac
+	case $status in running | paused | suspended | prelaunch | *-error | gone) exit 0 ;; esac
 	[ -n "$at" ] || down "/etc/pve does not say where it is"
 	managed=$(ha_state "$sid") || down "its HA state cannot be read"
 	if [ "${managed:-ignored}" != ignored ]; then by_ha; exit; fi

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/incidents"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -145,7 +146,7 @@ func (d drainer) simulateBlock(
 		return s, p, err
 	}
 	if rollbacks.Tolerates(t).NoVersionTest { // the old versions need no trial
-		w.prioritizeBrokenCephNodes(&s, nodesAwaitingRollback(t, r))
+		w.prioritizeBrokenNodes(&s, nodesAwaitingRollback(t, r), incidents.ReadSuspects(ctx, t))
 	} else if s.Soak, err = w.readSoak(ctx, t, r, s.Nodes); err != nil {
 		return s, p, err
 	}

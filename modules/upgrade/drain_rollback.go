@@ -20,9 +20,9 @@ import (
 // file says how its drains treat each kind of damage:
 //
 //  1. A drained node has dropped out of the cluster: assume that the rollback brings it back.
-//  2. A node in service has dropped out: refuse, because its guests cannot migrate.
+//  2. A node with running guests has dropped out: refuse, because its guests cannot migrate.
 //  3. A node's HA agent has stopped: start it first.
-//  4. A node's Ceph daemons are down: roll that node back first.
+//  4. A node has an incident, or its Ceph daemons are down: roll that node back first.
 //
 // If no node can report the state of the guests, as on a single node whose pmxcfs no longer starts, no drain can be planned.
 // But the node that got the update is usually still drained, so the rollback can begin there without that state.
@@ -33,8 +33,7 @@ func (w *world) assumeRejoined(nodes []string) {
 	for i, member := range w.Members.Nodes {
 		n := w.answers[member.Name] // unlike w.Nodes, this includes nodes that the cluster does not see
 		reachable := n != nil && n.Err == nil
-		drained := w.ledgers[member.Name] != nil
-		if reachable && drained && slices.Contains(nodes, member.Name) {
+		if reachable && w.isStillDrained(member.Name) && slices.Contains(nodes, member.Name) {
 			if !member.Online {
 				w.disconnected = append(w.disconnected, member.Name)
 			}
@@ -44,7 +43,16 @@ func (w *world) assumeRejoined(nodes []string) {
 	}
 }
 
-// refuseDisconnectedNodes refuses nodes that answer, but have left the cluster while they were in service. Their guests
+// isStillDrained reports whether a node that answers has a drain record, and none of the guests that left it runs there again.
+func (w *world) isStillDrained(node string) bool {
+	l := w.ledgers[node]
+	return l != nil && !slices.ContainsFunc(w.Guests, func(g guest.Guest) bool {
+		d, listed := l.Find(g.SID())
+		return listed && !d.MayRun() && w.answers[node].Running[g.ID] != ""
+	})
+}
+
+// refuseDisconnectedNodes refuses nodes that answer, but have left the cluster with their guests. Those
 // cannot migrate, and would stop with the rollback's reboot.
 func (w *world) refuseDisconnectedNodes(nodes []string) (out module.Refusals) {
 	for _, member := range w.Members.Nodes {
@@ -113,17 +121,19 @@ func (w *world) hasCephDaemonDown(node string) bool {
 	})
 }
 
-// prioritizeBrokenCephNodes puts the nodes whose Ceph daemons are down first. Until these daemons run again, Ceph
-// tolerates the loss of no other node. The simulation therefore ignores Ceph, and the gates of each drain check it.
-func (w *world) prioritizeBrokenCephNodes(s *rolling.Situation, nodes []string) {
-	broken := lists.Filter(nodes, w.hasCephDaemonDown)
-	if len(broken) == 0 {
+// prioritizeBrokenNodes puts the suspects first, so that they receive no guests while they have the update. Nodes whose Ceph
+// daemons are down precede them: until these daemons run again, Ceph tolerates the loss of no other node. The simulation then
+// ignores Ceph, and the gates of each drain check it.
+func (w *world) prioritizeBrokenNodes(s *rolling.Situation, nodes, suspects []string) {
+	if broken := lists.Filter(nodes, w.hasCephDaemonDown); len(broken) > 0 {
+		suspects, s.Ceph = broken, nil
+		s.Max = rolling.Limit{Count: 1} // one node at a time
+	}
+	if len(suspects) == 0 {
 		return
 	}
-	s.Ceph = nil
-	s.Max = rolling.Limit{Count: 1} // one node at a time
 	for i, n := range s.Nodes {
-		s.Nodes[i].Canary = slices.Contains(broken, n.Name) // canaries go first
+		s.Nodes[i].Canary = slices.Contains(suspects, n.Name) // canaries go first
 	}
 }
 

@@ -63,6 +63,10 @@ func (s symptom) kills() bool {
 	return slices.Contains([]string{"guest-crash", "guest-kill", "guest-oom"}, s.kind)
 }
 
+func (s symptom) costsVote() bool {
+	return s.kind == "reset" || s.value == "corosync" || s.value == "pve-cluster"
+}
+
 func (s symptom) failsStarts() bool { return strings.HasPrefix(s.phase, "guest:start") }
 
 // persists reports whether the symptom strikes at once, each time that its phase comes.

@@ -52,8 +52,11 @@ var exceptions = []*exception{
 	{name: "vm-pauses-during-its-migration", hidesHit: func(o *oracle, id int) bool {
 		return o.symptom.pauses() && o.pausedInItsMove(id)
 	}},
+	{name: "backup-of-stopped-vm-pauses", hidesHit: func(o *oracle, id int) bool {
+		return o.symptom.pauses() && !o.hasJustRun(id) && o.hasTask(id, runningBackup)
+	}},
 	{name: "guest-dies-during-its-stop", hidesHit: func(o *oracle, id int) bool {
-		return o.symptom.kills() && o.isBeingStopped(id)
+		return o.symptom.kills() && o.hasTask(id, runningStop)
 	}},
 	{name: "agent-never-answered", hidesHit: func(o *oracle, id int) bool {
 		return o.symptom.kind == silentAgent && !slices.Contains(o.agents, id)
@@ -95,8 +98,7 @@ var exceptions = []*exception{
 	}},
 
 	{name: "no-quorum-to-list-guests", hidesGuests: func(s symptom, out string) bool {
-		costsVote := s.kind == "reset" || s.value == "corosync" || s.value == "pve-cluster"
-		return costsVote && strings.Contains(out, "no reachable node is quorate")
+		return s.costsVote() && strings.Contains(out, "no reachable node is quorate")
 	}},
 
 	{name: "replica-of-disabled-job-ages", refuses: refusesDisabledJob, needsAdvice: refusesDisabledJob},
@@ -113,8 +115,11 @@ var exceptions = []*exception{
 	{name: "update-resets-node-as-rollback-starts", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.kind == "reset" && strings.Contains(out, "problem: offline:")
 	}},
+	{name: "second-node-fails-during-rollback", needsAdvice: func(n *night, out string) bool {
+		return n.badFault().Hits > 1 && strings.Contains(out, "stays open, because not all nodes were rolled back")
+	}},
 	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
-		return n.oracle.symptom.kind == "reset" && unlocks.MatchString(out)
+		return n.oracle.symptom.costsVote() && (unlocks.MatchString(out) || deadLock.MatchString(out))
 	}},
 	{name: "update-breaks-replication", keepsUpdate: func(n *night) bool {
 		return n.oracle.symptom.phase == "replication:sync" && strings.Contains(n.outputs[len(n.outputs)-1], "because its replication job")

@@ -104,14 +104,19 @@ var (
 	rejoins    = regexp.MustCompile(`refused: drain (\w+)\n(?:.*\n){1,4}? *fix: run on the node: (systemctl start [\w -]+)`)
 )
 
-var needsNewerQEMU = regexp.MustCompile(`saw: vm (\d+) .*(cannot run|may not support) the machine type`)
+var (
+	needsNewerQEMU = regexp.MustCompile(`saw: (?:\d+ guests on \w+: )?(vm [^:]+): .*(cannot run|may not support) the machine type`)
+	namedVM        = regexp.MustCompile(`\bvm (\d+)`)
+)
 
 // restartedOnNewerQEMU lists the VMs that a text refuses for their machine type, if they have really started during the night.
 func (n *night) restartedOnNewerQEMU(out string) (ids []int) {
 	for _, refusal := range needsNewerQEMU.FindAllStringSubmatch(out, -1) {
-		id, _ := strconv.Atoi(refusal[1]) // digits
-		if n.setting.has(newQEMU) && n.guest(id).Boots > n.oldBoots[id] {
-			ids = lists.AppendNew(ids, id)
+		for _, vm := range namedVM.FindAllStringSubmatch(refusal[1], -1) {
+			id, _ := strconv.Atoi(vm[1]) // digits
+			if n.setting.has(newQEMU) && n.guest(id).Boots > n.oldBoots[id] {
+				ids = lists.AppendNew(ids, id)
+			}
 		}
 	}
 	return ids
@@ -160,10 +165,16 @@ func (n *night) choose(choices [][]string) []string {
 
 func isRollback(command []string) bool { return slices.Contains(command, "rollback") }
 
+var leavesGuest = regexp.MustCompile(`"(\d+)" ?= ?"leave"`)
+
 func (n *night) paste(by *controller, command []string) failureReport {
 	if isRollback(command) {
 		n.count(advisedRollback)
 		n.wantsOld = true
+	}
+	for _, policy := range leavesGuest.FindAllStringSubmatch(strings.Join(command, " "), -1) {
+		id, _ := strconv.Atoi(policy[1]) // digits
+		n.w.watch.allowLeave(id)
 	}
 	n.log("the admin runs: pxrun %s", strings.Join(command, " "))
 	code, out := by.asked("yes\n", command...)

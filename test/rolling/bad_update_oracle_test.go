@@ -98,9 +98,6 @@ func (o *oracle) lookAtSymptom() {
 // isVictim reports whether the symptom has just hit a guest.
 func (o *oracle) isVictim(g guest.State) bool {
 	s := o.symptom
-	o.mu.Lock()
-	justRan := o.n.now()-o.ran[g.ID] < guestHolds
-	o.mu.Unlock()
 	switch {
 	case s.pauses():
 		return o.isPaused(g.Node, g.ID)
@@ -108,9 +105,15 @@ func (o *oracle) isVictim(g guest.State) bool {
 		return len(g.Runs) > 0 && o.isSilent(g.Runs[0], g.ID)
 	case s.kills(), s.failsStarts():
 		starting := slices.Contains(o.atWorkOn(g.Node, lastStart), g.ID)
-		return len(g.Runs) == 0 && (justRan || starting)
+		return len(g.Runs) == 0 && (o.hasJustRun(g.ID) || starting)
 	}
 	return false
+}
+
+func (o *oracle) hasJustRun(id int) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.n.now()-o.ran[id] < guestHolds
 }
 
 func (o *oracle) isPaused(node string, id int) bool {
@@ -149,9 +152,10 @@ func (o *oracle) hasStayed(id int) bool {
 }
 
 var (
-	runningStop = regexp.MustCompile(`(?m):(?:qm|vz)(?:stop|shutdown|reboot):(\d+):\S+ 0$`)
-	lastStart   = regexp.MustCompile(`\A(?:.* 0\n)*?.*:(?:qm|vz)start:(\d+):`) // running tasks are listed first
-	runningMove = regexp.MustCompile(`(?m):qmigrate:(\d+):\S+ 0$`)
+	runningStop   = regexp.MustCompile(`(?m):(?:qm|vz)(?:stop|shutdown|reboot):(\d+):\S+ 0$`)
+	lastStart     = regexp.MustCompile(`\A(?:.* 0\n)*?.*:(?:qm|vz)start:(\d+):`) // running tasks are listed first
+	runningBackup = regexp.MustCompile(`(?m):vzdump:(\d+):\S+ 0$`)
+	runningMove   = regexp.MustCompile(`(?m):qmigrate:(\d+):\S+ 0$`)
 )
 
 // atWorkOn lists the guests of a node's running tasks of some kind.
@@ -163,8 +167,8 @@ func (o *oracle) atWorkOn(node string, running *regexp.Regexp) []int {
 	})
 }
 
-func (o *oracle) isBeingStopped(id int) bool {
-	return slices.ContainsFunc(o.n.shape.names(), func(node string) bool { return slices.Contains(o.atWorkOn(node, runningStop), id) })
+func (o *oracle) hasTask(id int, running *regexp.Regexp) bool {
+	return slices.ContainsFunc(o.n.shape.names(), func(node string) bool { return slices.Contains(o.atWorkOn(node, running), id) })
 }
 
 // pausedInItsMove reports whether a paused VM is leaving its node. The target resumes it before pvestatd has looked.

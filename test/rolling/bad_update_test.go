@@ -46,10 +46,19 @@ var keptNights = map[uint64][]string{
 	50: {automaticRollback},
 	// Its rollback begins while Ceph is recovering.
 	1035797495: {automaticRollback},
-	118:        {advisedRollback},
-	192:        {disabledJob, haContainer, slowNode, longAbsence},
-	193:        {disabledJob, slowNode},
-	20578:      {failsLast, sameQEMU, haVM, automaticRollback},
+	// Corosync crashes while guests return.
+	571820907: {automaticRollback, advisedRollback},
+	571820966: {advisedRollback},
+	// An error pauses a VM on the canary, and the drain is reverted.
+	571821051: {automaticRollback},
+	// A second run fails to repair the installation.
+	571821054: {adviceAfterRelease, advisedRollback},
+	// Containers do not start on the second node, so its rollback must come first.
+	700123: {haContainer, advisedRollback},
+	118:    {advisedRollback},
+	192:    {disabledJob, haContainer, slowNode, longAbsence},
+	193:    {disabledJob, slowNode},
+	20578:  {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
 // playDrawnNight returns the features of the night.

@@ -330,6 +330,15 @@ func (v *watch) allowStop(id int) {
 	v.must[id] = g
 }
 
+// allowLeave lets a guest go down with its node.
+func (v *watch) allowLeave(id int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	g := v.must[id]
+	g.mayStop, g.left = true, true
+	v.must[id] = g
+}
+
 // addExcuse notes why a guest may be down for good.
 func (v *watch) addExcuse(id int, why string) {
 	v.mu.Lock()

@@ -20,11 +20,16 @@ func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*re
 		resume = rollbacks.Way{}
 	}
 	ways := s.Rollback.Ways(run, flags, resume)
+	if n := lists.First(s.Nodes, isHalfInstalled); s.Rollback == nil && n.Fits(nodestate.Rollback) { // by an earlier run
+		ways = (&rollbacks.Report{Ahead: []string{n.Name}}).Ways(n.Rollback, flags, resume)
+	}
 	if r.RollbackFirst(s) {
 		slices.Reverse(ways)
 	}
 	return BesideRollback(s.Remedy, s.Rollback), ways
 }
+
+func isHalfInstalled(n nodestate.Node) bool { return n.State == nodestate.HalfInstalled }
 
 // Startable are the nodes whose guests the advice offers to start. If a start has failed since the upgrade, the rollback starts them.
 func (r Run) Startable(s event.Summary) nodestate.Nodes {

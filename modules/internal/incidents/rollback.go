@@ -103,6 +103,18 @@ func (w *Watch) Suspects() map[string]string {
 	return first
 }
 
+// ReadSuspects returns the nodes on which the stored update has an open incident.
+func ReadSuspects(ctx context.Context, t module.Target) []string {
+	r, _ := load(ctx, t) // the watch reports a record that cannot be read
+	if r == nil {
+		return nil
+	}
+	if r.Update != nil {
+		r.Open = r.Update.Open
+	}
+	return lists.Map(r.Open, func(i incident.Incident) string { return i.Node })
+}
+
 // Remaining implements watch.Watch.
 func (w *Watch) Remaining(ctx context.Context, t module.Target) error {
 	r, err := load(ctx, t)
