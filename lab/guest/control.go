@@ -126,6 +126,31 @@ func shutdown(ctx context.Context, c *call) int {
 // cleanupTime lies between the end of a VM's reboot task and the beginning of its start task.
 const cleanupTime = 2 * time.Second
 
+// resume lets a paused VM run again.
+func resume(ctx context.Context, c *call) int {
+	conf, err := c.load(vm, c.id)
+	i := c.instanceOf(c.id)
+	if err == nil && i == nil {
+		err = fmt.Errorf("VM %d not running", c.id)
+	}
+	if err != nil {
+		return c.fail(err)
+	}
+	return c.task(ctx, "qmresume", func(context.Context, func(string)) error {
+		if err := locked(vm, conf); err != nil && conf.Values["lock"] != "backup" {
+			return err
+		}
+		c.w.mu.Lock()
+		defer c.w.mu.Unlock()
+		if i.halted == internalError {
+			return fmt.Errorf("VM %d qmp command 'cont' failed - Resetting the Virtual Machine is required", c.id)
+		}
+		i.incoming, i.paused, i.halted = false, false, ""
+		c.w.trackOutage(c.id)
+		return nil
+	})
+}
+
 // reboot is qm reboot and pct reboot: a shutdown and a start, which applies what is pending.
 func reboot(ctx context.Context, c *call) int {
 	conf, err := c.load(c.k, c.id)

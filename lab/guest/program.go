@@ -91,6 +91,7 @@ func (k *kind) commands() map[string]command {
 	if k == vm {
 		table["set"] = command{positional: []string{"vmid"}, options: k.schemaWith("delete revert digest force:b skiplock:b background_delay:i1-30 import-working-storage"), do: set}
 		table["create"] = command{positional: []string{"vmid"}, options: k.schemaWith(createParameters + "archive import-working-storage"), do: create}
+		table["resume"] = command{positional: []string{"vmid"}, do: resume}
 		table["unlink"] = command{positional: []string{"vmid"}, options: declare("idlist! force:b"), do: unlink}
 		table["cloudinit update"] = command{positional: []string{"vmid"}, do: updateCloudInit}
 		table["migrate"] = command{positional: []string{"vmid", "target"}, options: vmMigrateOptions, do: migrate}

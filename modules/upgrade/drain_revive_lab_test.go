@@ -322,6 +322,7 @@ func TestAVMThatItsMigrationHasLeftPausedIsNotBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tgt := oneGuest(t, "", false)
+		home := tgt.Lab.Guests().Where(100)
 		tgt.Converge(drainModule(), restartAndReturn)
 		host := tgt.Lab.Guests().Where(100)[0]
 		tgt.Must(host, "qm set 100 --lock migrate")
@@ -333,6 +334,6 @@ func TestAVMThatItsMigrationHasLeftPausedIsNotBack(t *testing.T) {
 		tgt.Must(host, "qm unlock 100; qm resume 100")
 		require.NoError(t, tgt.Sleep(t.Context(), 15*time.Second))
 		tgt.Converge(release(), "")
-		require.Equal(t, []string{"pve1"}, tgt.Lab.Guests().Where(100))
+		require.Equal(t, home, tgt.Lab.Guests().Where(100))
 	})
 }

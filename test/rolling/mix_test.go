@@ -149,8 +149,10 @@ func (m *mix) followAdvice(out string) (did []string) {
 		_, out = m.accept(out)
 	}
 	for _, lock := range deadLock.FindAllStringSubmatch(out, -1) {
-		m.w.on(lock[1], lock[2])
-		did = append(did, lock[2])
+		if !slices.Contains(did, lock[2]) { // the summary repeats it
+			m.w.on(lock[1], lock[2])
+			did = append(did, lock[2])
+		}
 	}
 	var policies []string
 	for _, vm := range onNewerOut.FindAllStringSubmatch(out, -1) {
