@@ -47,6 +47,21 @@ func TestAPowerOffStaysAndACrashIsRepaired(t *testing.T) {
 	}
 }
 
+func TestTheBackupOfAStoppedVMIsNoOrder(t *testing.T) {
+	t.Parallel()
+	for fault, want := range map[string]string{"guest-poweroff": orderStop, "guest-oom": orderStart} {
+		synctest.Test(t, func(t *testing.T) {
+			tgt := oneGuest(t, "", false)
+			tgt.Must("pve2", "qm stop 100 && qm start 100 && sleep 60")
+			tgt.Fault(lab.Fault{Kind: fault, Target: "pve2", Value: "100"})
+			tgt.Must("pve2", "sleep 60 && vzdump 100 && sleep 60")
+			order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
+			require.NoError(t, err)
+			require.Equal(t, want, order, fault)
+		})
+	}
+}
+
 func TestAPowerOffCountsAfterAStartInTheSameSecond(t *testing.T) {
 	t.Parallel()
 	const logStart = `at=$(journalctl -q -o short-unix UNIT=100.scope | grep Deactivated | cut -d. -f1)

@@ -13,9 +13,13 @@ lived=$(timeout -k 1 5 journalctl -q --no-pager -o json --since "@$((since - 10)
 	/Started pve-container@/ { began = at }
 	/: Deactivated successfully/ && began { lived = int(at - began) }
 	END { print lived }')
+backups=$(printf '%s\n' "$tasks" | grep -E ":vzdump:($id)?:" | awk '{ split($1, upid, ":"); printf "x%s x%s ", upid[5], length($2) == 8 ? $2 : $3 "G" }')
 off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since - 10))" "UNIT=${id:?}.scope" \
 	"UNIT=pve-container@$id.service" + "_SYSTEMD_UNIT=$id.scope" + SYSLOG_IDENTIFIER=qmeventd + _TRANSPORT=kernel 2>/dev/null |
-	awk -v id="$id" -v lived="$lived" '
+	awk -v id="$id" -v lived="$lived" -v backups="$backups" '
+	function hex(at) { return sprintf("x%08X", at) }
+	# The backup of a stopped VM starts and ends a QEMU of its own.
+	ended { for (i = split(backups, b, " "); i > 0; i -= 2) if (hex(ended) < b[i - 1] && b[i - 1] <= hex($1) && hex($1 - 2) <= b[i]) next }
 	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
 	/: Started ([0-9]+\.scope|pve-container@)/ { began = $1; ended = forced = unplugged = quit = 0 }
 	/: Stopping ([0-9]+\.scope|pve-container@)|: Failed with result|load of migration failed/ { forced = 1 }
@@ -24,7 +28,7 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 	$0 ~ (": tap" id "i[0-9]+: left ") { unplugged = $1 }
 	$0 ~ (": tap" id "i[0-9]+ .unregistering.: left ") { torn = $1 }
 	/read: Connection reset by peer/ && (!ended || near($1, 2)) { quit = $1 }
-	/: Deactivated successfully/ { ended = $1; container = index($0, "pve-container@") }
+	/: Deactivated successfully|: Failed with result/ { ended = $1; container = index($0, "pve-container@") }
 	END {
 		if (lived == "") lived = ended - began
 		if (container) orderly = lived + 0 > 10 && !near(starved, 5)
