@@ -23,8 +23,7 @@ const (
 // run runs a command that ends soon. Its exit status is an error, and no more than a hint: the caller reads the state.
 func run(ctx context.Context, t module.Target, host string, argv ...string) error {
 	return members.WhileLocked(ctx, t, host+": "+strings.Join(argv, " "), func() error {
-		_, err := members.Exec(ctx, t, host, transport.Command{Argv: argv, Mutates: true, Timeout: quickTimeout})
-		return err
+		return members.Do(ctx, t, host, transport.Command{Argv: argv, Mutates: true, Timeout: quickTimeout})
 	})
 }
 
@@ -82,11 +81,7 @@ func said(err error) string {
 
 // readCluster and readNode read anew while acting.
 func readCluster(ctx context.Context, t module.Target, host string) (*ceph.Cluster, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	c, err := ceph.ReadCluster(ctx, host, conn)
+	c, err := members.Read(ctx, t, host, ceph.ReadCluster)
 	if err != nil {
 		return nil, err
 	}

@@ -130,12 +130,7 @@ func (w *world) readCluster(ctx context.Context, t module.Target) error {
 			continue
 		}
 		asked++
-		conn, err := t.Conn(ctx, host)
-		if err != nil {
-			failed = append(failed, err)
-			continue
-		}
-		c, err := ceph.ReadCluster(ctx, host, conn)
+		c, err := members.Read(ctx, t, host, ceph.ReadCluster)
 		if err != nil {
 			failed = append(failed, err)
 			continue

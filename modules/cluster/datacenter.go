@@ -158,21 +158,13 @@ func datacenter() module.Module {
 			if err != nil {
 				return datacenterOut{}, err
 			}
-			have, err := readDatacenter(ctx, t, v.Actors[0])
+			have, err := members.Read(ctx, t, v.Actors[0], pve.ReadDatacenter)
 			return datacenterOut{Options: have}, err
 		},
 	})
 }
 
 const datacenterGate = "set datacenter options"
-
-func readDatacenter(ctx context.Context, t module.Target, host string) (pve.Datacenter, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	return pve.ReadDatacenter(ctx, host, conn)
-}
 
 func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]module.Change, error) {
 	a.claim(t)
@@ -181,7 +173,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 		return nil, err
 	}
 	host := v.Actors[0]
-	have, err := readDatacenter(ctx, t, host)
+	have, err := members.Read(ctx, t, host, pve.ReadDatacenter)
 	if err != nil {
 		return nil, module.Refusals{{Host: host, Gate: datacenterGate, Saw: err.Error(),
 			Want: "a node on which /etc/pve is readable", Look: "timeout 5 cat /etc/pve/datacenter.cfg"}}
@@ -259,7 +251,7 @@ func unsupported(v *members.View, diffs []pve.DatacenterDiff) module.Refusals {
 // setDatacenter writes what differs now, and reads it again: what others changed since the plan stays.
 func setDatacenter(ctx context.Context, t module.Target, host string, a datacenterArgs) error {
 	differ := func() ([]pve.DatacenterDiff, error) {
-		have, err := readDatacenter(ctx, t, host)
+		have, err := members.Read(ctx, t, host, pve.ReadDatacenter)
 		if err != nil {
 			return nil, err
 		}

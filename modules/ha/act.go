@@ -25,11 +25,7 @@ func manager(ctx context.Context, t module.Target, host string, args ...string) 
 
 // read reads the HA files of the acting node anew.
 func read(ctx context.Context, t module.Target, host string) (*ha.State, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	return ha.Read(ctx, host, conn)
+	return members.Read(ctx, t, host, ha.Read)
 }
 
 // awaitNodes waits until the CRM knows all nodes: before its first round it takes a cluster to have none, and refuses rules

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // ask has the guests' own nodes say whether they run: what the cluster has heard is up to ten seconds old, and HA starts or
@@ -76,11 +77,7 @@ func (w *world) refuseHalfMade(ctx context.Context, t module.Target, args haReso
 
 func askNode(ctx context.Context, t module.Target, node string, sids []string) map[string]string {
 	said := map[string]string{}
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return said
-	}
-	running, err := guest.ReadRunning(ctx, node, conn)
+	running, err := members.Read(ctx, t, node, guest.ReadRunning)
 	if err != nil {
 		return said
 	}

@@ -64,11 +64,7 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 // young reports whether a job was made or rescheduled so recently that a guest cannot be asked for a backup of it yet.
 func (w *world) young(ctx context.Context, t module.Target, a backupJobArgs) (bool, error) {
 	for _, host := range w.Actors {
-		conn, err := t.Conn(ctx, host)
-		if err != nil {
-			return false, err
-		}
-		l, err := storage.ReadLocal(ctx, host, conn)
+		l, err := members.Read(ctx, t, host, storage.ReadLocal)
 		if err != nil {
 			return false, err
 		}

@@ -449,11 +449,7 @@ func readReplicatedGuests(ctx context.Context, t module.Target, node string) (*g
 
 // syncOf is how a job went last.
 func syncOf(ctx context.Context, t module.Target, source string, job storage.Job) (storage.Sync, error) {
-	conn, err := t.Conn(ctx, source)
-	if err != nil {
-		return storage.Sync{}, err
-	}
-	l, err := storage.ReadLocal(ctx, source, conn)
+	l, err := members.Read(ctx, t, source, storage.ReadLocal)
 	if err != nil {
 		return storage.Sync{}, err
 	}

@@ -16,11 +16,7 @@ import (
 
 // run runs a command on the target's host. A status other than 0 is an error.
 func run(ctx context.Context, t module.Target, c transport.Command) (transport.Result, error) {
-	r, err := look(ctx, t, c)
-	if err != nil {
-		return r, err
-	}
-	return r, r.Err(c)
+	return members.Exec(ctx, t, t.Host().Name, c)
 }
 
 // look runs a command on the target's host, whose status is an answer.

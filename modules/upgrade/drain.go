@@ -26,6 +26,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed drain.md
@@ -386,11 +387,7 @@ func refusalsOf(blocks []rolling.Block) module.Refusals {
 
 func readDrain(ctx context.Context, t module.Target, _ drainArgs) (drainOut, error) {
 	node := t.Host().Name
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return drainOut{}, err
-	}
-	running, err := guest.ReadRunning(ctx, node, conn)
+	running, err := members.Read(ctx, t, node, guest.ReadRunning)
 	if err != nil {
 		return drainOut{}, err
 	}

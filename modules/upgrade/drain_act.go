@@ -269,11 +269,7 @@ func (a drainArgs) failedShutdownAdvice() string {
 
 // runs looks for a guest's process on the node.
 func (e emptying) runs(ctx context.Context, t module.Target, g guest.Guest) (bool, error) {
-	conn, err := t.Conn(ctx, e.node)
-	if err != nil {
-		return false, err
-	}
-	running, err := guest.ReadRunning(ctx, e.node, conn)
+	running, err := members.Read(ctx, t, e.node, guest.ReadRunning)
 	_, runs := running[g.ID]
 	return runs, err
 }

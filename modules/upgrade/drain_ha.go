@@ -342,11 +342,7 @@ func (f *evacuation) restarted(ctx context.Context, t module.Target, s *ha.State
 		if svc := g.Managed.Service; svc.Running || svc.State == "error" || f.running[g.ID] != "" { // the callers report an error
 			continue
 		}
-		conn, err := t.Conn(ctx, g.Node) // it knows a round earlier than the HA manager
-		if err != nil {
-			return err
-		}
-		running, err := guest.ReadRunning(ctx, g.Node, conn)
+		running, err := members.Read(ctx, t, g.Node, guest.ReadRunning) // it knows a round earlier than the HA manager
 		if err != nil {
 			return err
 		}

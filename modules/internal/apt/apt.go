@@ -122,8 +122,7 @@ func Mark(ctx context.Context, t module.Target, host string, good bool) error {
 	if !good {
 		date = "@0"
 	}
-	_, err := members.Exec(ctx, t, host, transport.Command{Argv: []string{"touch", "-c", "-d", date, listsDir}, Mutates: true})
-	return err
+	return members.Do(ctx, t, host, transport.Command{Argv: []string{"touch", "-c", "-d", date, listsDir}, Mutates: true})
 }
 
 // Unfetched are the lines in which apt-get update says what it could not fetch, an exit status of 0 notwithstanding.

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // CephFacts are what Ceph says of itself and of the node.
@@ -162,15 +163,8 @@ func askAny(ctx context.Context, t module.Target, hosts []string, ask func(trans
 
 // ReadCephStatus asks one host for Ceph's status alone.
 func ReadCephStatus(ctx context.Context, t module.Target, host string) (*ceph.Status, error) {
-	conn, err := t.Conn(ctx, host)
+	r, err := members.Exec(ctx, t, host, ceph.StatusCommand)
 	if err != nil {
-		return nil, err
-	}
-	r, err := conn.Run(ctx, ceph.StatusCommand)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.Err(ceph.StatusCommand); err != nil {
 		return nil, err
 	}
 	return ceph.StatusOf(r.Stdout)

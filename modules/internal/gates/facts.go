@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/pool"
 )
 
@@ -218,12 +219,7 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 }
 
 func (r *reader) running(ctx context.Context) {
-	conn, err := r.t.Conn(ctx, r.node)
-	if err != nil {
-		r.f.RunningErr = err
-		return
-	}
-	r.f.Running, r.f.RunningErr = guest.ReadRunning(ctx, r.node, conn)
+	r.f.Running, r.f.RunningErr = members.Read(ctx, r.t, r.node, guest.ReadRunning)
 }
 
 // own takes what the node says of itself.

@@ -159,15 +159,11 @@ func isRefusal(line string) bool {
 
 // journal reads what the CRM's master has written about the guest since the command was sent.
 func (f *following) journal(ctx context.Context, t module.Target, wanted func(string) bool) []string {
-	conn, err := t.Conn(ctx, f.master)
-	if err != nil {
-		return nil
-	}
 	argv := []string{"journalctl", "-u", "pve-ha-crm", "--no-pager", "-q", "-o", "cat", "-n", "200"}
 	if f.since > 0 {
 		argv = append(argv, "--since", "@"+strconv.FormatInt(f.since, 10))
 	}
-	r, err := conn.Run(ctx, transport.Command{Argv: argv})
+	r, err := members.Try(ctx, t, f.master, transport.Command{Argv: argv})
 	if err != nil {
 		return nil
 	}
@@ -189,12 +185,8 @@ const lastTaskScript = tasklog.LastFunc + `last_task "$2" "$1" 60`
 
 // task is how the last migration's task on the source ended, if it did not end well.
 func (f *following) task(ctx context.Context, t module.Target) string {
-	conn, err := t.Conn(ctx, f.m.Guest.Node)
-	if err != nil {
-		return ""
-	}
 	args := []string{strconv.Itoa(f.m.Guest.ID), map[string]string{"": "qmigrate|vzmigrate", "start": "qmstart|vzstart"}[f.work]}
-	r, err := conn.Run(ctx, transport.Command{Script: lastTaskScript, Argv: args})
+	r, err := members.Try(ctx, t, f.m.Guest.Node, transport.Command{Script: lastTaskScript, Argv: args})
 	task, log := tasklog.ParseLast(string(r.Stdout))
 	if err != nil || !task.Failed() || log == "" {
 		return ""

@@ -14,11 +14,7 @@ import (
 
 // ReadFrom reads the cluster's guests from a node. One that cannot tell all of it is of no use.
 func ReadFrom(ctx context.Context, t module.Target, host string) (*guest.Site, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	site, err := guest.Read(ctx, host, conn)
+	site, err := members.Read(ctx, t, host, guest.Read)
 	if err != nil {
 		return nil, err
 	}

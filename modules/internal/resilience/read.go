@@ -98,10 +98,7 @@ func readCeph(ctx context.Context, t module.Target, node string, conn transport.
 	if !found {
 		return c, nil
 	}
-	if conn, err = t.Conn(ctx, other); err != nil {
-		return nil, err
-	}
-	if c, err = ceph.ReadCluster(ctx, other, conn); err == nil && !c.Answers {
+	if c, err = members.Read(ctx, t, other, ceph.ReadCluster); err == nil && !c.Answers {
 		err = errors.New(c.Silence)
 	}
 	return c, err
