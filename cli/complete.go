@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/examples"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/runbooks"
@@ -139,9 +140,7 @@ func (c complete) tags(cmd *cobra.Command, args []string) []string {
 			continue
 		}
 		for _, tag := range book.Tags {
-			if !slices.Contains(tags, tag) {
-				tags = append(tags, tag)
-			}
+			tags = lists.AppendNew(tags, tag)
 		}
 	}
 	slices.Sort(tags)
@@ -204,9 +203,7 @@ func (c complete) released(*cobra.Command, []string) []string {
 	var words []string
 	for _, p := range pending {
 		for _, word := range []string{p.Subject() + "\t" + p.Undo.Summary, p.Run + "\trun"} {
-			if !slices.Contains(words, word) {
-				words = append(words, word)
-			}
+			words = lists.AppendNew(words, word)
 		}
 	}
 	return words

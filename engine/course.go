@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 )
 
@@ -216,8 +217,8 @@ func (e *Engine) among(b *book, hosts, only []string) []string {
 	order := []string{}
 	for _, h := range hosts {
 		in := e.limitAllows(h) && !b.isOffline(h)
-		if in && (only == nil || slices.Contains(only, h)) && !slices.Contains(order, h) {
-			order = append(order, h)
+		if in && (only == nil || slices.Contains(only, h)) {
+			order = lists.AppendNew(order, h)
 		}
 	}
 	return order

@@ -357,11 +357,7 @@ func awayOf(err error) []Away {
 	case interface{ Unwrap() []error }:
 		var all []Away
 		for _, one := range e.Unwrap() {
-			for _, a := range awayOf(one) {
-				if !slices.Contains(all, a) {
-					all = append(all, a)
-				}
-			}
+			all = lists.AppendNew(all, awayOf(one)...)
 		}
 		return all
 	default:

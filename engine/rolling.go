@@ -419,7 +419,7 @@ func (g *rolling) choose(ctx context.Context) (host string, takes time.Duration,
 	g.trials, g.favor = course.Trials, course.Favor
 	g.remaining = r.estimateFromCourse(n, course)
 	r.e.tellCourse(ctx, n.task.Path, g.b.Name, course)
-	next := slices.DeleteFunc(slices.Clone(course.Next), func(h string) bool { return !slices.Contains(w.left, h) })
+	next := lists.Common(course.Next, w.left)
 	switch {
 	case len(next) > 0:
 		host = preferredHost(g.currentTerms(), g.b.Name, next)
@@ -473,13 +473,7 @@ func (r *run) over(b *Rolling, only []string) ([]string, error) {
 
 // recordsOf are the records of a block's tasks.
 func (r *run) recordsOf(b *Rolling) []*record {
-	var all []*record
-	for _, rec := range r.records {
-		if rec.n.block == b {
-			all = append(all, rec)
-		}
-	}
-	return all
+	return lists.Filter(r.records, func(rec *record) bool { return rec.n.block == b })
 }
 
 // cutShort reports whether a task of a block was begun on a host and not finished: that stops no further one, and its turn was not done all the same.

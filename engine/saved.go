@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // saved is the stored form of a plan: what people read, and digests of what it means.
@@ -235,8 +236,8 @@ func (p *Plan) sameChanges(now *Plan) error {
 func linesOnlyIn(heading string, lines, others []string) []string {
 	list := []string{heading}
 	for _, line := range lines {
-		if !slices.Contains(others, line) && !slices.Contains(list, "  "+line) {
-			list = append(list, "  "+line)
+		if !slices.Contains(others, line) {
+			list = lists.AppendNew(list, "  "+line)
 		}
 	}
 	if len(list) == 1 {

@@ -117,9 +117,7 @@ func (t *target) link(ctx context.Context, host string) (*link, error) {
 		return nil, err
 	}
 	t.mu.Lock()
-	if !slices.Contains(t.used, k) {
-		t.used = append(t.used, k)
-	}
+	t.used = lists.AppendNew(t.used, k)
 	t.mu.Unlock()
 	if err := k.offlineError(); err != nil {
 		return k, err

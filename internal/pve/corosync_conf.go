@@ -44,13 +44,7 @@ func (s *Section) all(name string) []*Section {
 	if s == nil {
 		return nil
 	}
-	var found []*Section
-	for _, sub := range s.Sections {
-		if sub.Name == name {
-			found = append(found, sub)
-		}
-	}
-	return found
+	return lists.Filter(s.Sections, func(sub *Section) bool { return sub.Name == name })
 }
 
 // CorosyncConf is a corosync.conf as Proxmox reads it (reference §3.1).

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -129,11 +130,7 @@ func MergeDatacenter(have Datacenter, scalars map[string]string, parts map[strin
 		}
 	}
 	touched := slices.Sorted(maps.Keys(parts))
-	for _, option := range slices.Sorted(maps.Keys(gone)) {
-		if !slices.Contains(touched, option) {
-			touched = append(touched, option)
-		}
-	}
+	touched = lists.AppendNew(touched, slices.Sorted(maps.Keys(gone))...)
 	for _, name := range touched {
 		o := datacenterOptions[name]
 		now := config.ParseProperties(have[name], o.Bare)

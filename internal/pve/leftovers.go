@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -205,7 +206,7 @@ func knownOf(node string, addrs []string, known, hostKey []byte) []string {
 	var found []string
 	for _, line := range KeyLines(known) {
 		hosts, _, _ := strings.Cut(line, " ")
-		named := slices.ContainsFunc(strings.Split(hosts, ","), func(h string) bool { return slices.Contains(names, h) })
+		named := lists.Overlap(strings.Split(hosts, ","), names)
 		if b := blob(line); named || b != "" && keys[b] {
 			found = append(found, line)
 		}

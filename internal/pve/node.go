@@ -214,8 +214,8 @@ func (p parser) system() {
 			if len(f) == 0 {
 				continue
 			}
-			if a, err := netip.ParseAddr(f[0]); err == nil && !slices.Contains(p.HostnameAddrs, a.Unmap()) {
-				p.HostnameAddrs = append(p.HostnameAddrs, a.Unmap())
+			if a, err := netip.ParseAddr(f[0]); err == nil {
+				p.HostnameAddrs = lists.AppendNew(p.HostnameAddrs, a.Unmap())
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -100,7 +101,7 @@ func (w *world) managerModules(names []string) (changes []module.Change) {
 		return nil
 	}
 	actor := w.actor()
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+	for _, name := range lists.SortedSet(names) {
 		if w.Answers && slices.Contains(w.Status.Mgr.Modules, name) {
 			continue
 		}

@@ -226,9 +226,7 @@ func (w *world) choices(host string, networks []netip.Prefix) []string {
 	var out []string
 	for _, p := range networks {
 		for _, a := range w.addressIn(host, p) {
-			if !slices.Contains(out, a.String()) {
-				out = append(out, a.String())
-			}
+			out = lists.AppendNew(out, a.String())
 		}
 	}
 	return out

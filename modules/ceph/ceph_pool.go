@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -394,8 +395,8 @@ func (w *world) hasPlaces(gate, name string, s poolSettings) bool {
 func (w *world) classes() []string {
 	out := []string{}
 	for _, o := range w.Map.OSDs {
-		if o.Class != "" && !slices.Contains(out, o.Class) {
-			out = append(out, o.Class)
+		if o.Class != "" {
+			out = lists.AppendNew(out, o.Class)
 		}
 	}
 	if len(out) == 0 {

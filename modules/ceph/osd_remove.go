@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -24,8 +25,8 @@ func (w *world) withoutOSDs(args osdArgs) []module.Change {
 	}
 	var there []int
 	for _, id := range args.IDs {
-		if _, ok := w.Map.OSD(id); ok && !slices.Contains(there, id) {
-			there = append(there, id)
+		if _, ok := w.Map.OSD(id); ok {
+			there = lists.AppendNew(there, id)
 		}
 	}
 	if len(there) == 0 {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -260,8 +261,8 @@ func growth(t module.Target, conf *pve.CorosyncConf) (count int, why string) {
 		step, _ := forecast.Value[stepKind](p)
 		joins := step == stepJoin
 		create := p.Does(forecast.Founds)
-		if (joins || create) && !slices.Contains(names, p.Host) {
-			names = append(names, p.Host)
+		if joins || create {
+			names = lists.AppendNew(names, p.Host)
 		}
 		if _, removes := forecast.Value[members.Removal](p); removes {
 			why = "a node is removed by an earlier task"

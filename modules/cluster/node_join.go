@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -179,8 +180,8 @@ func joinersOf(t module.Target, args nodeJoinArgs) []string {
 	}
 	var names []string
 	for _, name := range args.Nodes {
-		if slices.Contains(present, name) && !slices.Contains(names, name) {
-			names = append(names, name)
+		if slices.Contains(present, name) {
+			names = lists.AppendNew(names, name)
 		}
 	}
 	return names

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -172,8 +173,8 @@ func (v *removal) byInventory(t module.Target) {
 	if !known || forwarded {
 		return
 	}
-	if a, err := netip.ParseAddr(h.Address); err == nil && !a.IsLoopback() && !slices.Contains(v.addrs, a.String()) {
-		v.addrs = append(v.addrs, a.String())
+	if a, err := netip.ParseAddr(h.Address); err == nil && !a.IsLoopback() {
+		v.addrs = lists.AppendNew(v.addrs, a.String())
 	}
 }
 

@@ -38,8 +38,8 @@ func viewRemoval(args nodeRemoveArgs, cluster string, states []pve.NodeState) *r
 		resolved, _ = v.conf.Resolved(v.members...).Node(args.Node)
 	}
 	add := func(addr string) {
-		if addr != "" && !slices.Contains(v.addrs, addr) {
-			v.addrs = append(v.addrs, addr)
+		if addr != "" {
+			v.addrs = lists.AppendNew(v.addrs, addr)
 		}
 	}
 	for _, n := range entry.LinkNumbers() {

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/legacy"
@@ -167,12 +167,7 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 	if d.args.Power != "off" || t.Cluster() == nil {
 		return nil
 	}
-	var all []string
-	for _, name := range module.TaskHosts(t) {
-		if slices.Contains(t.Cluster().Nodes, name) {
-			all = append(all, name)
-		}
-	}
+	all := lists.Common(module.TaskHosts(t), t.Cluster().Nodes)
 	if len(all) < 2 {
 		return nil
 	}

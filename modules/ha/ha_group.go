@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -221,7 +222,7 @@ func (w *world) group(args haGroupArgs) (steps []step, warnings []string, refusa
 func (w *world) enlist(sids []string, timeout time.Duration) ([]step, module.Refusals) {
 	var steps []step
 	var refusals module.Refusals
-	for _, sid := range slices.Compact(slices.Sorted(slices.Values(sids))) {
+	for _, sid := range lists.SortedSet(sids) {
 		if _, there := w.Resource(sid); there {
 			continue
 		}
@@ -342,7 +343,7 @@ func (w *world) asGroup(args haGroupArgs) []step {
 	if args.Resources == nil {
 		return steps
 	}
-	for _, sid := range slices.Compact(slices.Sorted(slices.Values(args.Resources))) {
+	for _, sid := range lists.SortedSet(args.Resources) {
 		r, managed := w.Resource(sid)
 		if r.Group == args.Name {
 			continue

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -188,7 +189,7 @@ func (w *world) findUngrouped(t module.Target, args haResourceArgs) {
 func (w *world) resources(args haResourceArgs) ([]step, module.Refusals) {
 	var steps []step
 	var refusals module.Refusals
-	for _, sid := range slices.Compact(slices.Sorted(slices.Values(args.Resources))) {
+	for _, sid := range lists.SortedSet(args.Resources) {
 		own := args
 		if w.held[sid] {
 			own.State = "keep"

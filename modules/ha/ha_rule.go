@@ -162,7 +162,7 @@ func (a *haRuleArgs) named(t module.Target) {
 // over is the rule that the task makes of an existing one.
 func (a *haRuleArgs) over(have ha.Rule) ha.Rule {
 	return ha.Rule{
-		ID: a.Name, Type: a.Type, Resources: slices.Compact(slices.Sorted(slices.Values(a.Resources))), Nodes: nodesOf(a.Nodes), Strict: or(a.Strict, have.Strict), Affinity: a.Affinity,
+		ID: a.Name, Type: a.Type, Resources: lists.SortedSet(a.Resources), Nodes: nodesOf(a.Nodes), Strict: or(a.Strict, have.Strict), Affinity: a.Affinity,
 		Disabled: or(a.Disabled, have.Disabled), Comment: said(a.Comment, have.Comment),
 	}.Normalized()
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -429,8 +430,8 @@ func (f *evacuation) explain(ctx context.Context, t module.Target, since int64, 
 		for line := range strings.Lines(string(r.Stdout)) {
 			line = strings.TrimSpace(line)
 			telling := strings.Contains(line, "error") || strings.Contains(line, "fail") || strings.Contains(line, "ignor")
-			if telling && !slices.Contains(said, host+": "+line) {
-				said = append(said, host+": "+line)
+			if telling {
+				said = lists.AppendNew(said, host+": "+line)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -66,7 +67,7 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 		return nil, errNoCluster
 	}
 	names := t.Cluster().Nodes
-	asked := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(away, n) })
+	asked := lists.Without(names, away...)
 	w := &world{spares: offline.Nodes(t)}
 	first := likely(offline.Without(t, asked), avoid)
 	var site *guest.Site
@@ -297,8 +298,8 @@ func (w *world) buckets(node string) []string {
 		return nil
 	}
 	for _, o := range w.ceph.Map.OSDs {
-		if o.Node() == node && o.Host != "" && !slices.Contains(out, o.Host) {
-			out = append(out, o.Host)
+		if o.Node() == node && o.Host != "" {
+			out = lists.AppendNew(out, o.Host)
 		}
 	}
 	slices.Sort(out)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -189,12 +190,7 @@ func together(t module.Target, host string) module.Refusals {
 	if t.Block() != nil || t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return nil
 	}
-	var nodes []string
-	for _, name := range module.TaskHosts(t) {
-		if slices.Contains(t.Cluster().Nodes, name) {
-			nodes = append(nodes, name)
-		}
-	}
+	nodes := lists.Common(module.TaskHosts(t), t.Cluster().Nodes)
 	if len(nodes) < 2 {
 		return nil
 	}

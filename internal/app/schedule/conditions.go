@@ -2,9 +2,9 @@ package schedule
 
 import (
 	"maps"
-	"slices"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
@@ -48,8 +48,8 @@ func (b *Board) Observe(seen []Condition, now time.Time) (news []string) {
 	maps.Copy(all, stored)
 	for _, c := range seen {
 		o := all[c.Name].updatedBy(c, now)
-		if o.Reported != all[c.Name].Reported && c.News != "" && !slices.Contains(news, c.News) {
-			news = append(news, c.News)
+		if o.Reported != all[c.Name].Reported && c.News != "" {
+			news = lists.AppendNew(news, c.News)
 		}
 		all[c.Name] = o
 	}

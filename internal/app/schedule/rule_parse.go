@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
@@ -67,9 +68,7 @@ func (p *ruleParts) weekdays(name string) (all []wallclock.OrdinalDay) {
 			p.fail("%s cannot be %q", name, item)
 			return nil
 		}
-		if day := (wallclock.OrdinalDay{N: n, Weekday: time.Weekday(weekday)}); !slices.Contains(all, day) {
-			all = append(all, day)
-		}
+		all = lists.AppendNew(all, wallclock.OrdinalDay{N: n, Weekday: time.Weekday(weekday)})
 	}
 	return all
 }

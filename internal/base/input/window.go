@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Hours is a time window that repeats.
@@ -87,9 +88,7 @@ func Weekdays(text string) ([]time.Weekday, error) {
 			return nil, fmt.Errorf("invalid day of the week %q", part)
 		}
 		for i := range (last-first+7)%7 + 1 {
-			if day := time.Weekday((first + i) % 7); !slices.Contains(all, day) {
-				all = append(all, day)
-			}
+			all = lists.AppendNew(all, time.Weekday((first+i)%7))
 		}
 	}
 	return all, nil

@@ -35,6 +35,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2/hcldec"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Body is the schema of one struct. It does not change once made and is safe for concurrent use.
@@ -119,24 +120,12 @@ func (b *Body) Spec() hcldec.Spec {
 
 // Fields lists attributes and labels in the order of their declaration.
 func (b *Body) Fields() []*Field {
-	var fields []*Field
-	for _, f := range b.fields {
-		if !f.Block {
-			fields = append(fields, f)
-		}
-	}
-	return fields
+	return lists.Filter(b.fields, func(f *Field) bool { return !f.Block })
 }
 
 // Blocks lists the nested blocks in the order of their declaration.
 func (b *Body) Blocks() []*Field {
-	var blocks []*Field
-	for _, f := range b.fields {
-		if f.Block {
-			blocks = append(blocks, f)
-		}
-	}
-	return blocks
+	return lists.Filter(b.fields, func(f *Field) bool { return f.Block })
 }
 
 // Field returns the attribute, label or block of a name.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Disk is a block device of a node with what lies on it: a tree of partitions, volumes and mappings.
@@ -92,8 +94,8 @@ func disksOf(raw []rawDisk) []Disk {
 		}
 		d.adoptPartitions()
 		for _, m := range append(r.Mounts, r.Mount) {
-			if m != nil && *m != "" && !slices.Contains(d.Mounts, *m) {
-				d.Mounts = append(d.Mounts, *m)
+			if m != nil && *m != "" {
+				d.Mounts = lists.AppendNew(d.Mounts, *m)
 			}
 		}
 		out = append(out, d)

@@ -86,7 +86,7 @@ func (c *Cluster) space(gone func(OSD) bool) string {
 
 // MonitorsWithout counts the working monitors that are not lost, and those that a quorum needs.
 func MonitorsWithout(all int, working, lost []string) (left, needed int) {
-	rest := lists.Filter(working, func(name string) bool { return !slices.Contains(lost, name) })
+	rest := lists.Without(working, lost...)
 	return len(rest), min(all/2+1, all)
 }
 

@@ -88,7 +88,7 @@ var unsound = []string{"stale", "inconsistent", "failed_repair", "snaptrim_error
 func (p PGState) clean() bool {
 	words := strings.Split(p.Name, "+")
 	return slices.Contains(words, "active") && slices.Contains(words, "clean") &&
-		!slices.ContainsFunc(words, func(w string) bool { return slices.Contains(unsound, w) })
+		!lists.Overlap(words, unsound)
 }
 
 // Clean says what keeps the placement groups from being all active and clean; "" if nothing does. Counts that do not add

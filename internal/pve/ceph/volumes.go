@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // ParseVolumes reads the output of ceph-volume lvm list --format json: for each OSD the volumes that it is made of.
@@ -56,8 +58,8 @@ func (v Volume) liesOn(d *Disk) bool {
 func (n *Node) OSDsOn(d *Disk) map[int][]string {
 	out := map[int][]string{}
 	for _, v := range n.Volumes {
-		if v.liesOn(d) && !slices.Contains(out[v.OSD], v.Part) {
-			out[v.OSD] = append(out[v.OSD], v.Part)
+		if v.liesOn(d) {
+			out[v.OSD] = lists.AppendNew(out[v.OSD], v.Part)
 		}
 	}
 	return out

@@ -3,6 +3,8 @@ package guest
 import (
 	"fmt"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Selection says which guests are meant: those that are named, and those that a tag, a pool or a node brings.
@@ -42,6 +44,6 @@ func (s *Site) Choose(sel Selection) (chosen []Guest, templates []Guest, err err
 }
 
 func (sel Selection) brings(g Guest) bool {
-	tagged := len(sel.Tags) == 0 || slices.ContainsFunc(sel.Tags, func(tag string) bool { return slices.Contains(g.Tags, tag) })
+	tagged := len(sel.Tags) == 0 || lists.Overlap(sel.Tags, g.Tags)
 	return tagged && (sel.Pool == "" || g.Pool == sel.Pool) && (sel.From == "" || g.Node == sel.From)
 }

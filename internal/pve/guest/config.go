@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 )
@@ -192,8 +193,8 @@ func (g *Guest) hardware(values map[string]string) {
 			if mac := config.ParseProperties(value, "model")["hwaddr"]; mac != "" {
 				g.MACs = append(g.MACs, strings.ToLower(mac))
 			}
-			if bridge := config.ParseProperties(value, "model")["bridge"]; bridge != "" && !slices.Contains(g.Bridges, bridge) {
-				g.Bridges = append(g.Bridges, bridge)
+			if bridge := config.ParseProperties(value, "model")["bridge"]; bridge != "" {
+				g.Bridges = lists.AppendNew(g.Bridges, bridge)
 			}
 			continue
 		}

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -175,8 +175,8 @@ func ParseNode(name string, answers frame.Answers) *Node {
 	for _, link := range links {
 		n.MTUs[link.Name] = link.MTU
 		for _, a := range link.Addrs {
-			if link.Up && !slices.Contains(n.Addrs, a.Addr()) {
-				n.Addrs = append(n.Addrs, a.Addr())
+			if link.Up {
+				n.Addrs = lists.AppendNew(n.Addrs, a.Addr())
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 )
@@ -57,9 +58,7 @@ type setting struct {
 func (s setting) tie(n need, what string) { s.amount(n, what, 0, 0) }
 
 func (s setting) amount(n need, what string, first, count int) {
-	if t := (Tie{s.key, n, what, first, count}); !slices.Contains(s.g.Ties, t) {
-		s.g.Ties = append(s.g.Ties, t)
-	}
+	s.g.Ties = lists.AppendNew(s.g.Ties, Tie{s.key, n, what, first, count})
 }
 
 func (s setting) unknown() { s.tie(needUnknown, "") }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Conflict is a reason why Proxmox VE would refuse a set of rules or quietly ignore one of them (reference §5.2), or why a
@@ -120,7 +122,7 @@ func (c *conflicts) bundles() []bundle {
 	})
 	var out []bundle
 	for _, r := range rules {
-		i := slices.IndexFunc(out, func(b bundle) bool { return len(common(r.Resources, b.resources)) > 0 })
+		i := slices.IndexFunc(out, func(b bundle) bool { return lists.Overlap(r.Resources, b.resources) })
 		if i < 0 {
 			i, out = len(out), append(out, bundle{})
 		}
@@ -132,7 +134,7 @@ func (c *conflicts) bundles() []bundle {
 // homes returns the node affinities of some resources, and their ids.
 func (c *conflicts) homes(resources []string) (rules []Rule, ids []string) {
 	for _, p := range c.placed {
-		if len(common(resources, p.Resources)) > 0 {
+		if lists.Overlap(resources, p.Resources) {
 			rules, ids = append(rules, p), append(ids, p.ID)
 		}
 	}
@@ -143,7 +145,7 @@ func (c *conflicts) homes(resources []string) (rules []Rule, ids []string) {
 func (c *conflicts) opposites() {
 	for _, b := range c.bundles() {
 		for _, n := range c.apart {
-			if both := common(n.Resources, b.resources); len(both) > 1 {
+			if both := lists.Common(n.Resources, b.resources); len(both) > 1 {
 				c.add(strings.Join(both, " and ")+" are kept together by one rule and kept apart by the other", slices.Concat(b.rules, []string{n.ID})...)
 			}
 		}
@@ -155,7 +157,7 @@ func (c *conflicts) mixtures() {
 	for _, r := range slices.Concat(c.together, c.apart) {
 		homes, ids := c.homes(r.Resources)
 		if i := slices.IndexFunc(homes, func(p Rule) bool { return p.Nodes.priorities() > 1 }); i >= 0 {
-			sid := common(r.Resources, homes[i].Resources)[0]
+			sid := lists.Common(r.Resources, homes[i].Resources)[0]
 			c.add(sid+" is in a resource affinity rule, so it cannot be in a node affinity rule with several priorities", slices.Insert(ids, 0, r.ID)...)
 		}
 	}
@@ -177,10 +179,10 @@ func (c *conflicts) nowhere() {
 		for _, p := range homes {
 			preferred := p.Preferred(c.nodes)
 			maps.Copy(named, preferred)
-			for _, sid := range common(r.Resources, p.Resources) {
+			for _, sid := range lists.Common(r.Resources, p.Resources) {
 				bound[sid] = true
 				if p.Strict {
-					allowed[slices.Index(r.Resources, sid)] = common(preferred.Names(), c.nodes)
+					allowed[slices.Index(r.Resources, sid)] = lists.Common(preferred.Names(), c.nodes)
 				}
 			}
 		}
@@ -220,14 +222,4 @@ func unplaced(allowed [][]string) int {
 		}
 	}
 	return -1
-}
-
-func common(a, b []string) []string {
-	var out []string
-	for _, x := range a {
-		if slices.Contains(b, x) {
-			out = append(out, x)
-		}
-	}
-	return out
 }

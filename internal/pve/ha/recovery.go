@@ -154,7 +154,7 @@ func (r Recovery) Choose(sid string, online []string, locate func(sid string) (n
 func (r Recovery) applyNodeAffinity(home Rule, online []string) Choice {
 	c := Choice{Nodes: online, allowed: online}
 	preferred := home.Preferred(r.nodes)
-	listed := common(online, preferred.Names())
+	listed := lists.Common(online, preferred.Names())
 	if home.Strict {
 		c.allowed = listed
 	}
@@ -190,7 +190,7 @@ func (r Recovery) describeRestriction(home Rule) string {
 
 // membersOf returns the nodes of a node affinity that are still in the cluster.
 func (r Recovery) membersOf(home Rule) []string {
-	return common(r.nodes, home.Preferred(r.nodes).Names())
+	return lists.Common(r.nodes, home.Preferred(r.nodes).Names())
 }
 
 // Targets returns the nodes among which the manager chooses after the failure of a guest's node, from, or why there is none.

@@ -3,10 +3,10 @@ package ipmi
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -48,8 +48,8 @@ func ParseLAN(out []byte) []netip.Addr {
 			continue
 		}
 		a, err := netip.ParseAddr(strings.TrimSpace(value))
-		if err == nil && !a.IsUnspecified() && !slices.Contains(all, a) {
-			all = append(all, a)
+		if err == nil && !a.IsUnspecified() {
+			all = lists.AppendNew(all, a)
 		}
 	}
 	return all

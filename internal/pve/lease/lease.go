@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc/pool"
@@ -80,7 +81,7 @@ func (l *Locker) Acquire(ctx context.Context, o engine.Owner, cluster *inventory
 	slices.Sort(held.hosts)
 	held.hosts = slices.Compact(held.hosts)
 	if cluster != nil {
-		held.spare = slices.DeleteFunc(slices.Clone(cluster.Nodes), func(node string) bool { return slices.Contains(held.hosts, node) })
+		held.spare = lists.Without(cluster.Nodes, held.hosts...)
 	}
 	if err := held.acquire(ctx, cluster != nil); err != nil {
 		// Also after an interrupt: what was taken would keep others out until it expires.

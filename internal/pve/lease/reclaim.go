@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // anybody stands for the run of whoever only looks. No run has this id.
@@ -19,7 +20,7 @@ const looks = 8
 // taken up again until end is called. It returns whose leases were given back. A host that cannot be looked at is passed over, and so
 // is a lease of somebody who may be alive. Where there is none, nothing is written.
 func (l *Locker) Reclaim(ctx context.Context, hosts []string, connect engine.Connect, over func(engine.Owner) (end func(), ok bool)) ([]engine.Owner, error) {
-	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
+	hosts = lists.SortedSet(hosts)
 	looker := l.holding(anybody, []byte("{}"), connect)
 	var dead []engine.Owner
 	for range looks {

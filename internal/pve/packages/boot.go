@@ -144,7 +144,7 @@ func ParseBoot(frames frame.Answers) (Boot, error) {
 	b.Since = since(text("boot_since"))
 	b.Stale = stale(text("boot_maps"))
 	if lines := strings.Fields(text("boot_flag")); len(lines) > 0 {
-		b.Flag, b.FlaggedBy = true, slices.Compact(slices.Sorted(slices.Values(lines[1:])))
+		b.Flag, b.FlaggedBy = true, lists.SortedSet(lines[1:])
 	}
 	if a := frames.Get("boot_needrestart"); a.RC == 0 {
 		b.Needrestart = ParseNeedrestart(string(a.Text))

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -89,12 +90,7 @@ func (m *sim) has(p *place, n need) bool {
 	if asked == nil {
 		return false
 	}
-	for _, bridge := range n.bridges {
-		if !slices.Contains(asked.Interfaces, bridge) {
-			return false
-		}
-	}
-	return true
+	return lists.ContainsAll(asked.Interfaces, n.bridges)
 }
 
 // could reports whether a node that takes guests is worth asking about: nothing that is known for the guest's whole class speaks against it.

@@ -202,7 +202,7 @@ func (m *sim) lacksCeph(set []int) (said string, wrong *Block) {
 		no = "cannot query Ceph to check that the node can stop"
 	}
 	for _, a := range c.Stop {
-		if missing(parts, a.Nodes) {
+		if !lists.ContainsAll(a.Nodes, parts) {
 			continue
 		}
 		if a.OK {
@@ -230,11 +230,6 @@ func (m *sim) osdsOf(nodes []string) string {
 		}
 	}
 	return strings.Join(ids, " ")
-}
-
-// missing reports whether one of some names is not in a list.
-func missing(names, list []string) bool {
-	return slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(list, n) })
 }
 
 // headroom is the memory left on all nodes that are there, and the least of it.

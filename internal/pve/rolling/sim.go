@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -110,7 +111,7 @@ func newSim(s *Situation) *sim {
 	m.ha = newPlacement(m)
 	m.initScheduler()
 	m.foreign = m.others()
-	m.counted = slices.DeleteFunc(slices.Clone(m.foreign), func(name string) bool { return slices.Contains(s.Tolerated, name) })
+	m.counted = lists.Without(m.foreign, s.Tolerated...)
 	return m
 }
 

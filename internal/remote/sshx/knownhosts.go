@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
 )
@@ -181,11 +182,7 @@ func has(keys []knownKey, key ssh.PublicKey) bool {
 func (k known) algorithms() []string {
 	var list []string
 	add := func(names ...string) {
-		for _, n := range names {
-			if !slices.Contains(list, n) {
-				list = append(list, n)
-			}
-		}
+		list = lists.AppendNew(list, names...)
 	}
 	if len(k.authorities) > 0 {
 		add(ssh.CertAlgoED25519v01, ssh.CertAlgoECDSA256v01, ssh.CertAlgoECDSA384v01, ssh.CertAlgoECDSA521v01,

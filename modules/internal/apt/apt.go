@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -68,8 +69,8 @@ func Error(r transport.Result, c transport.Command) error {
 		if !strings.HasPrefix(line, " ") {
 			unmet = strings.HasPrefix(line, "The following packages have unmet dependencies")
 		}
-		if (complaint || unmet && strings.HasPrefix(line, " ")) && !slices.Contains(said, text) {
-			said = append(said, text)
+		if complaint || unmet && strings.HasPrefix(line, " ") {
+			said = lists.AppendNew(said, text)
 		}
 	}
 	if len(said) == 0 {
@@ -130,8 +131,8 @@ func Unfetched(r transport.Result) []string {
 	var said []string
 	for line := range strings.Lines(string(r.Stdout) + "\n" + string(r.Stderr)) {
 		line = strings.TrimSpace(line)
-		if text, ok := strings.CutPrefix(line, "W: "); ok && strings.HasPrefix(text, "Failed to fetch") && !slices.Contains(said, text) {
-			said = append(said, text)
+		if text, ok := strings.CutPrefix(line, "W: "); ok && strings.HasPrefix(text, "Failed to fetch") {
+			said = lists.AppendNew(said, text)
 		}
 	}
 	return said

@@ -60,8 +60,8 @@ func converse(ctx context.Context, conn transport.Conn, nodes []string, osds []i
 		}
 	}
 	for _, m := range mons {
-		if slices.Contains(c.Mons, m) && !slices.Contains(names, m) {
-			names = append(names, m)
+		if slices.Contains(c.Mons, m) {
+			names = lists.AppendNew(names, m)
 		}
 	}
 	if questions := ceph.StopQuestions("", ids, names); len(questions) > 0 {
@@ -254,8 +254,8 @@ func (c *CephFacts) buckets(nodes []string) []string {
 	var out []string
 	for _, node := range nodes {
 		for _, id := range c.OSDs[node] {
-			if o, ok := c.Map.OSD(id); ok && o.Host != "" && !slices.Contains(out, o.Host) {
-				out = append(out, o.Host)
+			if o, ok := c.Map.OSD(id); ok && o.Host != "" {
+				out = lists.AppendNew(out, o.Host)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -72,8 +73,8 @@ func AskNodes(ctx context.Context, t module.Target, site *guest.Site, nodes []st
 	var online []string
 	for _, name := range nodes {
 		_, inventoried := t.Site().Host(name)
-		if inventoried && site.Online(name) && !slices.Contains(online, name) {
-			online = append(online, name)
+		if inventoried && site.Online(name) {
+			online = lists.AppendNew(online, name)
 		}
 	}
 	site.ReadNodes(ctx, online, t.Conn)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Names are what the files of a site declare, found without understanding more of them than their blocks.
@@ -87,7 +89,7 @@ func (n Names) seenFrom(p Place) Names {
 	}
 	if own := n.locals[p.Blocks[0].Labels[0]]; len(own) > 0 {
 		n.Of = maps.Clone(n.Of)
-		n.Of["local"] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(own, n.Of["local"]))))
+		n.Of["local"] = lists.SortedSet(own, n.Of["local"])
 	}
 	return n
 }

@@ -170,8 +170,8 @@ func (w *writer) with(kind string) []string {
 			continue
 		}
 		for _, d := range node.Daemons {
-			if d.Kind == kind && !slices.Contains(names, name) {
-				names = append(names, name)
+			if d.Kind == kind {
+				names = lists.AppendNew(names, name)
 			}
 		}
 	}
