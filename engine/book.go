@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/internal/flow"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
@@ -192,12 +193,7 @@ func (b *book) leased() []string {
 
 // byPath gives a task by its path; nil if there is none.
 func (b *book) byPath(path string) *node {
-	for _, n := range b.nodes {
-		if n.task.Path == path {
-			return n
-		}
-	}
-	return nil
+	return lists.First(b.nodes, func(n *node) bool { return n.task.Path == path })
 }
 
 func (b *book) flatten(steps []Step, block *Rolling) {

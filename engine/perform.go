@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -106,9 +107,7 @@ func (r *run) work(ctx context.Context, n *node, hosts []string) map[string]*out
 	case n.whole():
 		o := r.host(ctx, n, hosts[0], r.b.inventory(going))
 		r.records[n.index].recordOtherHostChanges(o, going)
-		for h, part := range o.split(going) {
-			ended[h] = part
-		}
+		maps.Copy(ended, o.split(going))
 	case n.once():
 		acting = going[:1]
 		r.performOnce(ctx, n, going, ended)
@@ -328,7 +327,7 @@ func (r *run) stepDone(ctx context.Context, rec *record) {
 
 // performItem performs a task for one subject and item, again if it fails and the task allows it.
 func (s assignment) performItem(ctx context.Context, item *Item, o *outcome) (failed error) {
-	if s.n.task.Before != nil || s.n.task.After != nil {
+	if s.n.hasBeforeOrAfterScript() {
 		defer func() { s.r.undos.resolveTaskUndos(ctx, s.n, s.subject, item, endingOf(failed == nil)) }()
 	}
 	for try := 1; ; try++ {

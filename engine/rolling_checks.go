@@ -23,7 +23,7 @@ func (b *book) servesCheck(n *node, host string) bool {
 		return true
 	}
 	return slices.ContainsFunc(b.nodes, func(check *node) bool {
-		return check.spec.Purpose == module.Check && slices.ContainsFunc(check.referencedResults(), func(r Ref) bool { return r.Path == n.task.Path })
+		return check.spec.Purpose == module.Check && check.refersToTaskAt(n.task.Path)
 	})
 }
 

@@ -123,7 +123,7 @@ func (p *Plan) sum(digest func(module.Change) string) string {
 }
 
 func (h HostPlan) sum(digest func(module.Change) string) string {
-	h.Changes = acts(h.Changes)
+	h.Changes = withoutQuestions(h.Changes)
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", h.Host, h.Item, h.status())
 	for _, c := range h.Changes {
@@ -261,7 +261,7 @@ func (p *Plan) lines() []string {
 			lines = append(lines, t.Step+" "+state)
 		}
 		for _, h := range t.Hosts {
-			h.Changes = acts(h.Changes)
+			h.Changes = withoutQuestions(h.Changes)
 			if len(h.Changes) == 0 && h.status() != "ok" {
 				lines = append(lines, fmt.Sprintf("%s on %s: %s", t.Step, h.Host, h.status()))
 			}

@@ -22,9 +22,6 @@ type taskOnHost = event.Owed
 // taskHostItem is a map key that consists of a task's path, a host and a for_each key.
 type taskHostItem = approvedKey
 
-// withoutQuestions omits the changes that only ask a person something.
-func withoutQuestions(changes []module.Change) []module.Change { return acts(changes) }
-
 // isFromHook reports whether a change is the before or after script of its task.
 func isFromHook(c module.Change) bool { return c.Hook != "" }
 

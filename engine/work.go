@@ -110,8 +110,8 @@ func (h *HostPlan) needsCleanUp() bool {
 	return due(h.Changes) || (h.Error != "" && !silent)
 }
 
-// acts are the changes that are more than a question.
-func acts(changes []module.Change) []module.Change {
+// withoutQuestions omits the changes that only ask a person something.
+func withoutQuestions(changes []module.Change) []module.Change {
 	return slices.DeleteFunc(slices.Clone(changes), func(c module.Change) bool { return c.Asks })
 }
 
@@ -124,7 +124,7 @@ func (w *hostWork) add(n *node, h HostPlan) {
 		w.unknown = fmt.Sprintf("%s: it runs %s", n.task.Name, h.Condition)
 		return
 	}
-	for _, c := range acts(h.Changes) {
+	for _, c := range withoutQuestions(h.Changes) {
 		w.changes = append(w.changes, asPlanned(n.task.Module, c))
 	}
 	switch {
@@ -202,7 +202,7 @@ func (r *run) work1(ctx context.Context, p parts, host string, finished bool) *h
 		}
 		for _, h := range plan(n) {
 			if was := r.approved.of(n.task.Path, host, h.Item); was != nil && was.Error == "" && len(was.Changes)+len(w.changes) == 0 && w.unknown == "" {
-				w.stale = was.refuse(acts(h.Changes))
+				w.stale = was.refuse(withoutQuestions(h.Changes))
 			}
 			w.add(n, h)
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Roller is a module that knows in what order the hosts of a rolling block go, how many may be away at once, and what
@@ -91,12 +93,7 @@ type Trial struct {
 
 // Find gives a host of the block.
 func (r Roll) Find(name string) (RollHost, bool) {
-	for _, h := range r.Hosts {
-		if h.Name == name {
-			return h, true
-		}
-	}
-	return RollHost{}, false
+	return lists.Find(r.Hosts, func(h RollHost) bool { return h.Name == name })
 }
 
 // Block is the rolling block in which a task is planned or performed, as far as a module may need it: who else is away.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -134,10 +135,7 @@ func (p placement) summary() string {
 		}
 		in[bucket] = append(in[bucket], host)
 	}
-	parts := make([]string, len(buckets))
-	for i, b := range buckets {
-		parts[i] = strings.Join(in[b], ", ") + " in " + p.kind + " " + b
-	}
+	parts := lists.Map(buckets, func(b string) string { return strings.Join(in[b], ", ") + " in " + p.kind + " " + b })
 	return "place hosts in the CRUSH map: " + strings.Join(parts, "; ")
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -259,7 +260,7 @@ func (w *world) makeMonitor(ctx context.Context, t module.Target, host string, a
 // monitorIDs lists the monitors that there will be, without those of removed nodes.
 func (w *world) monitorIDs() []string {
 	ids := slices.DeleteFunc(w.Conf.Daemons("mon"), w.isOrphanedMonitor)
-	return lists.AppendNew(ids, slices.Sorted(keys(w.will.mons))...)
+	return lists.AppendNew(ids, slices.Sorted(maps.Keys(w.will.mons))...)
 }
 
 // countMons is how many monitors there will be.

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -109,7 +110,7 @@ func (s *poolSettings) validate(at string) error {
 	switch {
 	case s.Size != nil && s.MinSize != nil && *s.MinSize > *s.Size:
 		return schema.At(at+"min_size", fmt.Errorf("min_size %d is more than size %d", *s.MinSize, *s.Size))
-	case s.CrushRule == "" && (s.DeviceClass != "" || s.FailureDomain != "" || s.PerDomain != nil):
+	case s.CrushRule == "" && s.describes():
 		return schema.At(at+"crush_rule", errors.New("device_class, failure_domain and copies_per_domain describe a CRUSH rule: set crush_rule to the rule's name"))
 	case s.CrushRule != "" && checkCrushName(s.CrushRule) != nil:
 		return schema.At(at+"crush_rule", checkCrushName(s.CrushRule))
@@ -267,7 +268,7 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 		parts[name+"-data"], parts[name+"-metadata"] = s.wanted(true, false, data), s.wanted(false, true, metadata)
 	}
 	var changes []module.Change
-	for _, part := range slices.Sorted(keys(parts)) {
+	for _, part := range slices.Sorted(maps.Keys(parts)) {
 		p, _ := w.Map.Pool(part)
 		diff := parts[part].Compare(p, w.Rules)
 		if cmp.Or(s.Autoscale, p.Autoscale) == "on" {

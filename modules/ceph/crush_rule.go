@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -58,10 +59,7 @@ func (w *world) rule(gate string, s poolSettings) []module.Change {
 		if !w.Answers && s.CrushRule == defaultRule {
 			return nil // every new cluster has it
 		}
-		names := make([]string, len(w.Rules))
-		for i, r := range w.Rules {
-			names[i] = r.Name
-		}
+		names := lists.Map(w.Rules, func(r ceph.Rule) string { return r.Name })
 		w.refuse("", gate, fmt.Sprintf("there is no CRUSH rule %q; available rules: %s", s.CrushRule, strings.Join(names, ", ")),
 			"a rule that exists", "ceph osd crush rule ls",
 			"set device_class or failure_domain to create the rule")

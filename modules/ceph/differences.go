@@ -5,6 +5,7 @@ package ceph
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -140,13 +141,13 @@ func (w *world) warnOfOverlap() {
 		pools[".mgr"] = w.firstLoad(".mgr", 1) // the first manager creates it
 	}
 	classed := map[string]string{} // a rule with a class, by root
-	for _, name := range slices.Sorted(keys(pools)) {
+	for _, name := range slices.Sorted(maps.Keys(pools)) {
 		if rule := pools[name].rule; rule.Class != "" {
 			classed[cmp.Or(rule.Root, "default")] = rule.Name
 		}
 	}
 	var classless []string
-	for _, name := range slices.Sorted(keys(pools)) {
+	for _, name := range slices.Sorted(maps.Keys(pools)) {
 		l := pools[name]
 		// A pool that only names a planned rule does not know its class.
 		if other := classed[cmp.Or(l.rule.Root, "default")]; l.pgs > 0 && l.rule.Class == "" && other != "" && other != l.rule.Name {

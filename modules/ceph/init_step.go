@@ -3,6 +3,7 @@ package ceph
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -105,7 +106,7 @@ func (w *world) noRemains(gate string) bool {
 				"bring the node back online, or remove it from the inventory")
 			return false
 		}
-		for _, name := range slices.Sorted(keys(n.Daemons)) {
+		for _, name := range slices.Sorted(maps.Keys(n.Daemons)) {
 			if d := n.Daemons[name]; d.Kind == "mon" || d.Kind == "osd" {
 				saw = append(saw, fmt.Sprintf("/var/lib/ceph/%s/ceph-%s on %s", d.Kind, d.ID, host))
 				if where == "" || d.Kind == "mon" && !strings.HasPrefix(where, "mon") {

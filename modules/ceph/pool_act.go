@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
-	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -23,8 +21,6 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
 )
-
-func keys[V any](m map[string]V) iter.Seq[string] { return maps.Keys(m) }
 
 // firstPGs is what a pool begins with that scales by itself: Ceph's own default. Proxmox's 128 are more than a few small disks
 // may bear together (mon_max_pg_per_osd).

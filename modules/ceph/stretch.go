@@ -139,7 +139,7 @@ func (w *world) checkRooms(rooms []string) {
 		total[w.rooms[host]] += tib
 	}
 	for _, room := range rooms {
-		mons, hosts := w.inRoom(lists.Filter(w.nodes, w.hasMonitor), room), w.inRoom(slices.Collect(keys(weights)), room)
+		mons, hosts := w.inRoom(lists.Filter(w.nodes, w.hasMonitor), room), w.inRoom(slices.Collect(maps.Keys(weights)), room)
 		if mons != perRoom || hosts < perRoom || w.countMons() != stretchSize+1 {
 			w.refuseStretch("five monitors: two in each location and the tie-breaker; and at least two hosts with OSDs in each location",
 				"correct mons and the crush block, declare more disks, or remove a monitor with a ceph_mon task",
@@ -160,7 +160,7 @@ func (w *world) checkRooms(rooms []string) {
 func (w *world) stretchPools(rule ceph.Rule) (after loads) {
 	size, minSize := w.sizes("", poolSettings{})
 	all := w.poolLoads()
-	for _, name := range slices.Sorted(keys(all)) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
 		p := all[name]
 		if p.size == 0 {
 			continue // an earlier task destroys it

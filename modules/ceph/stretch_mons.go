@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -118,7 +119,7 @@ func (w *world) unmapMonitor(ctx context.Context, t module.Target, id string, ad
 }
 
 func (w *world) cannotVacate(s *ceph.Status) string {
-	for _, id := range slices.Sorted(keys(w.stretch.Locations)) {
+	for _, id := range slices.Sorted(maps.Keys(w.stretch.Locations)) {
 		if !s.InQuorum(id) && !w.isTiebreaker(id) && id != ceph.VacantTiebreaker {
 			return "the tie-breaker can be replaced only while all other monitors are in the quorum, and monitor " + id + " is not"
 		}

@@ -191,7 +191,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	return []module.Change{{
 		ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("create cluster %q on %s", name, first),
 		AboutHost: true,
-		Facts:     []any{name}, Predicted: networkComing(t),
+		Facts:     []any{name}, Predicted: members.NetworkComing(t),
 		After: describeCreate(name, want, args),
 		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
 	}}, nil

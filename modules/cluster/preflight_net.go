@@ -68,7 +68,7 @@ func (v siteView) pair(from, to int) []question {
 
 // measure asks all nodes at once, one round trip for each, and judges the answers.
 func measure(ctx context.Context, t module.Target, asked map[string][]question, args preflightArgs) ([]problem, error) {
-	if networkComing(t) != "" {
+	if members.NetworkComing(t) != "" {
 		return nil, nil // the task is planned again when its turn comes
 	}
 	probes := map[string][]reach.Probe{}

@@ -35,9 +35,6 @@ func readNodes(ctx context.Context, t module.Target, names []string) []pve.NodeS
 	return members.ForeseeRemovals(t, members.ForeseeNetwork(t, pve.ReadCluster(ctx, names, pve.Options{}, t.Conn)))
 }
 
-// networkComing is why a change is a forecast when its addresses come with an earlier task.
-func networkComing(t module.Target) string { return members.NetworkComing(t) }
-
 // readBrief reads what changes while a cluster forms. It always asks the nodes.
 func readBrief(ctx context.Context, t module.Target, names []string) []pve.NodeState {
 	return pve.ReadCluster(ctx, names, pve.Options{Brief: true}, t.Conn)

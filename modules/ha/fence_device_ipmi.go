@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ipmi"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -166,10 +167,7 @@ func (d device) foreign(whose identity) *module.Refusal {
 	if len(whose.others) == 0 {
 		return nil
 	}
-	var own []string
-	for _, a := range whose.others {
-		own = append(own, a.String())
-	}
+	own := lists.Map(whose.others, netip.Addr.String)
 	return &module.Refusal{
 		Host: d.node, Gate: "fence device of " + d.node, Saw: fmt.Sprintf("%s reports that its BMC is at %s, not at %s", d.node, strings.Join(own, ", "), d.args.Address),
 		Want: "the node's own BMC, because any other BMC would power off the wrong host", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),

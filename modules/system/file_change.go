@@ -148,17 +148,17 @@ func (w fileWork) summary(a fileArgs) string {
 // shown gives what people see: a diff of texts when nothing but the content differs, else one line for each property.
 func (w fileWork) shown(ctx context.Context, t module.Target, have state, a fileArgs, want content) (before, after any, err error) {
 	if w.action == module.Delete {
-		return orNone(w.properties(have, a, content{})), nil, nil
+		return orNone(w.properties(have, content{})), nil, nil
 	}
 	if !w.content {
-		return orNone(w.properties(have, a, want)), orNone(w.wanted(have, a, want)), nil
+		return orNone(w.properties(have, want)), orNone(w.wanted(have, a, want)), nil
 	}
 	text := want.whole()
 	old, err := oldText(ctx, t, have, a, text)
 	if err != nil {
 		return nil, nil, err
 	}
-	beforeMap, afterMap := w.properties(have, a, want), w.wanted(have, a, want)
+	beforeMap, afterMap := w.properties(have, want), w.wanted(have, a, want)
 	if !want.secret && want.text != nil && showable(want.text) && (old.text != nil && showable(old.text) || have.kind != "file") {
 		if old.text != nil {
 			beforeMap["content"] = string(old.text)
@@ -202,7 +202,7 @@ func oldText(ctx context.Context, t module.Target, have state, a fileArgs, text 
 }
 
 // properties are those of what is there, as far as they will change.
-func (w fileWork) properties(have state, a fileArgs, want content) map[string]any {
+func (w fileWork) properties(have state, want content) map[string]any {
 	m := map[string]any{}
 	if w.replace && have.kind != "absent" {
 		m["state"] = have.kind

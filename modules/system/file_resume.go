@@ -89,7 +89,7 @@ func noteAbsence(ctx context.Context, t module.Target, file string, have state) 
 	if !isAbsent || !followsEarlierWork(t, file) {
 		return
 	}
-	firstAbsence := counterOf(t, "first absence on "+t.Host().Name)
+	firstAbsence := ability.Counter(t, "first absence on "+t.Host().Name)
 	if firstAbsence.Load() == 0 {
 		firstAbsence.CompareAndSwap(0, readUnixTime(ctx, t, "date", "+%s"))
 	}
@@ -105,14 +105,7 @@ func followsEarlierWork(t module.Target, file string) bool {
 
 // absentSince holds the time that noteAbsence has recorded for a path, or 0.
 func absentSince(t module.Target, file string) *atomic.Int64 {
-	return counterOf(t, "absence of "+t.Host().Name+"/"+path.Clean(file))
-}
-
-func counterOf(t module.Target, name string) *atomic.Int64 {
-	if keeper, counts := t.(ability.CounterKeeper); counts {
-		return keeper.Counter(name)
-	}
-	return new(atomic.Int64)
+	return ability.Counter(t, "absence of "+t.Host().Name+"/"+path.Clean(file))
 }
 
 // readUnixTime runs a command that prints a time in seconds. After a failure it returns 0, which causes a copy.
@@ -145,7 +138,7 @@ func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) er
 		return nil
 	}
 	host := t.Host().Name
-	handled := counterOf(t, "resume copies of "+host+"/"+f.path)
+	handled := ability.Counter(t, "resume copies of "+host+"/"+f.path)
 	if resumed, ok := t.(ability.Resumed); ok && resumed.HasWritten(f.path, f.sum) { // it has no repair, and may be a temporary secret
 		handled.Add(1)
 	}

@@ -238,13 +238,9 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 		return nil, refusals
 	}
 	after := pve.SourceFiles{}
-	for path, text := range s.files {
-		after[path] = text
-	}
+	maps.Copy(after, s.files)
 	for _, w := range a.wishes(s) {
-		for path, text := range w.Apply(after) {
-			after[path] = text
-		}
+		maps.Copy(after, w.Apply(after))
 	}
 	changes := fileChanges(host, s.files, after)
 	refresh := a.Update && (len(changes) > 0 || s.stale)

@@ -373,7 +373,7 @@ func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) e
 
 func (f *evacuation) followAll(ctx context.Context, t module.Target, s *ha.State) {
 	for _, sid := range slices.Sorted(maps.Keys(s.Manager.Services)) {
-		f.follow(ctx, t, s, sid, s.Manager.Services[sid])
+		f.follow(t, s, sid, s.Manager.Services[sid])
 	}
 	if migrating, asPlanned := countLeaving(s, f.node, f.expected); asPlanned {
 		f.overlap.offer(migrating)
@@ -381,7 +381,7 @@ func (f *evacuation) followAll(ctx context.Context, t module.Target, s *ha.State
 }
 
 // follow notes when a guest sets out, arrives, or is back where it came from.
-func (f *evacuation) follow(ctx context.Context, t module.Target, s *ha.State, sid string, svc ha.Service) {
+func (f *evacuation) follow(t module.Target, s *ha.State, sid string, svc ha.Service) {
 	if to, failed := f.tries.Observe(sid, svc); failed && svc.Node == f.node {
 		f.failed = append(f.failed, sid)
 		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: to, Way: "ha", Why: "drain", Error: "the HA migration failed"})

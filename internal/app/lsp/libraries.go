@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/app/lsp/editor"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/pxrun/pxrun/runbooks"
 )
@@ -19,7 +20,7 @@ func (s *languageServer) siteOfLibrary(ctx context.Context, path string) []strin
 	folder := filepath.Dir(path)
 	for _, site := range [][]string{s.site.Files, s.libraryUser, {filepath.Join(folder, "tests")}, {filepath.Dir(folder)}} {
 		sources, _ := runbooks.LibrarySources(ctx, site, s.controller.Home) // most of these are not sites
-		if slices.ContainsFunc(sources, func(source library.Source) bool { return absolutePath(source.Dir()) == folder }) {
+		if slices.ContainsFunc(sources, func(source library.Source) bool { return safefile.Absolute(source.Dir()) == folder }) {
 			return site
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/pxrun/pxrun/internal/base/budget"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -91,7 +92,7 @@ func (s *languageServer) check(ctx context.Context, path string) error {
 		return s.checkLua(ctx, path)
 	}
 	site := s.site
-	covers := func(p string) bool { return absolutePath(p) == path || absolutePath(p) == filepath.Dir(path) }
+	covers := func(p string) bool { return safefile.Absolute(p) == path || safefile.Absolute(p) == filepath.Dir(path) }
 	_, open := s.open[path]
 	if user := s.siteOfLibrary(ctx, path); user != nil {
 		site.Files = user
@@ -165,7 +166,7 @@ func problemOf(d *hcl.Diagnostic, files map[string]*hcl.File, open string) (stri
 	}
 	text := files[d.Subject.Filename].Bytes
 	p.Range = span{positionOf(text, d.Subject.Start.Byte), positionOf(text, d.Subject.End.Byte)}
-	return absolutePath(d.Subject.Filename), p
+	return safefile.Absolute(d.Subject.Filename), p
 }
 
 // text is an open file as it is parsed, or the saved one.
@@ -227,7 +228,7 @@ func (s *languageServer) definition(_ context.Context, p positionParams) (*locat
 	if !known {
 		return nil, nil //nolint:nilnil // the protocol's answer when there is nothing to say
 	}
-	uri := uriOf(absolutePath(at.Filename))
+	uri := uriOf(safefile.Absolute(at.Filename))
 	if at.Empty() { // a whole file, if it is one
 		if info, err := os.Stat(at.Filename); err != nil || !info.Mode().IsRegular() {
 			return nil, nil //nolint:nilnil,nilerr // as above
@@ -251,11 +252,4 @@ func (s *languageServer) formatting(_ context.Context, p positionParams) ([]text
 		return []textEdit{}, nil
 	}
 	return []textEdit{{span{End: positionOf(text, len(text))}, string(formatted)}}, nil
-}
-
-func absolutePath(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
 }

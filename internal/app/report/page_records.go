@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
@@ -318,7 +319,7 @@ func (p *Page) culprit() string {
 					hosts = append(hosts, other.Host)
 				}
 			}
-			return " in " + p.workOf(c) + " on " + hostList(hosts, 3)
+			return " in " + p.workOf(c) + " on " + humanize.Few(hosts, 3)
 		}
 	}
 	return ""

@@ -9,6 +9,7 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
@@ -30,12 +31,7 @@ func phasesOf(tasks []progress.Phase) (phases []phase) {
 }
 
 func (t *tracker) turnOf(host string) *turnState {
-	for _, h := range t.turns {
-		if h.host == host {
-			return h
-		}
-	}
-	return nil
+	return lists.First(t.turns, func(h *turnState) bool { return h.host == host })
 }
 
 // trackPhases follows the ends of tasks. Other events may name a host on which the task of another host acts.

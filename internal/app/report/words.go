@@ -20,15 +20,12 @@ func Count(n int, noun string) string {
 	return humanize.Count(n, noun)
 }
 
-// hostList names a few hosts and counts the rest.
-func hostList(hosts []string, most int) string { return humanize.Few(hosts, most) }
-
-// hosts is hostList, unless all is to be shown.
+// hosts names a few hosts and counts the rest, unless all is to be shown.
 func (l Look) hosts(hosts []string, most int) string {
 	if l.Whole {
 		most = len(hosts)
 	}
-	return hostList(hosts, most)
+	return humanize.Few(hosts, most)
 }
 
 // eachFor replaces the name of a host in a text about it, so that what is alike on several hosts can be told once.

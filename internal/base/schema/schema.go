@@ -130,12 +130,7 @@ func (b *Body) Blocks() []*Field {
 
 // Field returns the attribute, label or block of a name.
 func (b *Body) Field(name string) (*Field, bool) {
-	for _, f := range b.fields {
-		if f.Name == name {
-			return f, true
-		}
-	}
-	return nil, false
+	return lists.Find(b.fields, func(f *Field) bool { return f.Name == name })
 }
 
 // labels are a block's labels as they are written, and the field of the last one; nil for a block without.

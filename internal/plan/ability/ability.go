@@ -21,6 +21,14 @@ type CounterKeeper interface {
 	Counter(name string) *atomic.Int64
 }
 
+// Counter is a target's number with a name, or a new one if the target keeps none.
+func Counter(target any, name string) *atomic.Int64 {
+	if keeper, ok := target.(CounterKeeper); ok {
+		return keeper.Counter(name)
+	}
+	return new(atomic.Int64)
+}
+
 // Conditional is a target that knows whether its task depends on a condition.
 type Conditional interface {
 	// HasCondition reports whether the task, or a block around it, has a "when".

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 )
 
@@ -68,7 +69,7 @@ func (r *Reads) add(name string, kind Kind, content func() string) bool {
 		return false
 	}
 	if kind.isFile() {
-		name = absolute(name)
+		name = safefile.Absolute(name)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -133,13 +134,6 @@ func (r *Reads) Arguments(args any) {
 
 type scripted interface {
 	CheckScripts(uses func(path string, text []byte)) *schema.Error
-}
-
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
 }
 
 // pathFrom is a path as seen from a folder. Both are absolute.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/lua"
@@ -55,7 +56,7 @@ func (l *Library) CheckPath(path string) error {
 	}
 	_, granted := l.granted.Load(filepath.Clean(path))
 	climbs := filepath.IsAbs(path) && strings.Contains(path, "/../") // after a link, .. is not the folder that it seems to be
-	if granted || (l.contains(absolute(path)) && !climbs) {
+	if granted || (l.contains(safefile.Absolute(path)) && !climbs) {
 		return nil
 	}
 	return fmt.Errorf("%q is outside the library %q. A library uses only its own files, and absolute paths that the site passes as arguments",
@@ -68,7 +69,7 @@ func (l *Library) contains(path string) bool {
 
 // Excludes reports whether a path lies in the library's folder without being part of the library.
 func (l *Library) Excludes(path string) bool {
-	path = absolute(path)
+	path = safefile.Absolute(path)
 	return slices.ContainsFunc(l.excluded, func(folder string) bool { return inside(folder, path) })
 }
 
@@ -80,7 +81,7 @@ func (s Set) Holding(path string) (found *Library) {
 	if len(s) == 0 || !isLocalFile(path) {
 		return nil
 	}
-	path = absolute(path)
+	path = safefile.Absolute(path)
 	for _, l := range s {
 		if l.contains(path) && (found == nil || len(l.Root) > len(found.Root)) {
 			found = l
@@ -125,13 +126,6 @@ func isLocalFile(path string) bool { return path != "" && !strings.HasPrefix(pat
 
 func inside(folder, path string) bool {
 	return path == folder || strings.HasPrefix(path, folder+string(filepath.Separator))
-}
-
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return path
 }
 
 // NoVariable is lua.Environment.Variable for the script of a library.

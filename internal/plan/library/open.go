@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
 // Open reads a library, and compares a fetched one with its commit. It needs neither git nor the network.
@@ -31,7 +33,7 @@ func Open(s Source) (*Library, error) {
 			return nil, err
 		}
 	}
-	l := &Library{Name: s.Name, Root: absolute(s.Dir())}
+	l := &Library{Name: s.Name, Root: safefile.Absolute(s.Dir())}
 	files, err := l.scan(s, pinned)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
 // This file lists the contents of a library, which is a folder of runbooks that several sites share. Some files in the
@@ -31,7 +32,7 @@ func (l *Library) scan(s Source, pinned map[string]file) (map[string]file, error
 		return nil, err
 	}
 	defer func() { _ = root.Close() }()
-	site := absolute(s.Base)
+	site := safefile.Absolute(s.Base)
 	if site == l.Root {
 		return nil, errors.New("the library's source is the site's own folder. Move the library to a separate folder")
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 )
 
 // Source says where a library of runbooks and modules comes from. It holds the settings of a site's HCL block `library`.
@@ -82,5 +83,5 @@ func (s Source) repository() string {
 	if remoteForm.MatchString(s.Location) {
 		return s.Location
 	}
-	return absolute(s.localPath())
+	return safefile.Absolute(s.localPath())
 }

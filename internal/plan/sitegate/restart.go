@@ -100,10 +100,7 @@ func HasMade(t module.Target, id string) bool {
 func CreationID(guest int) string { return fmt.Sprintf("guest/%d/finish", guest) }
 
 func counter(t module.Target, name string) *atomic.Int64 {
-	if keeper, ok := t.(ability.CounterKeeper); ok {
-		return keeper.Counter("gate " + name)
-	}
-	return new(atomic.Int64)
+	return ability.Counter(t, "gate "+name)
 }
 
 // findMembers pairs guests with their gates. A gate is asked for the guest's node. If it does not run there, as with --limit, it

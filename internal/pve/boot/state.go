@@ -98,10 +98,7 @@ func probe(inFull bool) transport.Command {
 	return frame.Command(8*time.Minute, slices.Concat(required, reads, packages.ESPReads(), packages.QuickBootReads())...)
 }
 
-// Ask runs Probe and reads its output.
-func Ask(ctx context.Context, conn transport.Conn) (State, error) { return AskWith(ctx, conn, Probe()) }
-
-// AskWith is Ask for either probe.
+// AskWith runs either probe and reads its output.
 func AskWith(ctx context.Context, conn transport.Conn, probe transport.Command) (State, error) {
 	r, err := conn.Run(ctx, probe)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/forms"
@@ -228,22 +229,12 @@ func (c *Cluster) Storage(id string) (config.Section, bool) {
 
 // Filesystem returns the CephFS of a name.
 func (c *Cluster) Filesystem(name string) (Filesystem, bool) {
-	for _, f := range c.Filesystems {
-		if f.Name == name {
-			return f, true
-		}
-	}
-	return Filesystem{}, false
+	return lists.Find(c.Filesystems, func(f Filesystem) bool { return f.Name == name })
 }
 
 // Rule returns the CRUSH rule of a name.
 func (c *Cluster) Rule(name string) (Rule, bool) {
-	for _, r := range c.Rules {
-		if r.Name == name {
-			return r, true
-		}
-	}
-	return Rule{}, false
+	return lists.Find(c.Rules, func(r Rule) bool { return r.Name == name })
 }
 
 // StatusCommand asks for the status alone, for waits.

@@ -207,12 +207,7 @@ func (o OSD) sameDisk(d *Disk) bool {
 }
 
 func (o OSD) disks() []string {
-	var ids []string
-	for _, id := range o.DeviceIDs {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
+	return slices.Sorted(maps.Values(o.DeviceIDs))
 }
 
 // MatchPart judges a disk that shall hold the database or log of an OSD. It may hold those of others: then it must be a

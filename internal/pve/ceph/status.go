@@ -137,10 +137,7 @@ func (s *Status) Serving() string {
 }
 
 func (s *Status) states() string {
-	parts := make([]string, len(s.PGs.States))
-	for i, p := range s.PGs.States {
-		parts[i] = fmt.Sprintf("%d %s", p.Count, p.Name)
-	}
+	parts := lists.Map(s.PGs.States, func(p PGState) string { return fmt.Sprintf("%d %s", p.Count, p.Name) })
 	return strings.Join(parts, ", ")
 }
 

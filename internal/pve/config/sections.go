@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Section is one entry of a section config: storage.cfg, replication.cfg, jobs.cfg and those of HA (reference §1.9).
@@ -94,12 +95,7 @@ func FormatSections(sections []Section) string {
 
 // FindSection returns the section of an id.
 func FindSection(sections []Section, id string) (Section, bool) {
-	for _, s := range sections {
-		if s.ID == id {
-			return s, true
-		}
-	}
-	return Section{}, false
+	return lists.Find(sections, func(s Section) bool { return s.ID == id })
 }
 
 // Is reports whether a flag is set: with 1, on, yes, true, or without any value.

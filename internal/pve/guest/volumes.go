@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -218,10 +219,7 @@ func (d *decision) replication() {
 	}
 	to := slices.ContainsFunc(d.g.Jobs, func(j Job) bool { return j.Target == d.to })
 	if !to && d.running && d.g.Kind == VM {
-		targets := make([]string, len(d.g.Jobs))
-		for i, j := range d.g.Jobs {
-			targets[i] = j.Target
-		}
+		targets := lists.Map(d.g.Jobs, func(j Job) string { return j.Target })
 		d.no(NotReplicated, "it is replicated to "+strings.Join(targets, ", ")+", not to "+d.to, "a node to which the guest is replicated", look,
 			"choose one of the replication targets")
 	}

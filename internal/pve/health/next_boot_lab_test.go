@@ -107,7 +107,7 @@ chmod 755 /usr/local/sbin/ifquery; `
 			synctest.Test(t, func(t *testing.T) {
 				node := labkit.New(t, 1, nil)
 				node.Must("pve1", "set -e; sleep 2; i=/etc/network/interfaces; "+c.edit)
-				s, err := boot.Ask(t.Context(), node.Conns["pve1"])
+				s, err := boot.AskWith(t.Context(), node.Conns["pve1"], boot.Probe())
 				require.NoError(t, err)
 				var names, polled []string
 				for _, p := range s.Restart(boot.Ahead{Packages: true}) {

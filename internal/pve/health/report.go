@@ -206,7 +206,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		state := ha.Of(source.Hostname, source.answers)
 		rrd := readRRD(source)
 		r.highAvailability(state, members)
-		r.guests(source, state, rrd)
+		r.guests(source, state)
 		r.ceph(source, s)
 		rrd.young = s.justStarted()
 		if r.Standalone { // it is a member of nothing
@@ -215,7 +215,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.storages(source, s.Nodes, rrd, members)
 		r.deadStorages(source, s.Nodes, rrd)
 		r.memory(rrd, s)
-		r.statistics(source, rrd, members)
+		r.statistics(rrd, members)
 	} else if r.Formed || r.Standalone {
 		r.add(pve.Finding{
 			Severity: pve.Critical, Check: "pmxcfs", Saw: "/etc/pve is not available on any reachable node: HA, storages and guests could not be checked",

@@ -18,7 +18,6 @@ type rrd struct {
 
 type rrdGuest struct {
 	name, status string
-	template     bool
 	memory       int64 // configured maximum, bytes
 }
 
@@ -36,7 +35,7 @@ func readRRD(n Node) rrd {
 	for id, f := range pve.RRDGuests.Rows(text) {
 		if len(f) > 7 {
 			memory, _ := strconv.ParseInt(f[7], 10, 64)
-			r.guests[id] = rrdGuest{name: f[1], status: f[2], template: f[3] == "1", memory: memory}
+			r.guests[id] = rrdGuest{name: f[1], status: f[2], memory: memory}
 		}
 	}
 	r.storages = storage.ParseRows([]byte(text))

@@ -17,7 +17,7 @@ import (
 )
 
 // guests counts guests and reports those that hold a lock.
-func (r *Report) guests(n Node, s *ha.State, loads rrd) {
+func (r *Report) guests(n Node, s *ha.State) {
 	r.Guests.Total = len(s.Guests)
 	for _, g := range s.Guests {
 		if g.Running == "running" {
@@ -161,7 +161,7 @@ func (r *Report) fullStorage(s config.Section, use StorageUse, owner Local) {
 }
 
 // statistics: a node that tells nothing has no pvestatd.
-func (r *Report) statistics(n Node, loads rrd, members []pve.NodeState) {
+func (r *Report) statistics(loads rrd, members []pve.NodeState) {
 	if !loads.known {
 		return
 	}

@@ -71,7 +71,7 @@ func ParseAptState(result transport.Result) (AptState, error) {
 	if err := requireAnswers(answers, stagingReads); err != nil {
 		return s, err
 	}
-	if s.Stage, err = stageOf(answers); err != nil {
+	if s.Stage, err = StageOf(answers); err != nil {
 		return s, err
 	}
 	if s.Live, err = packages.Parse(answers); err != nil {

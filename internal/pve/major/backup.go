@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -52,9 +53,6 @@ func KeepOriginals(name string, r Repair) transport.Command {
 
 // restoreFiles is a script that puts the copies of files back.
 func restoreFiles(files ...string) string {
-	lines := make([]string, len(files))
-	for i, file := range files {
-		lines[i] = shellescape.QuoteCommand([]string{"cp", keptFiles + file, file})
-	}
+	lines := lists.Map(files, func(file string) string { return shellescape.QuoteCommand([]string{"cp", keptFiles + file, file}) })
 	return strings.Join(lines, "\n")
 }

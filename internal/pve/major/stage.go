@@ -65,7 +65,7 @@ func ParseStage(result transport.Result) (Stage, error) {
 	if err != nil {
 		return Old, fmt.Errorf("cannot determine the upgrade stage: %w", err)
 	}
-	return stageOf(answers)
+	return StageOf(answers)
 }
 
 // requireAnswers returns an error unless all of the reads have succeeded.
@@ -78,7 +78,8 @@ func requireAnswers(answers frame.Answers, reads []frame.Read) error {
 	return nil
 }
 
-func stageOf(answers frame.Answers) (Stage, error) {
+// StageOf takes the answers to StageReads.
+func StageOf(answers frame.Answers) (Stage, error) {
 	if err := requireAnswers(answers, stageReads); err != nil {
 		return Old, err
 	}
@@ -131,6 +132,3 @@ func kernelOf8(build string) bool {
 
 // StageReads are the reads of StageProbe, for scripts that read more.
 func StageReads() []frame.Read { return slices.Clone(stageReads) }
-
-// StageOf takes the answers to StageReads.
-func StageOf(answers frame.Answers) (Stage, error) { return stageOf(answers) }

@@ -44,14 +44,14 @@ func TestStages(t *testing.T) {
 		"early 6.14 of 8":           {nine("kernel_build", "6.14.0-2-pve\nLinux version 6.14.0-2-pve (gcc (Debian 12.2.0-14) 12.2.0"), Installed},
 		"6.14 of 9":                 {nine("kernel_build", "6.14.8-2-pve\nLinux version 6.14.8-2-pve (gcc (Debian 14.2.0-19) 14.2.0"), New},
 	} {
-		got, err := stageOf(answersOf8(c.answers...))
+		got, err := StageOf(answersOf8(c.answers...))
 		require.NoError(t, err, name)
 		require.Equal(t, c.want, got, name)
 	}
-	_, err := stageOf(answersOf8("installed", "pve-manager 7.4-3 installed\n"))
+	_, err := StageOf(answersOf8("installed", "pve-manager 7.4-3 installed\n"))
 	require.ErrorContains(t, err, "neither Proxmox VE 8 nor 9")
-	_, err = stageOf(answersOf8("installed", "pve-manager 99.0.1 installed\n"))
+	_, err = StageOf(answersOf8("installed", "pve-manager 99.0.1 installed\n"))
 	require.ErrorContains(t, err, "update pxrun")
-	_, err = stageOf(frame.Answers{})
+	_, err = StageOf(frame.Answers{})
 	require.Error(t, err)
 }

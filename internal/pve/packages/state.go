@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -347,12 +348,7 @@ func (s State) IsNode() bool { return s.Installed["pve-manager"] != "" }
 
 // Running finds a job of pxrun that is at work on the host.
 func (s State) Running(name string) (detach.Left, bool) {
-	for _, j := range s.Jobs {
-		if j.Name == name && j.State == "running" {
-			return j, true
-		}
-	}
-	return detach.Left{}, false
+	return lists.Find(s.Jobs, func(j detach.Left) bool { return j.Name == name && j.State == "running" })
 }
 
 // AllMissing returns the archives of some packages, if each of them is known to be missing.

@@ -152,10 +152,7 @@ func (m *sim) place(name string) place {
 	}
 	p.haOnline = p.haOnline && m.x.Online(name)
 	if free := m.s.Space[name]; free != nil {
-		p.space = map[string]int64{}
-		for storage, bytes := range free {
-			p.space[storage] = bytes
-		}
+		p.space = maps.Clone(free)
 	}
 	return p
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // managers are the programs that install packages, as the kernel names their processes: by at most 15 characters.
@@ -44,12 +46,7 @@ func (p Process) installs() bool {
 
 // aptVerb is the first of apt's arguments that is neither an option nor the setting of one.
 func aptVerb(args []string) string {
-	for _, arg := range args {
-		if !strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") {
-			return arg
-		}
-	}
-	return ""
+	return lists.First(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") })
 }
 
 // InGroup is a shell command that succeeds if a process group has a package manager. It leaves apt out, which may only be

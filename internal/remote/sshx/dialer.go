@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -241,9 +242,6 @@ func isRefusal(err error) bool {
 
 // hopNames joins the names of jump hosts to the key under which their connection is shared.
 func hopNames(hops []jumpHost) string {
-	names := make([]string, len(hops))
-	for i, h := range hops {
-		names[i] = h.Name
-	}
+	names := lists.Map(hops, func(h jumpHost) string { return h.Name })
 	return strings.Join(names, ",")
 }

@@ -7,12 +7,12 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // The files that the flows and their verdicts depend on.
@@ -82,5 +82,5 @@ func Probes(t module.Target, hosts ...string) []module.Probe {
 	if len(hosts) == 0 {
 		hosts = t.Cluster().Nodes[:min(1, len(t.Cluster().Nodes))]
 	}
-	return lists.Map(hosts, func(host string) module.Probe { return module.Probe{Host: host, Command: probe()} })
+	return members.ProbesOn(hosts, probe())
 }

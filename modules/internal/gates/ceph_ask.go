@@ -175,11 +175,7 @@ const unused = 4
 
 // CephBears asks, from one node if that can, whether Ceph bears that another stops, and nothing else. It is open where there is no Ceph.
 func CephBears(ctx context.Context, t module.Target, from, node string) Verdict {
-	conn, err := t.Conn(ctx, from)
-	if err != nil {
-		return silent(err.Error())
-	}
-	r, err := conn.Run(ctx, transport.Command{Script: frame.Present + "present /etc/pve/ceph.conf || exit 4", Timeout: readSeconds * time.Second})
+	r, err := members.Try(ctx, t, from, transport.Command{Script: frame.Present + "present /etc/pve/ceph.conf || exit 4", Timeout: readSeconds * time.Second})
 	switch {
 	case err != nil:
 		return silent(err.Error())

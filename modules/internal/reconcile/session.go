@@ -146,10 +146,7 @@ func (s *Session) asksSingly(c *Collection) bool {
 
 // Counter returns a number that the tasks of a run share. If the target keeps none, it is always 0.
 func (s *Session) Counter(name string) *atomic.Int64 {
-	if t, ok := s.Target.(ability.CounterKeeper); ok {
-		return t.Counter(name)
-	}
-	return new(atomic.Int64)
+	return ability.Counter(s.Target, name)
 }
 
 // complete adds the fields that the list lacks.
