@@ -66,4 +66,5 @@ var tunables = map[string]string{
 	"kernel/panic": "0", "kernel/pid_max": "4194304", "fs/aio-max-nr": "65536", "fs/inotify/max_user_instances": "128",
 	"net/core/somaxconn": "4096", "net/core/rmem_max": "212992", "net/core/wmem_max": "212992",
 	"net/ipv4/tcp_rmem": "4096\t131072\t6291456", "net/ipv4/tcp_wmem": "4096\t16384\t4194304", "net/ipv6/conf/all/forwarding": "0",
+	"net/ipv6/conf/all/disable_ipv6": "0", "net/ipv6/conf/default/disable_ipv6": "0",
 }

@@ -115,5 +115,5 @@ func complete(e, was entry, found []entry) (whole entry, saw, fix string) {
 
 // storedAt returns the entry for the same place as e, or nil.
 func storedAt(stored []entry, e entry) entry {
-	return lists.First(stored, func(s entry) bool { return s["node"] == e["node"] && s["path"] == e["path"] })
+	return lists.First(stored, func(s entry) bool { return s["node"] == e["node"] && path.Clean(s["path"]) == path.Clean(e["path"]) })
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -174,6 +175,8 @@ func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (ker
 	return kernel.Parse(answers.Get(kernel.Read().Name))
 }
 
+var disablesIPv6 = lazy.Compile(`adds argument ipv6\.disable(_ipv6)? 1`)
+
 func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Change, error) {
 	a.claim(t)
 	host := t.Host().Name
@@ -198,7 +201,11 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 	case refusal != nil:
 		return nil, refusal.Refusal(host, "kernel settings of "+host)
 	case !p.Empty():
-		return []module.Change{kernelChange(host, p)}, warnOfGuests(ctx, t, conn, p)
+		c := kernelChange(host, p)
+		if disablesIPv6.MatchString(describeEdits(p)) {
+			members.NoteIPv6Loss(ctx, t, &c, "all")
+		}
+		return []module.Change{c}, warnOfGuests(ctx, t, conn, p)
 	case len(p.Reboot) > 0:
 		finding.Report(t, finding.Finding{
 			Subject: "the kernel settings", Host: host, State: finding.Pending,

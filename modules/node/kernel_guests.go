@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -52,6 +53,9 @@ func describeEdits(p kernel.Plan) (lines string) {
 	for k := range p.After {
 		before := valueWord.FindAllString(p.Before[k], -1)
 		after := valueWord.FindAllString(p.After[k], -1)
+		if k.Name == "hugepages" && slices.EqualFunc(before, after, sameOrLarger) {
+			continue
+		}
 		for _, word := range lists.Without(after, before...) {
 			lines += fmt.Sprintln("adds", k, word)
 		}
@@ -60,6 +64,13 @@ func describeEdits(p kernel.Plan) (lines string) {
 		}
 	}
 	return lines
+}
+
+// sameOrLarger reports whether a word stays, or is a number that grows.
+func sameOrLarger(before, after string) bool {
+	was, err := strconv.Atoi(before)
+	is, _ := strconv.Atoi(after) // 0 if it is no number
+	return before == after || err == nil && is > was
 }
 
 // warnOfGuests names the guests that may not start on the host after its next boot. It refuses nothing, because the effect

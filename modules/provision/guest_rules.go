@@ -51,7 +51,21 @@ func (p *planning) admitUpdate(node *guest.Node, d guest.Detail, have guestconf.
 	if p.kind == guest.VM && (pr.Starts || pr.Running) && more > node.Available && !module.Performing(p.t) {
 		p.t.Warn(d.Node, fmt.Sprintf("%s needs %d MiB more memory, and %s has %d MiB available", d, more>>20, d.Node, node.Available>>20))
 	}
+	if d.ByHA() && !edit.Empty() && !module.Performing(p.t) {
+		p.warnOfFailover(d.Guest, have.Guest(p.ID, d.Node), pr.After.Guest(p.ID, d.Node))
+	}
 	return p.admit(node, pr)
+}
+
+// warnOfFailover warns if an edit keeps HA from restarting a guest on another node.
+func (p *planning) warnOfFailover(g, before, after guest.Guest) {
+	failover := guest.Failover{Storages: p.Storages, Jobs: g.Jobs, Mappings: map[string][]string{}}
+	maps.Copy(failover.Mappings, p.Mappings)
+	maps.Copy(failover.Mappings, p.earlier.mappings)
+	for _, gap := range failover.NewGaps(p.Site, before, after) {
+		gap.Guests = []string{g.String()}
+		p.t.Warn(g.Node, "after this change, "+gap.String()+"; "+gap.Fix)
+	}
 }
 
 // admit refuses a proposal, or warns of what a later start will meet, and books the space that it takes.

@@ -72,7 +72,7 @@ func TestTheKernelMustHaveASetting(t *testing.T) {
 		"":            {Stdout: []byte("60\n")},
 		"cannot stat": {Exit: 1, Stderr: []byte("sysctl: cannot stat /proc/sys/vm/swappiness")},
 	} {
-		_, err := args.planRunning(testkit.NewTarget(t, "pve1", nil), []transport.Result{answer}, nil, nil)
+		_, err := args.planRunning(t.Context(), testkit.NewTarget(t, "pve1", nil), []transport.Result{answer}, nil, nil)
 		testkit.Refused(t, err, want)
 	}
 }

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -41,6 +42,10 @@ type taking struct {
 	owner string
 	// warns says that the harm is not certain, so the users get a warning instead of a refusal.
 	warns bool
+	// staysReadable says that the users lose only the right to write. For storages without disks, that causes a warning.
+	staysReadable bool
+	// fix replaces the advice to end the uses.
+	fix string
 }
 
 // clearance is the result of a check that has passed.
@@ -88,7 +93,8 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 	}
 	r := &module.Refusal{Host: host, Gate: k.gate, Want: "a path that nothing else uses", Look: "findmnt"}
 	r.Saw, r.Fix = inuse.Describe(uses)
-	if k.warns {
+	r.Fix = cmp.Or(k.fix, r.Fix)
+	if k.warns || k.staysReadable && !slices.ContainsFunc(uses, func(u inuse.Use) bool { return !u.NoDisks }) {
 		t.Warn(host, k.gate+", and "+r.Saw)
 		return cleared, nil
 	}

@@ -115,9 +115,9 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	if a.Ensure != "absent" {
 		coming, err = a.needMounts(t, s)
 	}
-	if gate, warns := a.threat(s); gate != "" && err == nil {
+	if k := a.threat(s); k.gate != "" && err == nil {
 		var cleared clearance
-		cleared, err = taking{gate: gate, path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse, warns: warns}.check(ctx, t)
+		cleared, err = k.check(ctx, t)
 		coming = cmp.Or(coming, cleared.coming)
 	}
 	if err != nil {
@@ -130,26 +130,39 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 // takingOption matches the options that take the files, or the right to write them, from the users of a mount.
 var takingOption = lazy.Compile(`^(ro|noauto|subvol(id)?=.*)$`)
 
-// threat names the part of the task that may harm the users of the path; "" if there is none. Another source gets only a
-// warning, because it may have the same files, or be what the users are waiting for.
-func (a mountArgs) threat(s mountState) (gate string, warns bool) {
+// threat describes the part of the task that may harm the users of the path. Its gate is "" if there is none. Another source
+// gets only a warning, because it may have the same files, or be what the users are waiting for.
+func (a mountArgs) threat(s mountState) taking {
 	source, options := a.oldEntry(s)
 	exists := s.source != "" || source != ""
-	added := lists.First(lists.Without(inEffect(a.Options), append(inEffect(options), s.options...)...), takingOption.MatchString)
+	newOptions := lists.Without(inEffect(a.Options), append(inEffect(options), s.options...)...)
+	added := strings.Join(lists.Filter(newOptions, takingOption.MatchString), ",")
+	sameSource := a.hasSource(source) || a.hasSource(s.source) || s.facts["same"] != ""
+	k := taking{path: a.Path, users: (*inuse.Host).OfMount, allowed: a.AllowInUse}
 	switch {
 	case a.Ensure == "absent" && exists:
-		return "unmount " + a.Path, false
+		k.gate = "unmount " + a.Path
 	case a.Ensure == "absent":
 	case exists && added != "":
-		return "add the option " + added + " to the mount " + a.Path, false
-	case a.Source != source && a.Source != s.source && s.facts["same"] == "":
-		return a.Path + " will show the files of " + a.Source, true
+		k.gate = "add the option " + added + " to the mount " + a.Path
+		k.fix = "leave out the option " + added
+		if added == "ro" && sameSource {
+			k.users, k.staysReadable = (*inuse.Host).WritersOfMount, true
+		}
+	case !sameSource:
+		k.gate, k.warns = a.Path+" will show the files of "+a.Source, true
 	}
-	return "", false
+	return k
 }
 
-// inEffect leaves out noauto if the first access mounts the file system.
+// inEffect leaves out ro if a later rw overrides it, and noauto if the first access mounts the file system.
 func inEffect(options []string) []string {
+	for i, option := range options {
+		if option == "rw" && !slices.Contains(options[i:], "ro") {
+			options = lists.Without(options, "ro")
+			break
+		}
+	}
 	if slices.Contains(options, "x-systemd.automount") {
 		return lists.Without(options, "noauto")
 	}
@@ -187,7 +200,7 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 		c.Intent = forecast.MountPoints{Mounted: []string{a.Path}}
 		c.After = map[string]any{"source": a.Source, "type": a.Type, "options": a.optionsNow()}
 	default:
-		if mounted && edited {
+		if _, old := a.oldEntry(s); mounted && edited && strings.Join(old, ",") != a.entry()[3] {
 			t.Warn(host, a.Path+" is not remounted. Changed options take effect when it is mounted again")
 		} else if how := a.otherwise(s); mounted && how != "" {
 			finding.Report(t, finding.Finding{

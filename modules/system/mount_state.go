@@ -160,13 +160,13 @@ func (a mountArgs) otherType(kind string) bool {
 // they are written, for every type.
 func (a mountArgs) otherwise(s mountState) string {
 	lacks := slices.DeleteFunc(strings.Fields("ro noexec nosuid nodev noatime"), func(o string) bool {
-		return !slices.Contains(a.Options, o) || slices.Contains(s.options, o)
+		return !slices.Contains(inEffect(a.Options), o) || slices.Contains(s.options, o)
 	})
 	neverWritable := slices.Contains(strings.Fields("iso9660 udf squashfs erofs"), s.kind) || binds(a.Options)
 	switch {
 	case len(lacks) > 0:
 		return "without " + strings.Join(lacks, ", ")
-	case s.readOnly && !slices.Contains(a.Options, "ro") && !neverWritable:
+	case s.readOnly && !slices.Contains(inEffect(a.Options), "ro") && !neverWritable:
 		return "read-only"
 	}
 	return ""
@@ -188,7 +188,12 @@ func (a mountArgs) isMounted(s mountState) bool {
 	if a.Type == "ceph" || a.Type == "tmpfs" || strings.HasPrefix(a.Type, "fuse") {
 		return s.kind == a.Type
 	}
-	return s.facts["same"] != "" || strings.TrimRight(s.source, "/") == strings.TrimRight(a.Source, "/")
+	return s.facts["same"] != "" || a.hasSource(s.source)
+}
+
+// hasSource reports whether a source is the task's, apart from a trailing slash.
+func (a mountArgs) hasSource(source string) bool {
+	return source != "" && strings.TrimRight(source, "/") == strings.TrimRight(a.Source, "/")
 }
 
 func (a mountArgs) refuseUnmount(s mountState) *module.Refusal {

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed sysctl.md
@@ -112,7 +113,7 @@ func planSysctl(ctx context.Context, t module.Target, a sysctlArgs) ([]module.Ch
 	if own.text, err = e.change(own.text); err != nil {
 		return nil, err
 	}
-	running, err := a.planRunning(t, results[2:], taken, bootWrites([]textFile{own}))
+	running, err := a.planRunning(ctx, t, results[2:], taken, bootWrites([]textFile{own}))
 	if err != nil {
 		return nil, err
 	}
@@ -166,8 +167,12 @@ func (a sysctlArgs) otherOwners(t module.Target, results []transport.Result) (ta
 	return taken, nil
 }
 
+var ipv6Switch = lazy.Compile(`^net\.ipv6\.conf\.(.+)\.disable_ipv6$`)
+
 // planRunning compares the running values, which are in the order of the keys. file has the settings of all tasks.
-func (a sysctlArgs) planRunning(t module.Target, values []transport.Result, taken []string, file []write) ([]module.Change, error) {
+func (a sysctlArgs) planRunning(
+	ctx context.Context, t module.Target, values []transport.Result, taken []string, file []write,
+) ([]module.Change, error) {
 	var changes []module.Change
 	host := t.Host().Name
 	var made []write
@@ -207,6 +212,9 @@ func (a sysctlArgs) planRunning(t module.Target, values []transport.Result, take
 			}
 		}
 		if now != want && !slices.Contains(taken, key) {
+			if m := ipv6Switch.FindStringSubmatch(key); m != nil && want != "0" {
+				members.NoteIPv6Loss(ctx, t, &c, swapSeparators.Replace(m[1]))
+			}
 			changes, made = append(changes, c), append(made, declared(key))
 		}
 	}

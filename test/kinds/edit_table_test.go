@@ -150,7 +150,6 @@ var withoutHarmfulEdit = map[string]string{
 	"metric_server": "no guest and no data depends on where metrics are sent",
 	"syslog":        "no guest and no data depends on where a copy of the log is sent",
 	"node_options":  "its settings stop no guest and delete nothing",
-	"sysctl":        "pxrun cannot know what a kernel setting does",
 	"time_sync":     "only step = true disturbs programs, which needs a wrong clock",
 	"watchdog":      "its one setting takes effect at the next boot",
 }

@@ -114,6 +114,32 @@ func TestScenarioEditsOfDevicesNameExactlyTheirGuests(t *testing.T) {
 	})
 }
 
+func TestScenarioAnEditThatTiesAnHAGuestToItsNodeIsAnnounced(t *testing.T) {
+	withDevices(t, func(t *testing.T, c clusterInUse) {
+		c.shell("ha-manager add vm:111; ha-manager add ct:112; sleep 30")
+		diskOn := func(storage string) string { return `disk "scsi3" {; size = "1G"; storage = "` + storage + `"; }` }
+		const (
+			spareStick = `device "usb1" { mapping = "spare" }`
+			everywhere = `mapping_usb name = "spare"; map {; node = cluster.lab.nodes; id = "0529:0004"; }`
+		)
+		for edit, warns := range map[string]bool{
+			`vm id = 110; ` + diskOn("local-lvm"):                                true,
+			`vm id = 110; ` + diskOn("local-zfs"):                                true,
+			`vm id = 110; ` + spareStick:                                         true,
+			`vm id = 110; ` + diskOn("vm"):                                       false,
+			`vm id = 110; device "usb1" { mapping = "dongle" }`:                  false,
+			everywhere + ` THEN vm id = 110; ` + spareStick:                      false,
+			`vm id = 111; allow_blank = ["local-zfs:*"]; ` + diskOn("local-zfs"): false, // replicated
+			`vm id = 111; ` + spareStick:                                         true,
+			`container id = 112; memory = 1024`:                                  false, // tied before
+			`vm id = 113; ` + diskOn("local-lvm"):                                false, // without HA
+		} {
+			plan := c.planEdit(0, edit)
+			assert.Equal(t, warns, strings.Contains(plan, "after this change, HA"), "%s\n%s", edit, plan)
+		}
+	})
+}
+
 func TestScenarioHarmlessBootSettingsOnlyAskForAReboot(t *testing.T) {
 	withDevices(t, func(t *testing.T, c clusterInUse) {
 		var plan *engine.Plan
@@ -203,6 +229,8 @@ var doubtfulDeviceEdits = map[string][]string{
 		gpuOn + `["pve1", "pve2"]` + gpuPath + secondGPU,
 		dongleOn + `cluster.lab.nodes; comment = "blue"; }`,
 		shareOn + `["pve2", "pve3"]; }; map {; node = "pve1"; path = "/srv/moved"; }`,
+		shareOn + `["pve1", "pve3"]; }; map {; node = "pve2"; path = "/srv/share/"; }`,
+		pve1Kernel + `arguments = ["hugepagesz=2M", "hugepages=1024"]`,
 	},
 	"130": {
 		gpuOn + `cluster.lab.nodes` + gpuPath,
@@ -232,6 +260,7 @@ var doubtfulDeviceEdits = map[string][]string{
 	"132": {
 		pve1Kernel + `remove_arguments = ["hugepages"]`,
 		pve1Kernel + `arguments = ["hugepagesz=2M", "hugepages=64"]`,
+		pve1Kernel + `arguments = ["hugepagesz=1G", "hugepages=1024"]`,
 		pve1Kernel + `arguments = ["mitigations=auto,nosmt"]`,
 	},
 	"133":         {pve1Kernel + `blacklist = ["i915"]`, pve1Kernel + `arguments = ["nomodeset"]`},

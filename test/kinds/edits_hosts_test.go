@@ -1,6 +1,7 @@
 package kinds_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -38,7 +39,7 @@ pbs: vault
 `
 
 const mountsSetup = `
-for name in disks media shows idle; do
+for name in disks media shows idle photos images; do
 	mkdir -p /mnt/$name
 	echo "192.0.2.50:/$name /mnt/$name nfs nofail,_netdev 0 0" >>/etc/fstab
 	mount -t nfs 192.0.2.50:/$name /mnt/$name
@@ -47,13 +48,14 @@ echo "192.0.2.50:/idle /mnt/lazy nfs noauto,x-systemd.automount,nofail,_netdev 0
 systemctl daemon-reload
 mkdir -p /mnt/media/films /mnt/lazy/share /srv/inbox
 pvesm add dir vmstore --path /mnt/disks --content images --is_mountpoint 1 --nodes pve1
+pvesm add dir cds --path /mnt/images --content iso --nodes pve1
 pvesh create /cluster/mapping/dir --id shows --map node=pve1,path=/mnt/shows
 pvesh create /cluster/mapping/dir --id lazy --map node=pve1,path=/mnt/lazy/share`
 
 // newClusterOnShares has guests on pve1 that use storages and mounts from a NAS.
 func newClusterOnShares(t *testing.T) clusterInUse {
 	nas := lab.HostSpec{Name: "nas", Address: "192.0.2.50"}
-	for _, name := range strings.Fields("/san /disks /media /shows /idle") {
+	for _, name := range strings.Fields("/san /disks /media /shows /idle /photos /images") {
 		nas.Exports = append(nas.Exports, storage.Export{Kind: "nfs", Name: name})
 	}
 	s := newSiteWith(t, 0, 2, func(_ *lab.Spec, f *lab.Formed) {
@@ -68,6 +70,7 @@ func newClusterOnShares(t *testing.T) clusterInUse {
 		{ID: 112, Name: "files", Type: "lxc", Disks: []guest.Disk{{Storage: "local-lvm", SizeGiB: 1}}, Options: map[string]string{
 			"net0": "name=eth0,bridge=vmbr0,firewall=1,ip=192.0.2.60/24,type=veth",
 			"mp0":  "/mnt/media/films,mp=/films", "mp1": "/srv/inbox,mp=/inbox",
+			"mp2": "/mnt/photos,mp=/photos,ro=1", "mp3": "/mnt/media,mp=/media,ro=1",
 		}},
 	} {
 		g.Running = true
@@ -104,6 +107,9 @@ var _ = addEdits("mounts", editTable{
 		mountEdit("/mnt/disks", "disks", `"ro"`),
 		mountEdit("/mnt/disks", "disks", `"noauto"`),
 		mountEdit("/mnt/media", "media", `"noatime", "ro"`),
+		mountEdit("/mnt/disks", "disks", `"rw", "ro"`),
+		mountEdit("/mnt/photos", "photos", `"ro", "noauto"`),
+		mountEdit("/mnt/images", "images", `"noauto"`),
 		mountEdit("/mnt/shows", "shows", `"noauto"`),
 		mountEdit("/mnt/lazy", "idle", `"noauto"`),
 		mountEdit("/mnt/disks", "disks", "") + absent,
@@ -113,9 +119,12 @@ var _ = addEdits("mounts", editTable{
 	warned: []string{
 		mountEdit("/srv/inbox", "idle", ""),
 		mountEdit("/mnt/lazy", "shows", ""),
+		mountEdit("/mnt/images", "images", `"ro"`),
 	},
 	harmless: []string{
 		mountEdit("/mnt/disks", "disks", `"noatime"`),
+		mountEdit("/mnt/disks", "disks", `"ro", "rw"`),
+		mountEdit("/mnt/photos", "photos", `"ro"`),
 		mountEdit("/mnt/media", "media", `"noauto", "x-systemd.automount"`),
 		mountEdit("/mnt/idle", "idle", `"ro"`),
 		mountEdit("/mnt/idle", "idle", "") + absent,
@@ -151,6 +160,53 @@ var _ = addEdits("firewalls", editTable{
 	},
 })
 
+// newClusterWithIPv6 has an IPv6 link on pve1, and only IPv4 on pve2. SSH reaches the host "six" over IPv6.
+func newClusterWithIPv6(t *testing.T) clusterInUse {
+	six := lab.HostSpec{Name: "six", Address: "2001:db8::50"}
+	s := newSite(t, 0, six)
+	t.Cleanup(s.close)
+	s.trust(six, lab.HostSpec{Name: "pve1", Address: "192.0.2.11"}, lab.HostSpec{Name: "pve2", Address: "192.0.2.12"})
+	s.shell("ip addr add fd00::1/64 dev vmbr0")
+	s.inventory = strings.Replace(s.inventory, `{ address = "192.0.2.11" }`, "{\naddress = \"192.0.2.11\"\nlinks = [\"fd00::1\"]\n}", 1)
+	s.inventory += fmt.Sprintf("host \"six\" {\naddress = %q\nssh { identity_file = %q }\n}\n", six.Address, s.key())
+	return clusterInUse{s}
+}
+
+func disableIPv6(host, device, value string) string {
+	return `sysctl hosts = ["` + host + `"]; values = { "net.ipv6.conf.` + device + `.disable_ipv6" = ` + value + ` }`
+}
+
+var _ = addEdits("IPv6", editTable{
+	cluster:  newClusterWithIPv6,
+	warned:   []string{disableIPv6("pve1", "all", "1")},
+	harmless: []string{disableIPv6("pve2", "all", "1")},
+})
+
+func TestScenarioDisablingIPv6NamesTheAddressesInUse(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterWithIPv6(t)
+		// The lab has no settings for single interfaces, so an earlier task must make them possible.
+		const load = pve1Kernel + `load = ["vfio"] THEN `
+		for edit, warns := range map[string]bool{
+			disableIPv6("pve1", "all", "1"):          true,
+			disableIPv6("pve1", "default", "1"):      true,
+			load + disableIPv6("pve1", "vmbr0", "1"): true,
+			disableIPv6("six", "all", "1"):           true,
+			load + disableIPv6("pve1", "nic0", "1"):  false,
+			disableIPv6("pve2", "all", "1"):          false,
+
+			pve1Kernel + `arguments = ["ipv6.disable=1"]`:             true,
+			pve1Kernel + `arguments = ["ipv6.disable=0"]`:             false,
+			`kernel hosts = ["pve2"]; arguments = ["ipv6.disable=1"]`: false,
+		} {
+			plan := c.planEdit(0, edit)
+			assert.Equal(t, warns, strings.Contains(plan, "without IPv6"), "%s\n%s", edit, plan)
+			assert.Equal(t, warns, strings.Contains(plan, "may be interrupted"), "%s\n%s", edit, plan)
+		}
+	})
+}
+
 func onShares(t *testing.T, story func(t *testing.T, c clusterInUse)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { story(t, newClusterOnShares(t)) })
@@ -166,6 +222,10 @@ func (c clusterInUse) planEdit(want int, edit string) string {
 func TestScenarioAMountEditNamesItsUsers(t *testing.T) {
 	onShares(t, func(t *testing.T, c clusterInUse) {
 		assert.Contains(t, c.planEdit(0, mountEdit("/srv/inbox", "idle", "")), "guest 112")
+		assert.Contains(t, c.planEdit(0, mountEdit("/mnt/images", "images", `"ro"`)), "storage cds")
+		assert.Contains(t, c.planEdit(engine.ExitRefused, mountEdit("/mnt/media", "media", `"ro"`)), "leave out the option ro")
+		c.planEdit(engine.ExitRefused, mountEdit("/mnt/photos", "photos", `"ro", "noauto"`))
+		assert.NotContains(t, c.planEdit(0, mountEdit("/mnt/disks", "disks/", "")), "! ")
 
 		c.shell("pvesm add dir isos --path /mnt/disks/isos --content iso --nodes pve1")
 		readOnly := mountEdit("/mnt/disks", "disks", `"ro"`)

@@ -127,6 +127,15 @@ func (f *Failover) gapsOf(g Guest, recovery ha.Recovery, nodes []string) (gaps [
 	return gaps
 }
 
+// NewGaps returns the gaps that an edit opens for an HA guest. It has none if HA could not move the guest before.
+func (f *Failover) NewGaps(s *Site, before, after Guest) []Gap {
+	recovery := s.HA.Recovery(s.Names())
+	old := f.gapsOf(before, recovery, s.Names())
+	return lists.Filter(f.gapsOf(after, recovery, s.Names()), func(gap Gap) bool {
+		return !slices.ContainsFunc(old, func(o Gap) bool { return o.On == "" || o.On == gap.On })
+	})
+}
+
 // StartObstacle applies the checks of a migration to a guest of a failed node, which starts anew on the target and
 // can take nothing along. Only enabled jobs count as replicas. why is empty if the guest can start, and certain is
 // false if pxrun cannot tell.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shares"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/modules/internal/keycopy"
@@ -24,6 +25,10 @@ type Use struct {
 	reach  reach
 	// opens names the data that the target is the key of; "" if it is no key.
 	opens string
+	// readOnly is set for a path that a guest gets without the right to write.
+	readOnly bool
+	// NoDisks is set for a storage that takes no disks of guests.
+	NoDisks bool
 }
 
 // Key returns the key file that the use needs, if it needs one.
@@ -118,6 +123,13 @@ func (h *Host) OfMount(point string) []Use {
 		return u.Name != "mount "+point &&
 			(u.target == "" || bound || h.passes(u, point, within) || u.reach >= content && within(point, h.real(u.target)))
 	})
+}
+
+// WritersOfMount is OfMount without the guests that only read.
+func (h *Host) WritersOfMount(point string) []Use {
+	writers := *h
+	writers.uses = lists.Filter(h.uses, func(u Use) bool { return !u.readOnly })
+	return writers.OfMount(point)
 }
 
 // OfDevice lists who names a link of udev, or that of one of its partitions.

@@ -160,6 +160,8 @@ func (h *Host) addAccounts(text string) {
 var (
 	guestDevice = lazy.Compile(`^((` + diskkey.All + `|dev)\d*|args|lxc\.mount\.entry)$`)
 	guestPath   = lazy.Compile(`(?:^|\b(?:file|filename|volume|path)=)(/[^,]*)`)
+	// readOnlyOption matches the option of a mount point, a disk or an lxc.mount.entry.
+	readOnlyOption = lazy.Compile(`^(lxc\.mount\.entry.*[ ,]ro|\w+\d:.*,ro=1)([,\s]|$)`)
 )
 
 // addGuests reads the lines with paths of guests' configurations, each behind the name of its file.
@@ -177,6 +179,7 @@ func (h *Host) addGuests(text string) {
 		for _, value := range values {
 			for _, m := range guestPath.FindAllStringSubmatch(value, -1) {
 				h.add("guest", id, m[1], content, "%s is passed to guest "+id)
+				h.uses[len(h.uses)-1].readOnly = readOnlyOption.MatchString(line)
 			}
 		}
 	}
@@ -208,6 +211,7 @@ func (h *Host) addStorages(text []byte, node string) {
 		if !storage.DefinedOn(s, node) {
 			continue
 		}
+		first := len(h.uses)
 		saw := fmt.Sprintf("the storage %s keeps its files in %%s", s.ID)
 		if group := s.Values["vgname"]; group != "" {
 			h.add("storage", s.ID, "/dev/"+group, folder, "the storage "+s.ID+" keeps its volumes in the volume group "+group)
@@ -230,6 +234,9 @@ func (h *Host) addStorages(text []byte, node string) {
 				r = files
 			}
 			h.add("storage", s.ID, path.Join(root, dir), r, saw)
+		}
+		for i := first; i < len(h.uses); i++ {
+			h.uses[i].NoDisks = !storage.HoldsDisks(s)
 		}
 	}
 }

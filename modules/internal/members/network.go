@@ -1,12 +1,15 @@
 package members
 
 import (
+	"context"
 	"net/netip"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -46,4 +49,27 @@ func ForeseeNetwork(t module.Target, states []pve.NodeState) []pve.NodeState {
 		}
 	}
 	return states
+}
+
+// NoteIPv6Loss marks a change that disables IPv6 on an interface, if the inventory has an address there for SSH or corosync.
+// "all" stands for any interface. So does "default", because a boot creates the bridges after it has applied the settings.
+func NoteIPv6Loss(ctx context.Context, t module.Target, c *module.Change, device string) {
+	host := t.Host()
+	login, _ := netip.ParseAddr(host.Address) // the zero value for a DNS name
+	addresses := []netip.Addr{login}
+	if host.Node != nil {
+		for _, link := range host.Node.Links {
+			addresses = lists.AppendNew(addresses, link.Address)
+		}
+	}
+	for _, address := range lists.Filter(addresses, netip.Addr.Is6) {
+		if device != "all" && device != "default" {
+			r, err := Try(ctx, t, host.Name, transport.Command{Argv: []string{"ip", "addr", "show", "dev", device}})
+			if err == nil && !strings.Contains(r.Out(), " "+address.String()+"/") {
+				continue
+			}
+		}
+		c.Risk = module.RiskDisruptive
+		c.Impact.Warnings = append(c.Impact.Warnings, "without IPv6, pxrun or corosync cannot reach "+host.Name+" at "+address.String())
+	}
 }
