@@ -88,7 +88,7 @@ func newChangelogSource(s changelog.Source) changelogSource {
 		case span.To:
 			text = span.To + " (rebuilt from the same source)"
 		}
-		return text + " on " + humanize.Few(span.Hosts, 5)
+		return text + " on " + hostList(span.Hosts, 5)
 	}), "; ")
 	if !slices.Equal(s.Packages, []string{s.Name}) {
 		source.Notes = append(source.Notes, "Packages: "+strings.Join(s.Packages, ", "))
@@ -110,7 +110,7 @@ func (changelogSource) Heading(e changelog.Entry) string {
 		text += ", " + e.Date
 	}
 	if len(e.Only) > 0 {
-		text += ", only for " + humanize.Few(e.Only, 5)
+		text += ", only for " + hostList(e.Only, 5)
 	}
 	return text
 }

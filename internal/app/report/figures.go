@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // countExpected counts changes as the total of a plan does.
@@ -86,16 +85,16 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 	}
 	parts := []string{fmt.Sprintf("%d planned", planned)}
 	if more > 0 {
-		parts = append(parts, fmt.Sprintf("plus %d added during the run (tasks: %s)", more, humanize.Few(grown, manyTasks)))
+		parts = append(parts, fmt.Sprintf("plus %d added during the run (tasks: %s)", more, hostList(grown, manyTasks)))
 	}
 	if fewer > 0 {
-		parts = append(parts, fmt.Sprintf("minus %d not needed (tasks: %s)", fewer, humanize.Few(shrunk, manyTasks)))
+		parts = append(parts, fmt.Sprintf("minus %d not needed (tasks: %s)", fewer, hostList(shrunk, manyTasks)))
 	}
 	if unneeded > 0 {
-		parts = append(parts, fmt.Sprintf("minus %s not needed (tasks: %s)", Count(unneeded, "conditional change"), humanize.Few(spared, manyTasks)))
+		parts = append(parts, fmt.Sprintf("minus %s not needed (tasks: %s)", Count(unneeded, "conditional change"), hostList(spared, manyTasks)))
 	}
 	if unfinished > 0 {
-		parts = append(parts, fmt.Sprintf("minus %d in %s with a failure (%s)", unfinished, Count(len(handled), "task"), humanize.Few(handled, manyTasks)))
+		parts = append(parts, fmt.Sprintf("minus %d in %s with a failure (%s)", unfinished, Count(len(handled), "task"), hostList(handled, manyTasks)))
 	}
 	return t.beside("  ", dim, "That is "+strings.Join(parts, ", ")+".")
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // IsHandled reports whether a status is that of a failure which the runbook has rescued or ignored.
@@ -25,7 +24,7 @@ func HandledFailures(s event.Summary, runbook string) (lines []string) {
 			}
 		}
 		for _, text := range alike.keys {
-			lines = append(lines, fmt.Sprintf("%s: %s on %s: %s", status, stepName(step.Step, runbook), humanize.Few(alike.on[text], 4), text))
+			lines = append(lines, fmt.Sprintf("%s: %s on %s: %s", status, stepName(step.Step, runbook), hostList(alike.on[text], 4), text))
 		}
 	}
 	return lines

@@ -38,7 +38,7 @@ func (l Look) maintenanceHead(r health.Report) []string {
 	}
 	reboots := lowerBound(t.Reboots)
 	if len(due) > 0 {
-		reboots += " (" + humanize.Few(due, 5) + ")"
+		reboots += " (" + hostList(due, 5) + ")"
 	}
 	lines := []string{"Updates: " + updateTotals(t), "Reboots due: " + reboots}
 	shown := lists.Filter(due, func(node string) bool { return showsReboot(r, node) })
@@ -46,7 +46,7 @@ func (l Look) maintenanceHead(r health.Report) []string {
 		lines = lines[:1]
 	}
 	for _, kernel := range slices.Sorted(maps.Keys(pinned)) {
-		lines = append(lines, "Pinned kernel: "+Clean(kernel)+" ("+humanize.Few(pinned[kernel], 5)+")")
+		lines = append(lines, "Pinned kernel: "+Clean(kernel)+" ("+hostList(pinned[kernel], 5)+")")
 	}
 	lines = append(lines, l.rejectedLines(u.Rejected)...)
 	if b := u.Backups; b.Error != "" {
@@ -101,7 +101,7 @@ func (l Look) rejectedLines(all []health.Rejected) (lines []string) {
 			line += " (-v lists them)"
 		}
 		if len(nodes[by]) > 0 {
-			line += ". Still in use on " + humanize.Few(nodes[by], 5)
+			line += ". Still in use on " + hostList(nodes[by], 5)
 		}
 		line += ". Newer versions will be installed. To install a blocked version, list it in the allow_rejected argument."
 		lines = append(lines, l.beside("Blocked versions: ", plain, line)...)
@@ -228,7 +228,7 @@ func mergedFindings(findings []pve.Finding) (merged []pve.Finding) {
 	}
 	for i, f := range merged {
 		column := func(of func(pve.Finding) string) []string { return slices.Compact(lists.Map(alike[key(f)], of)) }
-		merged[i].Node = humanize.Few(column(func(f pve.Finding) string { return f.Node }), 5)
+		merged[i].Node = hostList(column(func(f pve.Finding) string { return f.Node }), 5)
 		merged[i].Name = humanize.Few(column(func(f pve.Finding) string { return f.Name }), 5)
 		if f.Group != "" {
 			merged[i].Saw = f.Group + ": " + humanize.Few(column(func(f pve.Finding) string { return f.Subject }), 5)

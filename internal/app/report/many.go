@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -48,7 +47,7 @@ func Clusters(w io.Writer, title string, rows []Row, l Look) error {
 		if i == 0 {
 			lines = append(lines, "", "Next steps:")
 		}
-		lines = append(lines, fmt.Sprintf("  %s:  %s", humanize.Few(next.on[command], 3), Clean(command)))
+		lines = append(lines, fmt.Sprintf("  %s:  %s", hostList(next.on[command], 3), Clean(command)))
 	}
 	return writeLines(w, lines)
 }
@@ -102,7 +101,7 @@ type ClusterPlan struct {
 // PlanResult sums a plan up for the line of its cluster.
 func PlanResult(p *engine.Plan) string {
 	if away, _, _ := p.Unreached(); p.Blocked() != nil && len(away) > 0 {
-		return "cannot reach " + humanize.Few(away, 3)
+		return "cannot reach " + hostList(away, 3)
 	} else if code := p.ExitCode(false); code == engine.ExitRefused {
 		return "refused"
 	} else if code != engine.ExitDone {
@@ -240,7 +239,7 @@ func (v *manyView) step(step string) {
 			v.hanging("  ", accent, "on "+s.names)
 		}
 		if t := v.shared(s, tasks); v.short || v.folded {
-			v.shortChanges("", taskChanges(t), func(hosts []string) string { return humanize.Few(hosts, 3) }, "    ")
+			v.shortChanges("", taskChanges(t), func(hosts []string) string { return hostList(hosts, 3) }, "    ")
 		} else {
 			v.taskBody(t)
 		}

@@ -169,8 +169,8 @@ func (m *pageMaker) settle(at time.Time, cut bool) {
 }
 
 func (m *pageMaker) host(name string) {
-	if name != "" {
-		m.p.Hosts = lists.AppendNew(m.p.Hosts, name)
+	if name != "" && !slices.Contains(m.p.Hosts, name) {
+		m.p.Hosts = append(m.p.Hosts, name)
 	}
 }
 

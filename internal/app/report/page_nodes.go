@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -247,7 +246,7 @@ func (p *Page) all(hosts []string) string {
 	if len(hosts) > 1 && len(hosts) == len(p.Hosts) {
 		return fmt.Sprintf("all %d", len(hosts))
 	}
-	return humanize.Few(hosts, 12)
+	return hostList(hosts, 12)
 }
 
 func (p *Page) keptSection() pageSection {

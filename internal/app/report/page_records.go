@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/prose"
@@ -319,7 +318,7 @@ func (p *Page) culprit() string {
 					hosts = append(hosts, other.Host)
 				}
 			}
-			return " in " + p.workOf(c) + " on " + humanize.Few(hosts, 3)
+			return " in " + p.workOf(c) + " on " + hostList(hosts, 3)
 		}
 	}
 	return ""

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
 )
@@ -228,7 +227,7 @@ func (p *Page) messages(list []PageMessage, mark string) pageTable {
 		if m.Times > max(len(m.Hosts), 1) {
 			text += fmt.Sprintf(" (%d times)", m.Times)
 		}
-		t.add(p.clock(m.At), humanize.Few(m.Hosts, 6), stepName(m.Step, p.Runbook), pageMarked(text, mark))
+		t.add(p.clock(m.At), hostList(m.Hosts, 6), stepName(m.Step, p.Runbook), pageMarked(text, mark))
 	}
 	return t
 }
@@ -323,7 +322,7 @@ func (p *Page) notDoneSection() pageSection {
 	}
 	t := pageTable{Columns: pageColumns("task", "hosts", "change", "reason"), Fold: len(p.NotDone) > pageLong}
 	for _, n := range p.NotDone {
-		t.add(stepName(n.Step, p.Runbook), humanize.Few(n.Hosts, 6), n.What, n.Reason)
+		t.add(stepName(n.Step, p.Runbook), hostList(n.Hosts, 6), n.What, n.Reason)
 	}
 	return pageSection{ID: "not-done", Title: "Not done", Tables: []pageTable{t}}
 }

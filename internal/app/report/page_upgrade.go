@@ -292,5 +292,5 @@ func withVerb(names []string) string {
 	case last < most:
 		return strings.Join(names[:last], ", ") + " and " + names[last] + " are"
 	}
-	return humanize.Few(names, most) + " are"
+	return hostList(names, most) + " are"
 }

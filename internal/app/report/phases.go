@@ -9,7 +9,6 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 )
@@ -31,7 +30,12 @@ func phasesOf(tasks []progress.Phase) (phases []phase) {
 }
 
 func (t *tracker) turnOf(host string) *turnState {
-	return lists.First(t.turns, func(h *turnState) bool { return h.host == host })
+	for _, h := range t.turns {
+		if h.host == host {
+			return h
+		}
+	}
+	return nil
 }
 
 // trackPhases follows the ends of tasks. Other events may name a host on which the task of another host acts.

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // longChange is how long a change must have taken for its end to get a line.
@@ -60,7 +59,7 @@ func (p *plainSink) lines(e event.Event, s *stepState) []string {
 		if len(p.t.turns) > 0 || p.t.brief() || b.Reserved {
 			return p.t.opening(b) // it goes from host to host: what it does to each is told in its turn
 		}
-		return append(p.t.opening(b), fmt.Sprintf("%s: %s on %s", at, b.Module, humanize.Few(b.Hosts, 5)))
+		return append(p.t.opening(b), fmt.Sprintf("%s: %s on %s", at, b.Module, hostList(b.Hosts, 5)))
 	case event.StepPlanned:
 		if b.Skipped != "" {
 			return []string{at + ": skipped: " + Clean(b.Skipped)}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -119,7 +118,7 @@ func (v *planView) heading() {
 	hosts := planHosts(v.plan)
 	text := v.paint(strong, "Plan for "+v.plan.Runbook) + onCluster(v.plan.Cluster)
 	if len(hosts) > 0 {
-		names := humanize.Few(hosts, 5)
+		names := hostList(hosts, 5)
 		if v.Width > 0 && len(hosts) > 1 && textWidth(text+" ("+names+")"+v.where()) > v.Width {
 			names = Count(len(hosts), "host")
 		}

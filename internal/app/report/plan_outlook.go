@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
@@ -106,7 +105,7 @@ func (o *outlook) move(migrations []module.Moved) {
 // moving says where each guest goes. Of a rollout over several nodes, a short plan only names the first guests.
 func (o outlook) moving(most int, arrow string) (lines []string) {
 	if len(o.order) > 1 && most == shortStops {
-		return []string{humanize.Few(o.guests, most)}
+		return []string{hostList(o.guests, most)}
 	}
 	var routes folded[string]
 	for _, guest := range o.guests {

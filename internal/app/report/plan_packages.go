@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -67,7 +66,7 @@ func (v *planView) packages() {
 		title += " (not the same on all hosts)"
 	}
 	if installed, removed := p.names(); v.short {
-		v.hanging("", plain, fmt.Sprintf("%s: %s", title, cmp.Or(humanize.Few(installed, shortPackages), "none is installed")))
+		v.hanging("", plain, fmt.Sprintf("%s: %s", title, cmp.Or(hostList(installed, shortPackages), "none is installed")))
 		if len(removed) > 0 {
 			v.hanging("", caution, "Removed: "+strings.Join(removed, ", "))
 		}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -33,7 +32,7 @@ func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 		one, common := *group[0], withoutGuest(group[0])
 		one.Host = ""
 		one.Problem = strings.Join(names, ", ")
-		one.Saw = Count(len(guests), "guest") + " on " + humanize.Few(hosts, 3) + ": " + strings.Join(guests, ", ") + eachOf(common.Saw)
+		one.Saw = Count(len(guests), "guest") + " on " + hostList(hosts, 3) + ": " + strings.Join(guests, ", ") + eachOf(common.Saw)
 		if one.Override == "" { // each guest needs its own fix
 			one.Fix = strings.Join(fixes, "\n")
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -86,7 +85,7 @@ func (v *planView) writeRefusals(problems []Problem) {
 	}
 	v.WriteString(v.Problems(withoutRepeatedOffers(unnamed, v.plan.Remedy)))
 	if len(effects) > 0 {
-		v.hanging(v.statusSymbol(event.Failed)+" ", plain, "Check again when all nodes are online: "+humanize.Few(effects, 8))
+		v.hanging(v.statusSymbol(event.Failed)+" ", plain, "Check again when all nodes are online: "+hostList(effects, 8))
 	}
 }
 

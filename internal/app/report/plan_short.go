@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -42,7 +41,7 @@ func (v *planView) shortTasks(all []string) {
 		if len(hosts) > 1 && len(lists.SortedSet(hosts)) == len(all) {
 			return "all"
 		}
-		return humanize.Few(hosts, 3)
+		return hostList(hosts, 3)
 	}
 	nameWidth := 0
 	for _, t := range v.plan.Tasks {
@@ -73,7 +72,7 @@ func (v *planView) shortTasks(all []string) {
 		most = v.namesThatFit("= "+nothingToDo, done)
 	}
 	if len(done) > 0 {
-		v.hanging(v.statusSymbol(event.OK)+" ", dim, nothingToDo+humanize.Few(done, most))
+		v.hanging(v.statusSymbol(event.OK)+" ", dim, nothingToDo+hostList(done, most))
 	}
 	if len(skipped) > 0 {
 		v.hanging(v.noteMark()+" ", dim, "skipped: "+strings.Join(skipped, ", "))
@@ -83,10 +82,10 @@ func (v *planView) shortTasks(all []string) {
 // nothingToDo begins the line of the tasks that the run leaves alone.
 const nothingToDo = "nothing to do: "
 
-// namesThatFit is how many names humanize.Few can show on one line after a label; at least one.
+// namesThatFit is how many names hostList can show on one line after a label; at least one.
 func (v *planView) namesThatFit(label string, names []string) int {
 	most := len(names)
-	for most > 1 && v.Width > 0 && textWidth(label+humanize.Few(names, most)) > v.Width {
+	for most > 1 && v.Width > 0 && textWidth(label+hostList(names, most)) > v.Width {
 		most--
 	}
 	return most
@@ -144,7 +143,7 @@ func (v *planView) shortChanges(name string, changes []plannedChange, who func([
 		}
 	}
 	if len(folded) > 0 {
-		v.hanging(margin+"  "+pad("", textWidth(label)), dim, "and similar changes on "+humanize.Few(folded, 3))
+		v.hanging(margin+"  "+pad("", textWidth(label)), dim, "and similar changes on "+hostList(folded, 3))
 	}
 }
 

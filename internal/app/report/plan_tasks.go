@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
@@ -166,15 +165,15 @@ func (v *planView) changes(changes []plannedChange) {
 	groups := groupChanges(changes)
 	width := 0
 	for _, g := range groups {
-		width = max(width, len(humanize.Few(g.hosts, 3)))
+		width = max(width, len(hostList(g.hosts, 3)))
 	}
 	for _, g := range groups {
 		if v.listed {
 			g.Predicted = ""
 		}
 		mark, r := symbol(g.Change)
-		hosts, notes := pad(humanize.Few(g.hosts, 3), width), changeNotes(g.Change)
-		if all := v.hosts(g.hosts, 3); all != humanize.Few(g.hosts, 3) { // too many for the column
+		hosts, notes := pad(hostList(g.hosts, 3), width), changeNotes(g.Change)
+		if all := v.hosts(g.hosts, 3); all != hostList(g.hosts, 3) { // too many for the column
 			notes = slices.Insert(notes, 0, "on "+all)
 		}
 		indent := v.writeChange("    "+v.paint(r, mark)+" "+hosts+"  ", besideForecast(g.plannedChange))

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-
-	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // unitStop is what a change does to a systemd unit.
@@ -40,7 +38,7 @@ func unitLines(stops folded[unitStop], whole bool) (lines []string) {
 			more += len(units.on[key])
 			continue
 		}
-		line := fmt.Sprintf("%s on %s, %s", humanize.Few(units.on[key], most), humanize.Few(hosts[key], mostHosts), key.verb)
+		line := fmt.Sprintf("%s on %s, %s", hostList(units.on[key], most), hostList(hosts[key], mostHosts), key.verb)
 		lines = append(lines, withCondition(line, key.condition))
 	}
 	if more > 0 {

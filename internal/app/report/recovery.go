@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
@@ -63,7 +62,7 @@ func problemSubject(p salvage.Problem) string {
 	if len(p.Hosts) == 0 {
 		return p.Subject
 	}
-	return p.Subject + " on " + humanize.Few(p.Hosts, 4)
+	return p.Subject + " on " + hostList(p.Hosts, 4)
 }
 
 func (t transcript) ways(indent string, all ...salvage.Way) (lines []string) {

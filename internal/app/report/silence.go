@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
@@ -71,7 +70,7 @@ func (t *tracker) stage() string {
 	case t.scripted():
 		return t.start.Runbook
 	case len(t.steps) == 0 && len(undialled) > 0:
-		return "connecting to " + humanize.Few(undialled, 3)
+		return "connecting to " + hostList(undialled, 3)
 	case t.working.IsZero():
 		return "preparing"
 	}

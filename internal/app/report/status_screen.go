@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
@@ -136,7 +135,7 @@ func shortOutage(r health.Report, f pve.Finding) pve.Finding {
 		}
 	}
 	if len(guests) > 0 {
-		effects = append(effects, "guests on "+f.Node+", probably down: "+humanize.Few(guests, shortStops))
+		effects = append(effects, "guests on "+f.Node+", probably down: "+hostList(guests, shortStops))
 	}
 	if more := len(f.Consequences) - 1; more > 1 {
 		f.Consequences = []string{fmt.Sprintf("%s (-v shows %d more)", f.Consequences[0], more)}

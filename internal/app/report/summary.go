@@ -9,7 +9,6 @@ import (
 	"github.com/charmbracelet/x/ansi"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/summary"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 )
@@ -276,7 +275,7 @@ func (t transcript) notDone(s event.Summary) []string {
 			texts = withoutEmpty(texts)
 		}
 		for _, text := range texts {
-			line := fmt.Sprintf("  %s  %s", t.paint(strong, name), humanize.Few(hosts[text], 4))
+			line := fmt.Sprintf("  %s  %s", t.paint(strong, name), hostList(hosts[text], 4))
 			if len(hosts[text]) == 1 {
 				text = cmp.Or(own[text], text)
 			}

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 )
 
@@ -259,7 +258,7 @@ func (t transcript) ended(s *stepState, b event.StepDone) []string {
 	for _, g := range groupChanges(made) {
 		t.sortHosts(g.hosts)
 		mark, r := symbol(g.Change)
-		lines = append(lines, fmt.Sprintf("    %s %s  %s", t.paint(r, mark), humanize.Few(g.hosts, 4), t.fit(headline(Clean(g.Summary)), t.Width-10-len(humanize.Few(g.hosts, 4)))))
+		lines = append(lines, fmt.Sprintf("    %s %s  %s", t.paint(r, mark), hostList(g.hosts, 4), t.fit(headline(Clean(g.Summary)), t.Width-10-len(hostList(g.hosts, 4)))))
 	}
 	if len(s.problems) > 0 {
 		t.lastError = summary.Gist(s.problems[0].bare())

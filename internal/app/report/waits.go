@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -91,7 +90,12 @@ func (w *waitState) obstacle() string {
 
 // waitOf returns the oldest wait of a host, or nil.
 func (t *tracker) waitOf(host string) *waitState {
-	return lists.First(t.waits, func(w *waitState) bool { return w.host == host })
+	for _, w := range t.waits {
+		if w.host == host {
+			return w
+		}
+	}
+	return nil
 }
 
 // waitRows say what is waited for and for how much longer, with the latest reading.

@@ -20,12 +20,15 @@ func Count(n int, noun string) string {
 	return humanize.Count(n, noun)
 }
 
-// hosts names a few hosts and counts the rest, unless all is to be shown.
+// hostList names a few hosts and counts the rest.
+func hostList(hosts []string, most int) string { return humanize.Few(hosts, most) }
+
+// hosts is hostList, unless all is to be shown.
 func (l Look) hosts(hosts []string, most int) string {
 	if l.Whole {
 		most = len(hosts)
 	}
-	return humanize.Few(hosts, most)
+	return hostList(hosts, most)
 }
 
 // eachFor replaces the name of a host in a text about it, so that what is alike on several hosts can be told once.

@@ -1,7 +1,5 @@
 package rolling
 
-import "github.com/pxrun/pxrun/internal/base/humanize"
-
 // turn is when a node goes, beside what its guests ask for.
 type turn int
 
@@ -129,5 +127,5 @@ func (m *sim) because(p *place, through int64) string {
 	case m.spill(p, through) == 0 && through > 0:
 		return "its guests fit on upgraded nodes"
 	}
-	return "this order minimizes the guest memory that is copied twice (" + humanize.Count(len(p.here), "guest") + ")"
+	return "this order minimizes the guest memory that is copied twice (" + count(len(p.here), "guest") + ")"
 }

@@ -59,8 +59,8 @@ func (p Proof) Summary() []string {
 		if len(p.Rounds) != 1 {
 			batches = fmt.Sprintf("%d batches", len(p.Rounds))
 		}
-		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", humanize.Count(len(p.Order), "node"), batches, about(p.Seconds),
-			humanize.Count(p.Moves, "migration"), humanize.Count(p.Stops, "guest shutdown")))
+		out = append(out, fmt.Sprintf("%s in %s, about %s: %s and %s.", count(len(p.Order), "node"), batches, about(p.Seconds),
+			count(p.Moves, "migration"), count(p.Stops, "guest shutdown")))
 	}
 	if len(p.ReleaseOnly) > 0 {
 		out = append(out, "Returned to service first: "+strings.Join(p.ReleaseOnly, ", ")+".")
@@ -77,17 +77,19 @@ func (p Proof) Summary() []string {
 		out = append(out, "A node that is not drained keeps its guests during the soak. pxrun does not test guest starts or migrations on that node.")
 	}
 	if p.Again > 0 {
-		out = append(out, "The plan includes "+humanize.Count(p.Again, "extra migration")+
+		out = append(out, "The plan includes "+count(p.Again, "extra migration")+
 			", because the upgraded nodes cannot take every guest yet.")
 	}
 	if p.displaced > 0 {
-		out = append(out, humanize.Count(p.displaced, "guest")+` will end on another node. To migrate guests back, set bring_home = "moved".`)
+		out = append(out, count(p.displaced, "guest")+` will end on another node. To migrate guests back, set bring_home = "moved".`)
 	}
 	if len(p.Blocks) > 0 { // no number, since other tasks may add refusals
 		out = append(out, "The run is blocked.")
 	}
 	return out
 }
+
+func count(n int, what string) string { return humanize.Count(n, what) }
 
 // Duration converts the seconds of a proof.
 func Duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }
