@@ -22,6 +22,8 @@ import (
 const (
 	testLimit    = 5 * time.Minute
 	commandLimit = 30 * time.Minute // includes compiling
+	// Most of the time goes to compiling the project's packages, so they are not optimized.
+	unoptimized = "-gcflags=./...=-N -l -dwarf=false"
 )
 
 // tryAll reports on each safeguard, and fails unless all mutants are caught.
@@ -130,7 +132,7 @@ func goTest(ctx context.Context, root, folder string, tests []string, flags ...s
 	for _, test := range tests {
 		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^")+"$")
 	}
-	args := []string{"test", "-json", "-vet=off", "-short", "-timeout", testLimit.String()}
+	args := []string{"test", "-json", "-vet=off", unoptimized, "-short", "-timeout", testLimit.String()}
 	args = append(args, flags...)
 	args = append(args, "-run", strings.Join(patterns, "|"), folder)
 	command := exec.CommandContext(ctx, "go", args...)
