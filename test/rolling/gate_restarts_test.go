@@ -259,12 +259,19 @@ func TestScenarioADrainAndAScriptRestartInTurn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			row := restartRow{shape: s, tasks: tasks, script: `for _ = 1, 8 do cluster():guest(202):reboot() end`}
 			row.inService(t, func(t *testing.T, v service) {
+				if s.guests[0].ha { // Without a rule, pxrun migrates the container itself.
+					v.must("pve1", "ha-manager rules add node-affinity home --resources ct:203 --nodes pve3")
+				}
 				v.declare(apartGate + inRunbook(tasks)) // Without a script, only the turns count.
 				v.succeed("apply own")
 				stops := v.stops()
 				require.Len(t, stops, 9)
+				turn := stops[8].Start - stops[7].Start // A reboot keeps its turn for longer than its guest is down.
 				for i, stop := range stops[1:] {
 					require.GreaterOrEqual(t, stop.Start, stops[i].Start+stops[i].Duration)
+					if stops[i].Guest == 202 {
+						require.Greater(t, stop.Start-stops[i].Start, turn/2)
+					}
 				}
 			})
 		})
