@@ -213,7 +213,14 @@ cluster_lease() {
 }
 
 # stopping: a renewal meets a host that shuts down. Debian 13 unmounts /run/lock then, which is no loss of the lease.
-stopping() { [ "$verb" = keep ] && [ "$(systemctl is-system-running 2>/dev/null)" = stopping ]; }
+stopping() {
+	[ "$verb" = keep ] || return
+	case $(systemctl is-system-running 2>/dev/null) in
+	stopping) ;;
+	''|unknown) [ -e "${dir%/*/*}/nologin" ];; # systemd or its bus has ended
+	*) return 1;;
+	esac
+}
 
 echo "boot $boot"
 receipts=$dir.$LOGNAME # /run/lock is small, and a resume may still need the newest receipts
