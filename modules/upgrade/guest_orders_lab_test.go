@@ -62,6 +62,30 @@ func TestTheBackupOfAStoppedVMIsNoOrder(t *testing.T) {
 	}
 }
 
+func TestTheShutdownOfABackupIsNoOrder(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ fault, command, want string }{
+		{fault: "guest-oom", want: orderStart},
+		{fault: "guest-kill", want: orderStart},
+		{fault: "guest-poweroff", want: orderStop},
+		{command: "qm stop 100", want: orderStop},
+		{command: "qm shutdown 100", want: orderStop},
+		{command: "qm stop 100 && vzdump 100", want: orderStop},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tgt := oneGuest(t, "", false)
+			tgt.Must("pve2", "sleep 60 && vzdump 100 --mode stop && sleep 60")
+			if c.fault != "" {
+				tgt.Fault(lab.Fault{Kind: c.fault, Target: "pve2", Value: "100"})
+			}
+			tgt.Must("pve2", c.command+"\nsleep 60")
+			order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
+			require.NoError(t, err)
+			require.Equal(t, c.want, order, c)
+		})
+	}
+}
+
 func TestAPowerOffCountsAfterAStartInTheSameSecond(t *testing.T) {
 	t.Parallel()
 	const logStart = `at=$(journalctl -q -o short-unix UNIT=100.scope | grep Deactivated | cut -d. -f1)

@@ -18,8 +18,11 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 	"UNIT=pve-container@$id.service" + "_SYSTEMD_UNIT=$id.scope" + SYSLOG_IDENTIFIER=qmeventd + _TRANSPORT=kernel 2>/dev/null |
 	awk -v id="$id" -v lived="$lived" -v backups="$backups" '
 	function hex(at) { return sprintf("x%08X", at) }
+	function backup(at, after) {
+		for (i = split(backups, b, " "); i > 0; i -= 2) if (hex(after) < b[i - 1] && b[i - 1] <= hex(at) && hex(at - 2) <= b[i]) return 1
+	}
 	# The backup of a stopped VM starts and ends a QEMU of its own.
-	ended { for (i = split(backups, b, " "); i > 0; i -= 2) if (hex(ended) < b[i - 1] && b[i - 1] <= hex($1) && hex($1 - 2) <= b[i]) next }
+	ended && backup($1, ended) { next }
 	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
 	/: Started ([0-9]+\.scope|pve-container@)/ { began = $1; ended = forced = unplugged = quit = 0 }
 	/: Stopping ([0-9]+\.scope|pve-container@)|: Failed with result|load of migration failed/ { forced = 1 }
@@ -34,8 +37,10 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 		if (container) orderly = lived + 0 > 10 && !near(starved, 5)
 		else orderly = !(torn > began && near(torn, 30)) && (near(unplugged, 30) || near(quit, 2))
 		if (ended && orderly && !forced) printf "%d", ended
+		else if (ended && backup(began, 0)) printf "UPID::0:0:%08X:qmstart:%d:", began, id
 	}')
-[ -n "$off" ] || exit 0
+# After a backup has shut a VM down, it restarts the VM without a task.
+case $off in ''|UPID*) echo "$off"; exit ;; esac
 # A task that ran at that time may have ended the guest. The x makes awk compare texts.
 # The power-off follows the last start in the journal, so FFFFFFFF sorts it after the tasks of the same second.
 printf '%s\n' "$tasks" | awk -v id="$id" -v at="$(printf %08X "$off")" -v early="$(printf x%08X $((off - 3)))" '
