@@ -307,6 +307,8 @@ type Job struct {
 	// ByName says that Name alone identifies the work. A running job is then followed even if it has another command, as one
 	// started by another version of pxrun may.
 	ByName bool
+	// Repeatable says that the command may run again after a success whose result nobody has taken. That result may be outdated.
+	Repeatable bool
 }
 
 // Condition is a named wait with an end.

@@ -58,7 +58,7 @@ const (
 // What is found on the node decides:
 //   - the job is running, whoever started it: it is followed;
 //   - another command runs under the job's name: that is an error, unless the job is ByName;
-//   - it ended well and nobody of the same run has seen it: that is the result. The caller proves its effect anyway;
+//   - it ended well and nobody of the same run has seen it: that is the result, unless the job is Repeatable;
 //   - it ended badly before, or belongs to another run: that result is of the past, and the job is started anew.
 func (r *Runner) Run(ctx context.Context, c transport.Conn, host, run string, j module.Job) (transport.Result, error) {
 	job, err := r.describe(host, run, j)
@@ -179,7 +179,7 @@ const isRunning = `running() {
 // startScript starts the job unless it is there. It may be run again at any time, also while an earlier call of it still
 // hangs on a connection that is dead: the folder appears whole, by a rename that only one call can make, and a unit
 // cannot be started twice. What was cut off on its way is not started. $1 folder, $2 unit, $3 hash, $4 run, $5 nonce,
-// $6 the unit's script, $7 the size of standard input, $8 the job's name for people.
+// $6 the unit's script, $7 the size of standard input, $8 the job's name for people, $9 whether it is Repeatable.
 var startScript = "# start the job, or find it\n" + isRunning + launchFile
 
 //go:embed start.sh
@@ -195,7 +195,10 @@ type begun struct {
 // limited ends. The limit never cuts off a start that was sent.
 func (j *job) start(ctx, limited context.Context, c transport.Conn) (begun, error) {
 	cmd := transport.Command{
-		Script: startScript, Argv: []string{j.dir, j.unit, j.hash, j.run, j.nonce, j.body, strconv.Itoa(len(j.Command.Stdin)), strings.ReplaceAll(j.Name, "\n", " ")},
+		Script: startScript, Argv: []string{
+			j.dir, j.unit, j.hash, j.run, j.nonce, j.body, strconv.Itoa(len(j.Command.Stdin)),
+			strings.ReplaceAll(j.Name, "\n", " "), strconv.FormatBool(j.Repeatable),
+		},
 		Stdin: j.Command.Stdin, Mutates: true, Timeout: time.Minute,
 	}
 	res, err := c.Run(ctx, cmd)

@@ -237,6 +237,17 @@ func TestWhatAnEndedJobIsWorth(t *testing.T) {
 	}
 }
 
+func TestARepeatableJobTakesNoEarlierResult(t *testing.T) {
+	n := newNode(t)
+	n.left("01A", "0")
+	n.ended()
+	job := n.leftJob()
+	job.Repeatable = true
+	_, err := n.run(t.Context(), "01A", job)
+	require.NoError(t, err)
+	require.Equal(t, 2, n.started())
+}
+
 func TestATimeoutLeavesTheJobRunning(t *testing.T) {
 	n := newNode(t)
 	j := n.leftJob()

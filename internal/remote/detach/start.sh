@@ -9,7 +9,7 @@ if [ -d "$1" ]; then
 		exit 0
 	fi
 	if [ -n "$rc" ] && [ "$hash" = "$3" ] && [ "$run" = "$4" ]; then
-		if [ "$nonce" = "$5" ] || [ "$rc" = 0 ]; then echo "found $run $nonce"; exit 0; fi
+		if [ "$nonce" = "$5" ] || [ "$rc.$9" = 0.false ]; then echo "found $run $nonce"; exit 0; fi
 	fi
 	n=0 # its unit may be about to go
 	while running "$1" "$2" && [ "$n" -lt 50 ]; do sleep 0.1; n=$((n+1)); done

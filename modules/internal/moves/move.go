@@ -270,7 +270,7 @@ func (m *Move) byHand(ctx context.Context, t module.Target) error {
 	c.Output = func(_ transport.Stream, line string) { lines.Add(line) }
 	var r transport.Result
 	err := m.watched(ctx, t, func(ctx context.Context) (err error) {
-		r, err = t.Detach(ctx, m.Guest.Node, module.Job{Name: jobName(m.Guest.ID), Command: c, Timeout: m.Timeout})
+		r, err = t.Detach(ctx, m.Guest.Node, module.Job{Name: jobName(m.Guest.ID), Command: c, Timeout: m.Timeout, Repeatable: true})
 		return err
 	})
 	lines.Add(string(r.Stdout))
