@@ -413,61 +413,6 @@ func (w *world) inService(node string) {
 	w.HA.Manager = &m
 }
 
-// homecomers are the guests that drain has moved and that come home by policy. Those that stay are told why.
-func (f filling) homecomers() (home []module.Change, stay []string) {
-	options := f.returnOptions()
-	options.Allowance -= f.awaitedMemory()
-	var returning []guest.Guest
-	for _, d := range f.l.Guests {
-		g, ok := f.guest(d.SID)
-		mustReturn := f.isCrowded(g, returning) || f.failsBack(g) || f.w.LosesBackup(g.ID, f.node, g.Node)
-		isWanted := mustReturn || f.l.Home != string(rolling.ReturnNever) && f.l.Home != ""
-		if !d.MovesWithoutHA() || !isWanted {
-			continue
-		}
-		runs, known := f.w.Runs(g)
-		_, started := f.died(d)
-		switch {
-		case !ok:
-			continue
-		case g.Node == f.node:
-			continue
-		case g.Node != d.To:
-			stay = append(stay, fmt.Sprintf("%s was migrated to %s outside this run, and stays there", g, g.Node))
-			continue
-		case !started && (!known || !runs):
-			stay = append(stay, fmt.Sprintf("%s is no longer running on %s, so it stays there", g, g.Node))
-			continue
-		case !mustReturn && f.l.Home == string(rolling.ReturnBalanced) && f.w.Committed(g.Node) <= f.w.Committed(f.node)+g.Memory:
-			continue // it is as well off where it is
-		}
-		if m := guest.CanMove(f.w.Site, g, f.node, options); !m.Can() {
-			stay = append(stay, fmt.Sprintf("%s stays on %s: %s", g, g.Node, m.Reasons[0]))
-			continue
-		}
-		options.Promised += g.Memory
-		returning = append(returning, g)
-	}
-	return f.planReturns(returning), stay
-}
-
-func (f filling) returnOptions() guest.Options {
-	return guest.Options{LocalDisks: true, Restart: true, Returning: true, Allowance: f.l.Load.Allowance(f.w.Nodes[f.node])}
-}
-
-// awaitedMemory is that of the guests that are yet to start on the node, or to be returned by the HA manager.
-func (f filling) awaitedMemory() (sum int64) {
-	for _, d := range f.l.Guests {
-		g, _ := f.guest(d.SID)
-		runs, _ := f.w.Runs(g)
-		starts := g.Node == f.node && !runs && !f.stopped[d.SID]
-		if starts || f.returnsByHA(g) {
-			sum += g.Memory
-		}
-	}
-	return sum
-}
-
 func (f filling) comeHome(g guest.Guest) module.Change {
 	return module.Change{
 		ID: f.node + "/home/" + g.SID(), Host: f.node, Action: module.Update, Group: f.node + "/home",
