@@ -45,6 +45,19 @@ func haLine(t *testing.T, l *lab.Lab, node, line string) func() bool {
 	}
 }
 
+func TestOnlyHAStartsItsVMAfterAReboot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := haLab(t)
+		eventually(t, l, "the VM runs", func() bool { return len(l.Guests().Where(100)) == 1 })
+		_, errs, code := sh(t, l, "pve1", "set -e; systemctl stop pve-ha-lrm; qm reboot 100; sleep 30")
+		require.Zero(t, code, errs)
+		require.Empty(t, l.Guests().Where(100))
+
+		sh(t, l, "pve1", "systemctl start pve-ha-lrm")
+		eventually(t, l, "HA starts the VM", func() bool { return len(l.Guests().Where(100)) == 1 })
+	})
+}
+
 func TestARecoveredVMStartsOnlyWhereItsDiskIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := haLab(t)

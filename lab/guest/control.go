@@ -179,10 +179,13 @@ func reboot(ctx context.Context, c *call) int {
 		if c.k == ct {
 			return c.launch(ctx, ct, c.id, startOptions{}, say)
 		}
-		// qmeventd starts a VM again, after this task has ended.
+		// qmeventd starts a VM again, after this task has ended. It leaves an HA guest to HA (qemu-server 9, API2/Qemu.pm, vm_start).
 		c.m.Work([]string{"/usr/sbin/qm", "cleanup", strconv.Itoa(c.id)}, func(ctx context.Context) {
-			if c.m.Sleep(ctx, cleanupTime) == nil {
-				_ = c.byDaemon(ctx).startInTask(ctx, vm, c.id) // its task has the error
+			if c.m.Sleep(ctx, cleanupTime) != nil {
+				return
+			}
+			if daemon := c.byDaemon(ctx); !daemon.managed(vm, c.id) {
+				_ = daemon.startInTask(ctx, vm, c.id) // its task has the error
 			}
 		})
 		return nil
