@@ -279,7 +279,11 @@ func (w *world) reportIfDown(ctx context.Context, t module.Target, g guest.Guest
 	unreachable := w.Nodes[last.node] == nil || w.Nodes[last.node].Err != nil
 	switch {
 	case last.running && !w.Online(last.node) && unreachable: // Neither the cluster nor pxrun can reach the node.
-		t.Warn(last.node, fmt.Sprintf("%s last ran on %s, which is offline", g, last.node))
+		text := fmt.Sprintf("%s last ran on %s, which is offline", g, last.node)
+		if !g.ByHA() {
+			text += fmt.Sprintf(". If it does not start with the node, run on %s: %s start %d", last.node, g.Kind.Tool(), g.ID)
+		}
+		t.Warn(last.node, text)
 		t.Record(last.node, stillDown)
 	case last.lostWithNode: // The node has rebooted, and the guest has not run since.
 		if onPurpose, _ := stoppedOnPurpose(ctx, t, g, last.since); !onPurpose {
