@@ -178,6 +178,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 	}
 	k.secondRun = second                     // The upgrade's summary will include its steps.
 	upgrade.e.approvePackages(ctx, second.b) // Pin the planned versions.
+	second.undos.forgetFinishedWork()
 	second.steps(ctx, runbook.Steps, nil)
 	second.undos.resolveRunbookUndos(ctx)
 	second.rollback.recordEnd(ctx, second.failureOrStop())

@@ -85,6 +85,17 @@ func (l *undoLog) removeWhere(which func(pendingUndo) bool) (removed []pendingUn
 	return removed
 }
 
+// forgetFinishedWork forgets the work on hosts that are back in service, so that a failed drain of theirs is reverted.
+func (l *undoLog) forgetFinishedWork() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for host := range l.lastBlockWork {
+		if !slices.ContainsFunc(l.pending, func(p pendingUndo) bool { return p.changedHost == host }) {
+			delete(l.lastBlockWork, host)
+		}
+	}
+}
+
 // isRegistered reports whether this process has already logged the undo of a change of task n. That happens only with a module
 // that plans and changes several times within one task (Replans). Call it with mu held.
 func (l *undoLog) isRegistered(n *node, c module.Change) bool {

@@ -16,18 +16,19 @@ import (
 type exception struct {
 	name string
 	// Each row has one or two of these conditions.
-	hidesHit    func(o *oracle, id int) bool           // the hit leaves no trace; id is the guest that was hit, or 0
-	endsTrace   func(o *oracle, d deed) bool           // the deed removes the symptom from its guest
-	restarts    func(d deed) bool                      // the deed's guest may be down for a while
-	leavesDown  func(d deed) bool                      // the deed's guest may stay down
-	stopsRun    func(s shape, d deed, out string) bool // the deed's guest may stop a good update
-	hidesGuests func(s symptom, out string) bool       // the failure need not name a guest that is down
-	refuses     func(n *night, out string) bool        // the setting may stop a good update
-	needsAdvice func(n *night, out string) bool        // the admin may have to follow the advice of this output too
-	staysDown   func(n *night, g guest.State) bool     // the guest may be down in the end
-	staysMuted  func(n *night, node string) bool       // a hook's change for the node may stay
-	keepsUpdate func(n *night) bool                    // the rollback's own drain may fail
-	installs    func(n *night) bool                    // the node may begin to install after the symptom
+	hidesHit     func(o *oracle, id int) bool           // the hit leaves no trace; id is the guest that was hit, or 0
+	endsTrace    func(o *oracle, d deed) bool           // the deed removes the symptom from its guest
+	restarts     func(d deed) bool                      // the deed's guest may be down for a while
+	leavesDown   func(d deed) bool                      // the deed's guest may stay down
+	stopsRun     func(s shape, d deed, out string) bool // the deed's guest may stop a good update
+	hidesGuests  func(s symptom, out string) bool       // the failure need not name a guest that is down
+	refuses      func(n *night, out string) bool        // the setting may stop a good update
+	needsAdvice  func(n *night, out string) bool        // the admin may have to follow the advice of this output too
+	needsRelease func(n *night, out string) bool        // the admin may have to release the run of this output
+	staysDown    func(n *night, g guest.State) bool     // the guest may be down in the end
+	staysMuted   func(n *night, node string) bool       // a hook's change for the node may stay
+	keepsUpdate  func(n *night) bool                    // the rollback's own drain may fail
+	installs     func(n *night) bool                    // the node may begin to install after the symptom
 
 	nights atomic.Int64 // in which it was used
 }
@@ -108,6 +109,7 @@ var exceptions = []*exception{
 	{name: "paused-vm-cannot-be-shut-down", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},
+	{name: "paused-vm-closes-its-gate", needsAdvice: func(n *night, out string) bool { return n.pausedMember(out) != 0 }},
 	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
 	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
 		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")
@@ -116,13 +118,16 @@ var exceptions = []*exception{
 		return n.oracle.symptom.kind == "reset" && strings.Contains(out, "problem: offline:")
 	}},
 	{name: "second-node-fails-during-rollback", needsAdvice: func(n *night, out string) bool {
-		return n.badFault().Hits > 1 && strings.Contains(out, "stays open, because not all nodes were rolled back")
+		return n.rollback.wasHitSince() && strings.Contains(out, "stays open, because not all nodes were rolled back")
 	}},
 	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.costsVote() && (unlocks.MatchString(out) || deadLock.MatchString(out))
 	}},
 	{name: "update-breaks-replication", keepsUpdate: func(n *night) bool {
-		return n.oracle.symptom.phase == "replication:sync" && strings.Contains(n.outputs[len(n.outputs)-1], "because its replication job")
+		return slices.ContainsFunc(n.outputs, n.cannotSyncForRollback)
+	}},
+	{name: "resumed-rollback-keeps-its-drain", needsRelease: func(n *night, out string) bool {
+		return n.cannotSyncForRollback(out) && strings.Contains(out, "Resume rolling_upgrade")
 	}},
 	{name: "parallel-node-finishes-its-work", installs: func(n *night) bool {
 		return n.shape.out > 1 && n.setting.failure.kind != ""
@@ -139,6 +144,32 @@ var exceptions = []*exception{
 func refusesDisabledJob(n *night, out string) bool {
 	inService := len(n.nodesOutOfService()) == 0
 	return n.setting.job.disabled && !n.hasFeature(acceptedJob) && inService && enablesJob.MatchString(out)
+}
+
+func (n *night) cannotSyncForRollback(out string) bool {
+	return n.oracle.symptom.phase == "replication:sync" && failedRollbackSync.MatchString(out)
+}
+
+var failedRollbackSync = regexp.MustCompile(`(?s)(Rolling back |(Apply|Resume) rollback).*because its replication job`)
+
+// rollbackStart reads pxrun's output, and counts the symptom's hits when the first rollback begins.
+type rollbackStart struct {
+	hits   func() int
+	before atomic.Pointer[int]
+}
+
+var beginsRollback = regexp.MustCompile(`Rolling back |Apply rollback`)
+
+func (r *rollbackStart) Write(p []byte) (int, error) {
+	if beginsRollback.Match(p) {
+		r.before.CompareAndSwap(nil, new(r.hits()))
+	}
+	return len(p), nil
+}
+
+func (r *rollbackStart) wasHitSince() bool {
+	before := r.before.Load()
+	return before != nil && r.hits() > *before
 }
 
 // except uses the first exception that applies to a guest, or with 0 to the symptom. It reports whether there is one.

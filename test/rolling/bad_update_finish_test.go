@@ -43,6 +43,10 @@ func (n *night) finish(last failureReport) {
 		if len(left) == 0 {
 			return
 		}
+		if n.except(0, func(e *exception) bool { return e.needsRelease != nil && e.needsRelease(n, last.out) }) {
+			last = n.paste(last.by, []string{"release", "last", "-i", n.w.path("site.hcl")})
+			continue
+		}
 		if !n.except(0, func(e *exception) bool { return e.needsAdvice != nil && e.needsAdvice(n, last.out) }) {
 			n.fail("pxrun has not finished: %s", strings.Join(left, "; "))
 			return
@@ -100,7 +104,7 @@ var (
 	restartsVM = regexp.MustCompile(`restart the VM: (qm stop (\d+) && qm start \d+)`)
 	unlocks    = regexp.MustCompile(`remove the lock \((?:qm|pct) unlock \d+\)`)
 	lockedHere = regexp.MustCompile(`(vm|ct) (\d+) \S+ is not running on (\w+), and is locked \(migrate\)`)
-	startsLost = regexp.MustCompile(`To start it, run on (\w+): ((?:qm|pct) start (\d+))`)
+	startsLost = regexp.MustCompile(`(?:To start it|start with the node), run on (\w+): ((?:qm|pct) start (\d+))`)
 	rejoins    = regexp.MustCompile(`refused: drain (\w+)\n(?:.*\n){1,4}? *fix: run on the node: (systemctl start [\w -]+)`)
 )
 
@@ -149,6 +153,23 @@ func (n *night) applyFixes(last failureReport) {
 		n.command(n.guest(id).Node, fix[1])
 		n.w.pass(statusRound)
 	}
+	if id := n.pausedMember(last.out); id != 0 {
+		n.command(n.guest(id).Node, fmt.Sprintf("qm stop %d && sleep 30 && qm start %[1]d", id))
+		n.w.pass(time.Minute)
+	}
+}
+
+var downMember = regexp.MustCompile(`saw: member (\d+) is down`)
+
+// pausedMember is the VM for which a text's gate refuses, if the update has paused it. Otherwise it is 0.
+func (n *night) pausedMember(out string) int {
+	for _, member := range downMember.FindAllStringSubmatch(out, -1) {
+		id, _ := strconv.Atoi(member[1]) // digits
+		if n.oracle.isPaused(n.guest(id).Node, id) {
+			return id
+		}
+	}
+	return 0
 }
 
 // choose takes the first command. If the update is bad and the admin cannot repair that, it takes the rollback.

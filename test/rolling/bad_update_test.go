@@ -55,6 +55,18 @@ var keptNights = map[uint64][]string{
 	571821054: {adviceAfterRelease, advisedRollback},
 	// Containers do not start on the second node, so its rollback must come first.
 	700123: {haContainer, advisedRollback},
+	// A killed run leaves the result of a migration that the rollback needs again.
+	701078: {automaticRollback},
+	// The rollback's drain fails on a node that was back in service.
+	701085: {automaticRollback},
+	// A VM under HA reboots as its migration begins.
+	800042: {haVM},
+	// A paused VM closes the gate of the rollback.
+	800048: {advisedRollback},
+	// A resume returns guests for balance.
+	800101: {advisedRepair},
+	// A node is fenced after the run has ended, and its guests do not start with it.
+	800134: {adviceAfterRelease, advisedRollback},
 	118:    {advisedRollback},
 	192:    {disabledJob, haContainer, slowNode, longAbsence},
 	193:    {disabledJob, slowNode},
@@ -94,12 +106,15 @@ type night struct {
 	features    sync.Map
 	oldSoftware map[string]string
 	oldBoots    map[int]int
+	rollback    rollbackStart
 	wantsOld    bool // a rollback has been started
 }
 
 func playNight(t *testing.T, s shape, seed uint64, play func(*night)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &night{mix: mix{t: t, w: newWorld(t, s, seed), shape: s}}
+		n.rollback.hits = func() int { return n.badFault().Hits }
+		n.w.tap = &n.rollback
 		play(n)
 		n.oracle.close()
 		n.w.watch.end()

@@ -157,3 +157,26 @@ func TestScenarioARollbackFirstReturnsTheNodeThatAKilledRunHasDrained(t *testing
 		require.Empty(t, next.pending())
 	})
 }
+
+func TestScenarioTheFailedDrainOfARollbackIsReverted(t *testing.T) {
+	s := three(with("soak=5m", "on_node_failure=rollback", "bring_home=moved", `canary_nodes=["pve1"]`))
+	s.current = 0
+	inWorld(t, s, func(t *testing.T, w *world) {
+		m := &mix{t: t, w: w, shape: s}
+		c := w.controller()
+		var code int
+		var out string
+		var running conc.WaitGroup
+		running.Go(func() { code, out = c.upgrade() })
+		w.until(w.has("pve1", "/var/log/dpkg.log"))
+		w.until(func() bool { return !w.has("pve1", "/var/lib/pxrun/rolling.json")() })
+		m.fault(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
+		m.fault(lab.Fault{Kind: "nic-hang", Target: "pve1"})
+		running.Wait()
+
+		require.Equal(t, partly, code, out)
+		require.Contains(t, out, "rollback/evacuate")
+		require.Empty(t, m.state(), out)
+		require.Empty(t, c.pending(), out)
+	})
+}

@@ -41,7 +41,8 @@ type world struct {
 	lab    *lab.Lab
 	folder string
 	watch  *watch
-	states int // state folders made
+	states int       // state folders made
+	tap    io.Writer // gets the output of all controllers
 }
 
 func newWorld(t *testing.T, s shape, seed uint64) *world {
@@ -49,7 +50,7 @@ func newWorld(t *testing.T, s shape, seed uint64) *world {
 	made, err := lab.New(s.spec(seed))
 	require.NoError(t, err)
 	t.Cleanup(made.Close)
-	w := &world{t: t, shape: s, lab: made, folder: t.TempDir()}
+	w := &world{t: t, shape: s, lab: made, folder: t.TempDir(), tap: io.Discard}
 	w.write("key", string(made.ClientKey()))
 	w.write("site.hcl", s.site(t, made, w.path("key")))
 	require.NoError(t, made.Form(t.Context(), s.formed()))
@@ -129,9 +130,10 @@ func (c *controller) run(args ...string) (int, string) { return c.asked("", args
 // asked does it with a person at the terminal who gives an answer; without one, nobody is there.
 func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
+	all := io.MultiWriter(&both, c.w.tap)
 	flags := slices.Index(append(slices.Clone(args), "--"), "--")
 	code := judged.Main(c.w.t, slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
-		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(&both, c.tap), Err: &both, Now: c.now, Dial: c.Dial,
+		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(all, c.tap), Err: all, Now: c.now, Dial: c.Dial,
 		Modules: builtIn, Send: c.send, Signals: c.Listen, PollPause: c.w.shape.pollPause(),
 	}, c.w.lab)
 	c.Processes.Wait()
