@@ -164,6 +164,16 @@ func TestUnitsFromFiles(t *testing.T) {
 	})
 }
 
+func TestARebootDiscardsATransientTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, "pve1").machines[0]
+		check(t, m, []step{{"systemd-run -q --on-active=300 touch /root/late", "", 0}})
+		m.Reboot()
+		require.NoError(t, m.Sleep(t.Context(), 10*time.Minute))
+		check(t, m, []step{{"test -e /root/late", "", 1}})
+	})
+}
+
 func TestTransientUnitsOutliveTheirSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newWorld(t, "pve1").machines[0]

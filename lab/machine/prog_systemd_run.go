@@ -266,12 +266,13 @@ func (m *Machine) startTransient(ctx context.Context, t *transient) (*unit, erro
 	m.units.mu.Unlock()
 
 	running := make(chan struct{})
+	boot := m.BootID()
 	m.background(leaveSession(ctx), func(ctx context.Context) {
 		defer close(u.done)
 		defer t.close()
 		if t.delay > 0 {
 			close(running)
-			if m.clock.Sleep(ctx, t.delay) != nil || !m.Up() {
+			if m.clock.Sleep(ctx, t.delay) != nil || !m.Up() || m.BootID() != boot { // a reboot discards the timer
 				return
 			}
 			m.setState(u, func(s *UnitState) { s.Active, s.Sub = "active", "running" })
