@@ -110,6 +110,13 @@ func (m *Mirror) cover(hosts ...string) {
 	}
 }
 
+// coverUndo gives a copy to the host of an undo, or to its cluster. No other copy is trusted with that host's commands.
+func (m *Mirror) coverUndo(host string) {
+	if m.cover(host); clusterOf(m.cfg.Site, host) == "" {
+		m.pinned = append(m.pinned, host)
+	}
+}
+
 // Start writes the record now, which supersedes those of the run's earlier processes.
 func (m *Mirror) Start(ctx context.Context) error {
 	m.mu.Lock()
@@ -131,6 +138,9 @@ func (m *Mirror) start() error {
 	err := m.cfg.Run.Update(func(meta *journal.Meta) { meta.Generation, meta.Remote = NextGeneration(*meta), nil })
 	if err != nil {
 		return err
+	}
+	for _, p := range m.cfg.Run.History().Pending {
+		m.coverUndo(p.Undo.Host)
 	}
 	meta := m.cfg.Run.Meta()
 	m.version, m.header = versionOf(meta), header{Revision: 1, Meta: m.cfg.Export(meta)}
@@ -164,9 +174,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		delete(m.atWork, e.Host)
 		m.soon()
 	case event.UndoRegistered:
-		if m.cover(e.Host); clusterOf(m.cfg.Site, e.Host) == "" {
-			m.pinned = append(m.pinned, e.Host)
-		}
+		m.coverUndo(e.Host)
 		if b.Undo.Origin != nil { // a script makes its change without a further announcement
 			m.soon()
 			m.barrier = m.due
