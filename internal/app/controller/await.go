@@ -26,7 +26,7 @@ import (
 // A resume or a release first waits for what goes on after a run is interrupted, such as a reboot or the job in which a node
 // joins or leaves a cluster. A resume also does what the run would have done next.
 //
-// It waits for Ceph to recover: at most recoverWithin, and only until the reboot is older than restartWithin. Running out of that
+// It waits up to recoverWithin for Ceph to recover, also after an old reboot: the node may only just be back. Running out of that
 // time is not an error. If a node hangs in its boot, it uses the run's grant: the permission for one power cycle through the
 // management controller (BMC), with the time at which it is due.
 
@@ -254,8 +254,7 @@ func (s *session) awaitCeph(ctx context.Context, past event.History) error {
 	}
 	for _, begun := range append(goesOn(past), past.Rebooted...) {
 		if host, known := s.doc.Site.Host(begun.Change.Host); known && host.Cluster != "" && begun.Change.Action == module.Reboot {
-			limit := min(recoverWithin, begun.Since.Add(restartWithin).Sub(s.c.Now()))
-			return s.awaitNode(ctx, host, limit, "was rebooting", begun.Since, s.describeCephRecovery)
+			return s.awaitNode(ctx, host, recoverWithin, "was rebooting", begun.Since, s.describeCephRecovery)
 		}
 	}
 	return nil
