@@ -39,7 +39,10 @@ var (
 	unfencedCopy       = &exception{name: "corosync-crash-before-watchdog-is-armed"}
 )
 
-var guestRemains = regexp.MustCompile(`guests are running on the node: (vm|ct):\d+`)
+var (
+	guestRemains      = regexp.MustCompile(`guests are running on the node: (vm|ct):\d+`)
+	rollbackLacksNode = regexp.MustCompile(`problem: offline:|the rollback of .* was refused: .*no route to host`)
+)
 
 var exceptions = []*exception{
 	resumedByMigration,
@@ -86,7 +89,8 @@ var exceptions = []*exception{
 		return d.has("start ") && cannotLeave && onNewerOut.MatchString(out)
 	}},
 	{name: "container-powers-off-at-its-start", stopsRun: func(_ shape, d deed, out string) bool {
-		return d.has("guest-poweroff") && strings.Contains(out, "stopped right after starting")
+		endsItself := d.has("guest-poweroff") || d.ha && d.has("guest-reboot") // HA's start hides a reboot
+		return endsItself && strings.Contains(out, "stopped right after starting")
 	}},
 	{name: "users-migration-leaves-lock", stopsRun: func(_ shape, d deed, out string) bool {
 		return strings.Contains(d.output, "migration finished with problems") && strings.Contains(out, " unlock ")
@@ -106,6 +110,7 @@ var exceptions = []*exception{
 	{name: "failed-node-has-left-the-cluster", needsAdvice: func(n *night, out string) bool {
 		return slices.Contains([]string{"corosync", "pve-cluster"}, n.oracle.symptom.value) && rejoins.MatchString(out)
 	}},
+	{name: "update-costs-the-quorum", needsAdvice: (*night).updateCostsQuorum},
 	{name: "paused-vm-cannot-be-shut-down", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},
@@ -114,14 +119,14 @@ var exceptions = []*exception{
 	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
 		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")
 	}},
-	{name: "update-resets-node-as-rollback-starts", needsAdvice: func(n *night, out string) bool {
-		return n.oracle.symptom.kind == "reset" && strings.Contains(out, "problem: offline:")
+	{name: "node-is-down-as-rollback-starts", needsAdvice: func(n *night, out string) bool {
+		return n.oracle.symptom.costsVote() && rollbackLacksNode.MatchString(out)
 	}},
 	{name: "second-node-fails-during-rollback", needsAdvice: func(n *night, out string) bool {
 		return n.rollback.wasHitSince() && strings.Contains(out, "stays open, because not all nodes were rolled back")
 	}},
 	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
-		return n.oracle.symptom.costsVote() && (unlocks.MatchString(out) || deadLock.MatchString(out))
+		return n.oracle.symptom.costsVote() && (unlocks.MatchString(out) || unlocksOn.MatchString(out))
 	}},
 	{name: "update-breaks-replication", keepsUpdate: func(n *night) bool {
 		return slices.ContainsFunc(n.outputs, n.cannotSyncForRollback)
@@ -150,7 +155,7 @@ func (n *night) cannotSyncForRollback(out string) bool {
 	return n.oracle.symptom.phase == "replication:sync" && failedRollbackSync.MatchString(out)
 }
 
-var failedRollbackSync = regexp.MustCompile(`(?s)(Rolling back |(Apply|Resume) rollback).*because its replication job`)
+var failedRollbackSync = regexp.MustCompile(`(?s)(Rolling back |(Apply|Resume) rollback).*(because its replication job|service ct:\d+ not moved)`)
 
 // rollbackStart reads pxrun's output, and counts the symptom's hits when the first rollback begins.
 type rollbackStart struct {

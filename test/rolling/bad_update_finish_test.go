@@ -51,9 +51,12 @@ func (n *night) finish(last failureReport) {
 			n.fail("pxrun has not finished: %s", strings.Join(left, "; "))
 			return
 		}
+		n.awaitSlowNode()
 		last = n.followFirstAdvice(last)
 	}
-	n.fail("the advice does not lead to an end")
+	if left := n.unfinished(); len(left) > 0 {
+		n.fail("the advice does not lead to an end: %s", strings.Join(left, "; "))
+	}
 }
 
 func (n *night) rollsBack(out string) bool { return strings.Contains(out, "Rolling back ") }
@@ -104,6 +107,7 @@ var (
 	restartsVM = regexp.MustCompile(`restart the VM: (qm stop (\d+) && qm start \d+)`)
 	unlocks    = regexp.MustCompile(`remove the lock \((?:qm|pct) unlock \d+\)`)
 	lockedHere = regexp.MustCompile(`(vm|ct) (\d+) \S+ is not running on (\w+), and is locked \(migrate\)`)
+	unlocksOn  = regexp.MustCompile(`then, on (\w+): ((?:qm|pct) unlock \d+)`)
 	startsLost = regexp.MustCompile(`(?:To start it|start with the node), run on (\w+): ((?:qm|pct) start (\d+))`)
 	rejoins    = regexp.MustCompile(`refused: drain (\w+)\n(?:.*\n){1,4}? *fix: run on the node: (systemctl start [\w -]+)`)
 )
@@ -141,12 +145,21 @@ func (n *night) applyFixes(last failureReport) {
 			n.command(locked[3], map[string]string{"vm": "qm", "ct": "pct"}[locked[1]]+" unlock "+locked[2])
 		}
 	}
+	for _, fix := range unlocksOn.FindAllStringSubmatch(last.out, -1) {
+		n.command(fix[1], fix[2])
+	}
 	if fix := enablesJob.FindStringSubmatch(last.out); fix != nil {
 		n.command("pve1", fix[1])
 	}
 	if fix := rejoins.FindStringSubmatch(last.out); fix != nil {
 		n.command(fix[1], fix[2])
 		n.w.pass(time.Minute)
+	}
+	if n.updateCostsQuorum(last.out) {
+		for _, node := range n.shape.names() {
+			n.command(node, "systemctl start pve-cluster corosync")
+		}
+		n.w.pass(settles)
 	}
 	if fix := restartsVM.FindStringSubmatch(last.out); fix != nil {
 		id, _ := strconv.Atoi(fix[2]) // digits
@@ -157,6 +170,11 @@ func (n *night) applyFixes(last failureReport) {
 		n.command(n.guest(id).Node, fmt.Sprintf("qm stop %d && sleep 30 && qm start %[1]d", id))
 		n.w.pass(time.Minute)
 	}
+}
+
+// updateCostsQuorum reports whether a text lacks the quorum, after the update has crashed the cluster services of several nodes.
+func (n *night) updateCostsQuorum(out string) bool {
+	return n.oracle.symptom.costsVote() && n.badFault().Hits > 1 && strings.Contains(out, "no quorate node")
 }
 
 var downMember = regexp.MustCompile(`saw: member (\d+) is down`)

@@ -67,6 +67,12 @@ var keptNights = map[uint64][]string{
 	800101: {advisedRepair},
 	// A node is fenced after the run has ended, and its guests do not start with it.
 	800134: {adviceAfterRelease, advisedRollback},
+	// A third machine rolls back, and needs the undo of a hook on a host outside the cluster.
+	800469: {adviceAfterRelease, advisedRollback},
+	// A container cannot return to the first node of a rollback, because the second still has the update.
+	800366: {automaticRollback},
+	// A resume meets a node that has only just ended a slow boot, and Ceph is recovering.
+	810123: {slowNode, longAbsence},
 	118:    {advisedRollback},
 	192:    {disabledJob, haContainer, slowNode, longAbsence},
 	193:    {disabledJob, slowNode},

@@ -73,7 +73,7 @@ func (w *world) files(host string) (*vfs.View, context.CancelFunc) {
 	return view, enough
 }
 
-var stopsGuest = regexp.MustCompile(`\b(qm|pct) (shutdown|stop|reboot)\b`)
+var stopsGuest = regexp.MustCompile(`\b(qm|pct) (shutdown|stop|reboot)\b|vzdump .*--mode stop`)
 
 // on runs a script on a host as somebody who sits there does.
 func (w *world) on(host, script string) (string, int) {
