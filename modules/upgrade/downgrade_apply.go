@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -237,7 +238,7 @@ func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since 
 }
 
 // warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
-// for the rollback.
+// for the rollback. A guest that went down with its node has left no trace of a crash, but its last order is a start.
 func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	if !rollbacks.IsRollback(t) || rollbacks.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
 		return
@@ -248,12 +249,24 @@ func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	}
 	r := incident.Read(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
 	down := r.StillDown()
-	for _, g := range guests {
-		if slices.Contains(down, nameInIncidents(g)) {
-			t.Warn(g.Node, fmt.Sprintf("%s has crashed and is not running. To start it, run on %s: %s start %d", g, g.Node, g.Kind.Tool(), g.ID))
+	histories, yesterday := guestHistories(t), module.WallTime(t).Add(-24*time.Hour).Unix()
+	failed := wait.All(guests, maxParallelOrderReads, func(g guest.Guest) bool {
+		if crashed := slices.Contains(down, nameInIncidents(g)); crashed || histories[g.ID] != nil {
+			return crashed
+		}
+		order, _ := readLastOrder(ctx, t, g.Node, g.ID, yesterday) // an unreadable task log proves nothing
+		return order == orderStart
+	})
+	for i, g := range guests {
+		if failed[i] {
+			t.Warn(g.Node, fmt.Sprintf("%s has crashed or gone down with its node. To start it, run on %s: %s start %d",
+				g, g.Node, g.Kind.Tool(), g.ID))
 		}
 	}
 }
+
+// maxParallelOrderReads stays below the ten sessions that sshd allows for one connection.
+const maxParallelOrderReads = 4
 
 // nameInIncidents returns a name such as "vm100".
 func nameInIncidents(g guest.Guest) string { return strings.ReplaceAll(g.SID(), ":", "") }

@@ -111,6 +111,7 @@ var exceptions = []*exception{
 		return slices.Contains([]string{"corosync", "pve-cluster"}, n.oracle.symptom.value) && rejoins.MatchString(out)
 	}},
 	{name: "update-costs-the-quorum", needsAdvice: (*night).updateCostsQuorum},
+	{name: "update-closes-gate-of-rollback", needsAdvice: (*night).updateClosesGate},
 	{name: "paused-vm-cannot-be-shut-down", needsAdvice: func(n *night, out string) bool {
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},

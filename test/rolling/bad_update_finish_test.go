@@ -84,6 +84,9 @@ func (n *night) followFirstAdvice(last failureReport) failureReport {
 		n.w.pass(statusRound)
 		defer func() { n.command(n.guest(id).Node, fmt.Sprint("qm start ", id)) }()
 	}
+	if n.updateClosesGate(last.out) {
+		choices = advice.Alternatives
+	}
 	if at := strings.LastIndex(last.out, "\nNodes:\n"); choices == nil && at >= 0 { // a refused plan has only fixes in its remedy
 		choices = admin.FirstAdvice(n.t, last.out[at:]).Choices
 	}
@@ -176,6 +179,13 @@ func (n *night) applyFixes(last failureReport) {
 func (n *night) updateCostsQuorum(out string) bool {
 	return n.oracle.symptom.costsVote() && n.badFault().Hits > 1 && strings.Contains(out, "no quorate node")
 }
+
+// updateClosesGate reports whether a rollback is refused by the gate that the update has broken.
+func (n *night) updateClosesGate(out string) bool {
+	return n.oracle.symptom.feature == closedGate && gateRefusesRollback.MatchString(out)
+}
+
+var gateRefusesRollback = regexp.MustCompile(`(?s)Apply rollback.*refused: the gate `)
 
 var downMember = regexp.MustCompile(`saw: member (\d+) is down`)
 

@@ -73,6 +73,8 @@ var keptNights = map[uint64][]string{
 	800366: {automaticRollback},
 	// A resume meets a node that has only just ended a slow boot, and Ceph is recovering.
 	810123: {slowNode, longAbsence},
+	// A second node resets after the run has ended, and only the rollback can name its guests.
+	810444: {advisedRollback},
 	118:    {advisedRollback},
 	192:    {disabledJob, haContainer, slowNode, longAbsence},
 	193:    {disabledJob, slowNode},
