@@ -268,6 +268,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 		}
 		w.reportIfDown(ctx, t, g, history)
 	}
+	warnOfCrashed(ctx, t, lists.Filter(w.Guests, func(g guest.Guest) bool { return histories[g.ID] == nil }))
 }
 
 // reportIfDown warns about a guest that no longer runs, and records its downtime. g.Node is where the guest is now, which

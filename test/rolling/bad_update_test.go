@@ -75,6 +75,8 @@ var keptNights = map[uint64][]string{
 	810123: {slowNode, longAbsence},
 	// A second node resets after the run has ended, and only the rollback can name its guests.
 	810444: {advisedRollback},
+	// A gate ends the rollback, because its guest has crashed before.
+	801085: {advisedRollback},
 	118:    {advisedRollback},
 	192:    {disabledJob, haContainer, slowNode, longAbsence},
 	193:    {disabledJob, slowNode},
