@@ -251,7 +251,7 @@ func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	down := r.StillDown()
 	histories, yesterday := guestHistories(t), module.WallTime(t).Add(-24*time.Hour).Unix()
 	failed := wait.All(guests, maxParallelOrderReads, func(g guest.Guest) bool {
-		if crashed := slices.Contains(down, nameInIncidents(g)); crashed || histories[g.ID] != nil {
+		if crashed := slices.Contains(down, nameInIncidents(g)); crashed || histories[g.ID] != nil || g.ByHA() || g.Lock != "" {
 			return crashed
 		}
 		order, _ := readLastOrder(ctx, t, g.Node, g.ID, yesterday) // an unreadable task log proves nothing

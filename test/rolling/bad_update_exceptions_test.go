@@ -116,6 +116,11 @@ var exceptions = []*exception{
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},
 	{name: "paused-vm-closes-its-gate", needsAdvice: func(n *night, out string) bool { return n.pausedMember(out) != 0 }},
+	{name: "crashed-guest-closes-its-gate", needsAdvice: func(n *night, out string) bool {
+		member := downMember.FindStringSubmatch(out)
+		isStarted := func(fix []string) bool { return fix[3] == member[1] }
+		return member != nil && n.badFault().Hits > 0 && slices.ContainsFunc(startsLost.FindAllStringSubmatch(out, -1), isStarted)
+	}},
 	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
 	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
 		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")

@@ -109,7 +109,7 @@ var (
 	enablesJob = regexp.MustCompile(`fix: enable the job: (pvesr enable \S+)`)
 	restartsVM = regexp.MustCompile(`restart the VM: (qm stop (\d+) && qm start \d+)`)
 	unlocks    = regexp.MustCompile(`remove the lock \((?:qm|pct) unlock \d+\)`)
-	lockedHere = regexp.MustCompile(`(vm|ct) (\d+) \S+ is not running on (\w+), and is locked \(migrate\)`)
+	lockedHere = regexp.MustCompile(`(vm|ct) (\d+) \S+ is (?:not running|in state error) on (\w+), and is locked \(migrate\)`)
 	unlocksOn  = regexp.MustCompile(`then, on (\w+): ((?:qm|pct) unlock \d+)`)
 	startsLost = regexp.MustCompile(`(?:To start it|start with the node), run on (\w+): ((?:qm|pct) start (\d+))`)
 	rejoins    = regexp.MustCompile(`refused: drain (\w+)\n(?:.*\n){1,4}? *fix: run on the node: (systemctl start [\w -]+)`)
