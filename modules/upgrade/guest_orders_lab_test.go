@@ -62,6 +62,21 @@ func TestTheBackupOfAStoppedVMIsNoOrder(t *testing.T) {
 	}
 }
 
+func TestTheBackupOfAVMThatWentDownWithItsNodeIsNoOrder(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := oneGuest(t, "", false)
+		tgt.Must("pve2", "qm stop 100 && qm start 100 && sleep 60")
+		tgt.Lab.Machine("pve2").PowerOff()
+		tgt.Lab.Machine("pve2").PowerOn()
+		require.NoError(t, tgt.Sleep(t.Context(), 5*time.Minute))
+		tgt.Eventually("pve2", "vzdump 100 --mode stop && sleep 60")
+		order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
+		require.NoError(t, err)
+		require.Equal(t, orderStart, order)
+	})
+}
+
 func TestTheShutdownOfABackupIsNoOrder(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ fault, command, want string }{

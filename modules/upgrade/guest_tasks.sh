@@ -1,6 +1,7 @@
 # Prints the node's tasks. Its boot, and a power-off from inside guest $id since $since, are printed as tasks too.
 now=$(date +%s)
-printf 'UPID::0:0:%08X:boot::\n' $((now - $(cut -d. -f1 /proc/uptime)))
+booted=$((now - $(cut -d. -f1 /proc/uptime)))
+printf 'UPID::0:0:%08X:boot::\n' "$booted"
 cd /var/log/pve/tasks || exit
 tasks=$(cat index.1 index active 2>/dev/null)
 printf '%s\n' "$tasks"
@@ -16,11 +17,13 @@ lived=$(timeout -k 1 5 journalctl -q --no-pager -o json --since "@$((since - 10)
 backups=$(printf '%s\n' "$tasks" | grep -E ":vzdump:($id)?:" | awk '{ split($1, upid, ":"); printf "x%s x%s ", upid[5], length($2) == 8 ? $2 : $3 "G" }')
 off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since - 10))" "UNIT=${id:?}.scope" \
 	"UNIT=pve-container@$id.service" + "_SYSTEMD_UNIT=$id.scope" + SYSLOG_IDENTIFIER=qmeventd + _TRANSPORT=kernel 2>/dev/null |
-	awk -v id="$id" -v lived="$lived" -v backups="$backups" '
+	awk -v id="$id" -v lived="$lived" -v backups="$backups" -v booted="$booted" '
 	function hex(at) { return sprintf("x%08X", at) }
 	function backup(at, after) {
 		for (i = split(backups, b, " "); i > 0; i -= 2) if (hex(after) < b[i - 1] && b[i - 1] <= hex(at) && hex(at - 2) <= b[i]) return 1
 	}
+	# A guest that goes down with its node has no end in the journal.
+	began && !ended && began < booted && booted <= $1 { ended = booted }
 	# The backup of a stopped VM starts and ends a QEMU of its own.
 	ended && backup($1, ended) { next }
 	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
