@@ -41,6 +41,7 @@ var (
 
 var (
 	guestRemains      = regexp.MustCompile(`guests are running on the node: (vm|ct):\d+`)
+	failedReturn      = regexp.MustCompile(`migrate ct \d+ \S+ back from (\w+): .* failed while returning to`)
 	rollbackLacksNode = regexp.MustCompile(`problem: offline:|the rollback of .* was refused: .*no route to host`)
 )
 
@@ -61,6 +62,10 @@ var exceptions = []*exception{
 	}},
 	{name: "guest-dies-during-its-stop", hidesHit: func(o *oracle, id int) bool {
 		return o.symptom.kills() && o.hasTask(id, runningStop)
+	}},
+	{name: "container-dies-as-its-return-begins", keepsUpdate: func(n *night) bool {
+		source := failedReturn.FindStringSubmatch(strings.Join(n.outputs, "\n"))
+		return n.oracle.symptom.kills() && source != nil && source[1] == n.badFault().Target
 	}},
 	{name: "agent-never-answered", hidesHit: func(o *oracle, id int) bool {
 		return o.symptom.kind == silentAgent && !slices.Contains(o.agents, id)
