@@ -41,7 +41,8 @@ first=$((RANDOM * 32768 + RANDOM + 1000))
 if [[ -n $total ]]; then
   run $plain "$go" test -vet=off -timeout 0 ./test/rolling -run TestScenarioMixes -first $first -for $((total / 7))s
   run $plain "$go" test -C test/rolling -vet=off -timeout 0 -run TestScenarioBadUpdates -first $first -for $((total / 7))s
-  run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 7))s
+  # All stories run at once: one that waits for a processor would begin when the time is over.
+  run $plain "$go" test -vet=off -timeout 0 -parallel 8 ./test/night -run TestScenarioCutAnywhere -seed $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/night -run TestScenarioYear -seed $first -years 1000 -for $((total / 20))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestDrawnSites -seed $first -for $((total / 7))s
   run $plain "$go" test -vet=off -timeout 0 ./test/kinds -run TestScenarioRoundTrip -seed $first -for $((total / 10))s
@@ -72,7 +73,7 @@ tests() {
   for name in $(env $plain "$go" test -vet=off -list . "$1" | grep -E '^(Test|Fuzz|Example)'); do
     if [[ -v scripts[$name] ]]; then
       for script in "$1/${scripts[$name]}"/*.txtar; do echo "^$name\$/^$(basename "$script" .txtar)\$"; done
-    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere|Year|RoundTrip|GeneratedPrograms)$ ]]; then # they have had their time
+    elif [[ ! $name =~ ^TestScenario(Mixes|BadUpdates|CutAnywhere.*|Year.*|RoundTrip|GeneratedPrograms)$ ]]; then # they have had their time
       echo "^$name\$"
     fi
   done
