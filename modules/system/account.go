@@ -176,7 +176,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return nil, err
 	}
 	keys, err := a.planKeys(ctx, t, s)
-	return slices.Concat(groups, predict(user, cmp.Or(coming, doubt)), a.planHome(host, s), password, keys, sudo), err
+	return slices.Concat(groups, predict(user, cmp.Or(doubt, coming)), a.planHome(host, s), password, keys, sudo), err
 }
 
 // planNeeds creates the missing groups, if it may. For what else is missing, coming is the reason for a forecast.

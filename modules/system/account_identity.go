@@ -107,12 +107,15 @@ func (a accountArgs) refusal(t module.Target, saw, fix string) *module.Refusal {
 // needFreeID refuses an ID that another user or group will have. holder has it now. coming is the reason for a forecast.
 func (a accountArgs) needFreeID(t module.Target, want assignedID, holder string) (coming string, err error) {
 	earlier := forecast.BesidesFiles(t).On(t.Host().Name)
+	mayFree := false
 	for c := range earlier.All() {
 		given, _ := forecast.Value[assignedID](c)
 		name, _ := forecast.Value[account](c)
 		switch {
+		case c.Does(forecast.Opaque):
+			mayFree = true
 		case given.noun == want.noun && given.id == want.id:
-			holder = given.name
+			holder, mayFree = given.name, false
 		case given.noun == want.noun && given.name == holder, c.Action == module.Delete && string(name) == holder:
 			holder = ""
 		}
@@ -121,7 +124,8 @@ func (a accountArgs) needFreeID(t module.Target, want assignedID, holder string)
 	switch {
 	case want.id == "" || holder == "" || holder == want.name:
 		return "", nil
-	case earlier.May(forecast.Opaque) || earlier.AwaitsKind("account"):
+	case want.id == "0": // no task takes it from root
+	case mayFree || earlier.Awaits(forecast.Opaque) || earlier.AwaitsKind("account"):
 		return "an earlier task may free " + what, nil
 	}
 	return "", a.refusal(t, what+" belongs to the "+want.noun+" "+holder, "choose another ID, or use that "+want.noun)

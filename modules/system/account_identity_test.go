@@ -41,3 +41,22 @@ func TestWhichIdentitiesAreRefused(t *testing.T) {
 		requireRefusal(t, err, problem)
 	}
 }
+
+func TestWhichTakenIDsACommandMayFree(t *testing.T) {
+	s := simulatedScratch(t)
+	s.sh("useradd -u 480 old")
+	const command, first = `command run = "true"`, `account name = "first" | uid = 470`
+	for id, problem := range map[string]string{
+		"uid = 0":   "belongs to the user root",
+		"gid = 0":   "belongs to the group root",
+		"uid = 470": "belongs to the user first", // who gets it after the command
+	} {
+		_, err := s.planAll(command, first, `account name = "a" | `+id)
+		requireRefusal(t, err, problem)
+	}
+	for _, id := range []string{"470", "480"} {
+		plans, err := s.planAll(first, command, `account name = "a" | uid = `+id)
+		require.NoError(t, err)
+		require.Equal(t, "an earlier task may free the user ID "+id, plans[2][0].Predicted)
+	}
+}
