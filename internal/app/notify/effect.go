@@ -28,16 +28,16 @@ var moduleEffects = []moduleEffect{
 }
 
 // effectOf names the effect of a successful run for its subject. It returns "" if only the number of changes is known.
-func effectOf(s event.Summary, run summary.Run) string {
+func (t *tracker) effectOf(s event.Summary, run summary.Run) string {
 	if s.Recovery != nil && len(s.Recovery.Guests) > 0 {
 		return "guests: " + strings.Join(s.Recovery.Counts(), ", ")
 	}
 	installed := run.Installed.Headline()
-	if installed != "" && len(changedHosts(s, "replacement")) == 0 {
+	if installed != "" && len(t.changedHosts(s, "replacement")) == 0 {
 		return installed
 	}
 	for _, effect := range moduleEffects {
-		if hosts := changedHosts(s, effect.module); len(hosts) > 0 {
+		if hosts := t.changedHosts(s, effect.module); len(hosts) > 0 {
 			return strings.Replace(effect.text, "HOSTS", humanize.Few(hosts, 3), 1)
 		}
 	}
@@ -49,8 +49,8 @@ func effectOf(s event.Summary, run summary.Run) string {
 
 // placeOfChanges names the changed hosts of a run that has no cluster to name in its subject.
 func (t *tracker) placeOfChanges(s event.Summary) string {
-	hosts := changedHosts(s, anyModule)
-	if t.Cluster != "" || len(hosts) == 0 || t.earlier.changes > 0 { // the summary lacks the hosts of earlier attempts
+	hosts := t.changedHosts(s, anyModule)
+	if t.Cluster != "" || len(hosts) == 0 || t.earlier.changes > 0 { // the summary may lack tasks of earlier attempts
 		return ""
 	}
 	return " on " + humanize.Few(hosts, 3)
@@ -59,10 +59,12 @@ func (t *tracker) placeOfChanges(s event.Summary) string {
 // anyModule makes changedHosts consider all tasks.
 const anyModule = ""
 
-func changedHosts(s event.Summary, module string) (hosts []string) {
+// changedHosts includes the work of earlier attempts, which the summary lacks.
+func (t *tracker) changedHosts(s event.Summary, module string) (hosts []string) {
 	for _, step := range s.Steps {
 		for _, h := range step.Hosts {
-			if (module == anyModule || step.Module == module) && h.Status == event.Changed {
+			earlier := slices.Contains(t.made[:t.earlier.changes], event.TaskHost{Task: step.Step, Host: h.Host})
+			if (module == anyModule || step.Module == module) && (h.Status == event.Changed || earlier) {
 				hosts = lists.AppendNew(hosts, h.Host)
 			}
 		}

@@ -95,7 +95,7 @@ func (t *tracker) finished(b event.RunDone, run summary.Run) ending {
 func (t *tracker) describeWork(b event.RunDone, run summary.Run) (work, effect string) {
 	changes := t.countChanges(b)
 	took := humanize.Span((t.earlier.took + b.Duration).Round(time.Second))
-	switch named := effectOf(b.Summary, run); {
+	switch named := t.effectOf(b.Summary, run); {
 	case named != "":
 		return "It took " + took + ".", ": " + named
 	case changes > 0:

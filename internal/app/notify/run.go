@@ -49,6 +49,7 @@ type tracker struct {
 	results   []string // that tasks have told of the whole cluster
 	// earlier is the work of the attempts before this one, and current that of this one so far.
 	earlier, current work
+	made             []event.TaskHost             // one for each change of both, in their order
 	down             []string                     // hosts, in this attempt
 	kept             map[module.KeptFile][]string // hosts
 	rebootDue        map[string]string            // reason by host
@@ -180,6 +181,7 @@ func (t *tracker) observe(e event.Event) {
 	case event.ChangeDone:
 		if b.Error == "" && !b.Waited && !b.Unchanged {
 			t.current.changes++
+			t.made = append(t.made, event.TaskHost{Task: e.Step, Host: e.Host})
 		}
 	case event.Note:
 		if b.Result && e.Step != "" && e.Host == "" {
