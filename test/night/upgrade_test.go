@@ -3,8 +3,10 @@ package night_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -220,4 +222,21 @@ func TestAnUpgradeSurvivesRandomDeaths(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The successor's edited site makes a review due, while no run has the lease.
+func TestARebootDuringAHandoverIsNoObstacle(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.upgradeNightly(`window = "4h"`)
+		ann, bob := n.server("ann"), n.laptop("bob")
+		n.until(func() bool { return !n.labs[0].Machine("pve1").Up() })
+		ann.timer = false
+		ann.Signal(syscall.SIGTERM)
+		n.step()
+		require.False(t, n.labs[0].Machine("pve1").Up())
+		require.NoError(t, os.WriteFile(bob.site, []byte(strings.Replace(n.site, `"10s"`, `"11s"`, 1)), 0o600))
+		bob.startTimer()
+		n.ends("nightly", "changed")
+		n.received("pager")
+	})
 }

@@ -85,7 +85,9 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 		return err
 	}
 	conditions := slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))
-	if periodic := run.status == ""; periodic { // planning the upgrades is slow, and would delay the end of a run
+	periodic := run.status == "" // planning the upgrades is slow, and would delay the end of a run
+	// A run that changes its controller has no lease meanwhile, and its rebooting node would look like an obstacle.
+	if periodic && b.Busy(now) == "" {
 		conditions = append(conditions, v.upgradeConditions(ctx, now)...)
 	}
 	return errors.Join(err, v.notifyOnce(ctx, conditions))
