@@ -197,6 +197,12 @@ func (r *replay) round(t *rapid.T, round Round, away []string, number int, block
 						require.Contains(t, blocks[i].Guest, b.Guest, "one block names all guests")
 						b.Guest = blocks[i].Guest
 					}
+					if b.offeredMove() != "" { // choosePolicies tries that move, and may give the proof's block another cause and remedy
+						require.True(t, slices.ContainsFunc(blocks, func(o Block) bool {
+							return o.Name() == b.Name() && o.Node == b.Node && o.Guest == b.Guest
+						}), "the proof lacks %s", b.Name())
+						continue
+					}
 					require.Contains(t, blocks, b)
 				}
 			case StopsIt, Stays:
