@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -54,7 +55,7 @@ type group struct {
 
 // list splits a value at commas, semicolons and white space, and drops what occurs twice.
 func list(value string) []string {
-	fields := strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(",; \t\n\x00", r) })
+	fields := strings.FieldsFunc(value, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;\x00", r) })
 	seen := map[string]bool{}
 	return slices.DeleteFunc(fields, func(one string) bool {
 		twice := seen[one]
