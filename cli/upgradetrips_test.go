@@ -15,6 +15,9 @@ const turnOverhead = 2 * time.Second
 // The course is asked for before each node. Everything is read at once, then Ceph is asked whether it bears the stops.
 const tripsOfCourse = 2
 
+// By its turn, the last node's plan is older than the engine's workStays, so its work is planned again.
+const tripsToPlanAgain = 3
+
 func TestRollingUpgradeOverheadAtADistance(t *testing.T) {
 	if testing.Short() || raceDetector() {
 		t.Skip("three nodes are upgraded and restarted twice")
@@ -25,10 +28,9 @@ func TestRollingUpgradeOverheadAtADistance(t *testing.T) {
 	for i, one := range far {
 		t.Logf("%s: turn %s (%s without a distance), of which overhead %s, course %s, %d exchanges", one.Host, one.Took(), near[i].Took(), one.Overhead(rtt), one.Course, one.Exchanges())
 		require.Less(t, one.Overhead(rtt), turnOverhead, one.Host)
-		if i > 0 {
-			require.Equal(t, near[i].Course+tripsOfCourse*rtt, one.Course, one.Host)
-		}
 	}
+	require.Equal(t, near[1].Course+tripsOfCourse*rtt, far[1].Course)
+	require.Equal(t, near[2].Course+(tripsOfCourse+tripsToPlanAgain)*rtt, far[2].Course)
 }
 
 // upgradeAt upgrades a fresh cluster of three nodes over a distance.
