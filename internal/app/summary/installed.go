@@ -171,7 +171,7 @@ func (l *packageLog) installations(nodes nodestate.Nodes) (all Installations) {
 		h := l.hosts[host]
 		changed := maps.Clone(h.versions)
 		maps.DeleteFunc(changed, func(_ string, v module.Version) bool { return v.Before == v.After })
-		reverted := h.upgraded && h.rolledBack
+		reverted := h.upgraded && (h.rolledBack || nodes.Of(host).State == nodestate.RolledBack)
 		incomplete := nodes.Of(host).State == nodestate.HalfInstalled
 		if reverted || incomplete || (len(changed) == 0 && !h.rebooted) {
 			continue
