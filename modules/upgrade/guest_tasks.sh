@@ -23,7 +23,7 @@ off=$(timeout -k 1 10 journalctl -q --no-pager -o short-unix --since "@$((since 
 		for (i = split(backups, b, " "); i > 0; i -= 2) if (hex(after) < b[i - 1] && b[i - 1] <= hex(at) && hex(at - 2) <= b[i]) return 1
 	}
 	# A guest that goes down with its node has no end in the journal.
-	began && !ended && began < booted && booted <= $1 { ended = booted }
+	began && !ended && began < booted && booted <= $1 { ended = booted; forced = 1 }
 	# The backup of a stopped VM starts and ends a QEMU of its own.
 	ended && backup($1, ended) { next }
 	function near(at, seconds) { return at - ended <= seconds && ended - at <= seconds }
