@@ -31,7 +31,7 @@ import (
 //  3. Delete the lock's line from the configuration.
 
 // rescueScript starts a stopped guest ($1) on the node where it last ran ($2), and first migrates it there from the
-// released node ($3). It respects a stop that somebody has ordered since a time ($4).
+// node $3. It respects a stop that somebody has ordered since a time ($4).
 var rescueScript = reviveFunc + `mkdir -p ` + notesDir + ` || exit 1
 since=$4
 revive "$1" "$2" "$3"`
@@ -88,7 +88,7 @@ func (f filling) startOnLastNode(ctx context.Context, t module.Target, site *gue
 	if err := unlockForRescue(ctx, t, g, move, last); err != nil {
 		return "", err
 	}
-	if err := f.migrateAndStart(ctx, t, g, last); err != nil {
+	if err := f.migrateAndStart(ctx, t, g, f.node, last); err != nil {
 		return "", err
 	}
 	return f.verifyRescue(ctx, t, site.Names(), g, move)
@@ -110,26 +110,27 @@ func (f filling) verifyRescue(ctx context.Context, t module.Target, nodes []stri
 	return now.Node, nil
 }
 
-// migrateAndStart starts an unlocked guest on its last node. If qm or pct cannot migrate the guest there, the API may.
-func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.Guest, last string) error {
+// migrateAndStart moves an unlocked guest from one node to its last node, and starts it. If qm or pct cannot migrate it, the API may.
+func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.Guest, from, last string) error {
 	start := moves.Start{Guest: g}
 	start.Guest.Node = last
 	start.Command = transport.Command{
-		Script: rescueScript, Argv: []string{g.SID(), last, f.node, strconv.FormatInt(f.l.Since, 10)},
+		Script: rescueScript, Argv: []string{g.SID(), last, from, strconv.FormatInt(f.l.Since, 10)},
 		Mutates: true, Timeout: f.args.Move + f.args.Start,
 	}
 	failure := start.Run(ctx, t)
 	if failure == nil || g.ByHA() {
 		return failure
 	}
-	site, err := moves.Again(ctx, t, f.w.actor, f.node)
+	site, err := moves.Again(ctx, t, f.w.actor, from)
 	if err != nil {
 		return errors.Join(failure, err)
 	}
-	if now, _ := site.Guest(g.ID); !isStoppedOn(site, now, f.node) { // the migration is not what has failed
+	now, _ := site.Guest(g.ID)
+	if !isStoppedOn(site, now, from) { // the migration is not what has failed
 		return failure
 	}
-	if err := f.migrateThroughAPI(ctx, t, g, last); err != nil {
+	if err := f.migrateThroughAPI(ctx, t, now, last); err != nil {
 		return fmt.Errorf("%w\n%w", failure, err)
 	}
 	return start.Run(ctx, t) // this time, the script only has to start the guest
@@ -137,10 +138,10 @@ func (f filling) migrateAndStart(ctx context.Context, t module.Target, g guest.G
 
 func (f filling) migrateThroughAPI(ctx context.Context, t module.Target, g guest.Guest, last string) error {
 	unit := "pxrun-back-" + strconv.Itoa(g.ID)
-	err := runOn(ctx, t, f.node, "migrate "+g.String()+" through the API", transport.Command{
+	err := runOn(ctx, t, g.Node, "migrate "+g.String()+" through the API", transport.Command{
 		Argv: []string{
 			"systemd-run", "--quiet", "--collect", "--wait", "--unit=" + unit,
-			"pvesh", "create", fmt.Sprintf("/nodes/%s/%s/%d/migrate", f.node, g.Kind.API(), g.ID), "--target", last,
+			"pvesh", "create", fmt.Sprintf("/nodes/%s/%s/%d/migrate", g.Node, g.Kind.API(), g.ID), "--target", last,
 		},
 		Mutates: true, Timeout: f.args.Move,
 	})
@@ -181,7 +182,7 @@ func (f filling) refuseBusyGuest(ctx context.Context, t module.Target, g guest.G
 func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
 	last := f.returnedFrom(g)
 	if migratedBack := last != ""; !migratedBack {
-		return startAgain(ctx, t, g, f.args.Start, onLocked)
+		return f.startOrBringHome(ctx, t, g, onLocked)
 	}
 	if g.Lock == "backup" {
 		g.Lock = "" // the lock stays in place, and the start waits for its backup
@@ -202,6 +203,16 @@ func (f filling) startOrRescue(ctx context.Context, t module.Target, g guest.Gue
 		return f.rescue(ctx, t, g, last, err)
 	}
 	return nil
+}
+
+// startOrBringHome starts a guest where it is. If it does not start on the drain's target, the released node gets it back.
+func (f filling) startOrBringHome(ctx context.Context, t module.Target, g guest.Guest, onLocked func()) error {
+	err := startAgain(ctx, t, g, f.args.Start, onLocked)
+	if err == nil || g.Node == f.node || ctx.Err() != nil {
+		return err
+	}
+	t.Warn(f.node, fmt.Sprintf("%s does not start on %s: starting it on %s, where it last ran", g, g.Node, f.node))
+	return f.migrateAndStart(ctx, t, g, g.Node, f.node)
 }
 
 // rescueHAGuests rescues the guests that have returned to the node, and that the HA manager has stopped trying to start.
