@@ -179,9 +179,9 @@ func readGuestsOf(ctx context.Context, t module.Target, preferredNode string, dr
 	}
 	site.Nodes = readRunningOn(ctx, t, nodesToAskAbout(t, site, drainRecord))
 
-	// A backup starts the QEMU process of a stopped VM. askIdleMachines corrects site, so that such a VM counts as stopped.
+	// A backup starts the QEMU process of a stopped VM. discountBackups corrects site, so that such a VM counts as stopped.
 	w := &world{Site: site}
-	w.askIdleMachines(ctx, t)
+	w.discountBackups(ctx, t)
 	return site, nil
 }
 
@@ -222,7 +222,7 @@ func readCensus(ctx context.Context, t module.Target) (*world, error) {
 	}
 	w.Site = site
 	w.takeNodes(running) // This adds the answers of the online nodes to site.
-	w.askIdleMachines(ctx, t)
+	w.discountBackups(ctx, t)
 	w.recordCensus(t)
 	return w, nil
 }

@@ -134,7 +134,7 @@ func (a drainArgs) readBeforeInPlace(ctx context.Context, t module.Target, node 
 	isAvailable := func(name string) bool { return site.Online(name) && !slices.Contains(unavailable, name) }
 	site.Nodes = readRunningOn(ctx, t, lists.Filter(t.Cluster().Nodes, isAvailable))
 	w := &world{Site: site, actor: node} // The actor is the node that runs the commands for the cluster.
-	w.askIdleMachines(ctx, t)            // A VM whose QEMU runs only for a backup counts as stopped.
+	w.discountBackups(ctx, t)            // A VM whose QEMU runs only for a backup counts as stopped.
 	if starting, err := w.readStartingGuests(ctx, t, node); err != nil || len(starting) > 0 {
 		return nil
 	}

@@ -102,7 +102,7 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 		w.Site, w.actor = site, name
 		w.takeNodes(nodes)
 		w.findReusedGuestIDs(t)
-		w.askIdleMachines(ctx, t)
+		w.discountBackups(ctx, t)
 		w.findServers(t, away)
 		w.ReadFiles(ctx, t.Conn)
 		w.recordCensus(t)
@@ -122,11 +122,14 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 	}}
 }
 
-// askIdleMachines takes the VMs whose QEMU runs only for a backup for stopped. QEMU itself is asked, since the status
-// in the cluster is some seconds old.
-func (w *world) askIdleMachines(ctx context.Context, t module.Target) {
+// discountBackups gives guests the state that they will have after their backups. A container that its backup has shut down counts
+// as running, and a VM whose QEMU runs only for a backup as stopped. QEMU itself is asked, since the cluster's status is some seconds old.
+func (w *world) discountBackups(ctx context.Context, t module.Target) {
 	for i, g := range w.Guests {
 		n := w.Nodes[g.Node]
+		if n != nil && n.Err == nil && isShutDownByBackup(ctx, t, g) {
+			n.Running[g.ID] = guest.CT
+		}
 		inDoubt := g.Lock == "backup" || g.Status == "prelaunch"
 		if !inDoubt || n == nil || n.Running[g.ID] != guest.VM {
 			continue
