@@ -77,6 +77,12 @@ var keptNights = map[uint64][]string{
 	810444: {advisedRollback},
 	// A gate ends the rollback, because its guest has crashed before.
 	801085: {advisedRollback},
+	// A killed drain has left a container stopped on the node where containers do not start.
+	345640745: {automaticRollback},
+	// A backup has shut a container down while a resume plans.
+	345640704: {upgradeSucceeds},
+	// The next night meets an incident, and its node has left the cluster.
+	801496: {adviceAfterRelease, advisedRollback},
 	118:    {advisedRollback},
 	192:    {disabledJob, haContainer, slowNode, longAbsence},
 	193:    {disabledJob, slowNode},

@@ -85,7 +85,7 @@ func (w *Watch) Unfinished() bool {
 	return w.stored
 }
 
-// Plan implements watch.Watch. A node that is out of service may still be finished, so then it only warns.
+// Plan implements watch.Watch. A node that is out of service may still be finished while it is in the cluster, so then it only warns.
 func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 	defer w.lock()()
 	defer w.useScope(incident.OnlyPending)()
@@ -99,7 +99,8 @@ func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 	w.begin(ctx, t, earlier)
 	w.judge(t, false)
 	open := slices.Concat(w.record.Open, w.doubts)
-	if len(w.record.Open) > 0 && len(w.halfDone(t)) == 0 {
+	isMember := func(node string) bool { return pve.CauseOf(w.reading.Report.Lost, node) == "" }
+	if len(w.record.Open) > 0 && !slices.ContainsFunc(w.halfDone(t), isMember) {
 		return w.refuse(t, open)
 	}
 	if readiness.IsCheck(ctx) {
