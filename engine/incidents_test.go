@@ -41,6 +41,7 @@ type watchedRoller struct {
 
 func (r watchedRoller) Watch(module.Target, []any) watch.Watch { return r.watcher }
 
+func (w *watcher) EndangersGuests(string) bool                            { return false }
 func (w *watcher) Suspects() map[string]string                            { return w.suspects }
 func (w *watcher) Remaining(context.Context, module.Target) error         { return w.remaining }
 func (w *watcher) Unfinished() bool                                       { return true }

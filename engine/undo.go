@@ -277,6 +277,10 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	if !out || r.stopped() != nil {
 		return false
 	}
+	if w := r.watchOf(b); w != nil && w.EndangersGuests(host) { // The host stays out of service, but its guests must run.
+		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return p.Undo.Guest == nil })
+		spared = true
+	}
 	ctx, stop := r.stopper.waiting(ctx)
 	defer stop()
 	failing, told := false, map[string]bool{}

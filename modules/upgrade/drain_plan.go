@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
+	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -134,7 +135,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 	}
 	for _, p := range guests.moving {
 		g, _ := e.w.Guest(p.ID)
-		acts = append(acts, e.thenAwaitRestartedServers(e.move(g, p, t.Block() != nil), p))
+		acts = append(acts, e.thenAwaitRestartedServers(e.move(t, g, p), p))
 	}
 	acts = append(acts, e.planRestarts(t, pace, guests.restarts)...)
 	if !e.inTrial {
@@ -347,7 +348,7 @@ func (e emptying) id(g guest.Guest) string { return e.node + "/drain/" + g.SID()
 
 // move takes a guest that is not under HA to another node. In a rolling block the move is temporary until the node is released,
 // whatever bring_home says: a node whose turn is given up gets its guests back.
-func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Change {
+func (e emptying) move(t module.Target, g guest.Guest, p rolling.Plan) module.Change {
 	out := max(e.workers, 1)
 	c := module.Change{
 		ID: e.id(g), Host: e.node, Action: module.Update, Group: e.node + "/drain",
@@ -365,10 +366,13 @@ func (e emptying) move(g guest.Guest, p rolling.Plan, inBlock bool) module.Chang
 		c.Risk, c.Impact.Stops = module.RiskDisruptive, []module.Stop{{Guest: g.String(), For: time.Duration(p.Downtime) * time.Second}}
 	}
 	c.Implied, c.Impact.Routine, c.Impact.Migrations = p.Way == guest.Live, p.Way == guest.Live, migrationOf(p)
-	if inBlock || e.args.BringHome != string(rolling.ReturnNever) {
+	if t.Block() != nil || e.args.BringHome != string(rolling.ReturnNever) {
 		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("migrate %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,
 		}, Anywhere: true, Apart: true, ByHand: homeByHand(g, p.To, e.node), Guest: &module.Moved{Guest: g.String(), From: p.To, To: e.node, Way: string(p.Way), Why: "put back"}}
+		if w := blockwatch.Of(t); w != nil && w.EndangersGuests(e.node) {
+			c.Undo.Command.Argv = append(c.Undo.Command.Argv, e.node+" has an incident that endangers guests")
+		}
 	}
 	if e.args.OnStall == "shutdown" && g.Kind == guest.VM {
 		c.Undo = e.stalledBack(g, c.Undo)

@@ -70,7 +70,7 @@ func askGatesBeforeReboot(ctx context.Context, t module.Target, node string) err
 func (e emptying) planRestarts(t module.Target, p *pacer, plans []rolling.Plan) (changes []module.Change) {
 	for _, plan := range plans {
 		g, _ := e.w.Guest(plan.ID)
-		move := e.thenAwaitRestartedServers(e.move(g, plan, t.Block() != nil), plan)
+		move := e.thenAwaitRestartedServers(e.move(t, g, plan), plan)
 		if undo := move.Undo; undo != nil { // An undo is a stored command, which cannot ask a gate.
 			undo.Summary = "ensure that " + g.String() + " runs"
 			undo.Command.Argv = append(undo.Command.Argv, "a revert restarts no guest of a gate. To return it later: "+undo.ByHand)

@@ -158,7 +158,9 @@ func TestScenarioARollbackFirstReturnsTheNodeThatAKilledRunHasDrained(t *testing
 	})
 }
 
-func TestScenarioTheFailedDrainOfARollbackIsReverted(t *testing.T) {
+// failRollbackDrain gives pve1 an incident during its soak. VM 100 cannot leave it for the automatic rollback.
+func failRollbackDrain(t *testing.T, incident lab.Fault, check func(m *mix, c *controller, out string)) {
+	t.Helper()
 	s := three(with("soak=5m", "on_node_failure=rollback", "bring_home=moved", `canary_nodes=["pve1"]`))
 	s.current = 0
 	inWorld(t, s, func(t *testing.T, w *world) {
@@ -171,12 +173,34 @@ func TestScenarioTheFailedDrainOfARollbackIsReverted(t *testing.T) {
 		w.until(w.has("pve1", "/var/log/dpkg.log"))
 		w.until(func() bool { return !w.has("pve1", "/var/lib/pxrun/rolling.json")() })
 		m.fault(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
-		m.fault(lab.Fault{Kind: "nic-hang", Target: "pve1"})
+		m.fault(incident)
 		running.Wait()
 
 		require.Equal(t, partly, code, out)
 		require.Contains(t, out, "rollback/evacuate")
-		require.Empty(t, m.state(), out)
-		require.Empty(t, c.pending(), out)
+		check(m, c, out)
+	})
+}
+
+func TestScenarioTheFailedDrainOfARollbackIsReverted(t *testing.T) {
+	failRollbackDrain(t, lab.Fault{Kind: "daemon-crash", Value: "pvedaemon", Target: "pve1"}, func(m *mix, c *controller, out string) {
+		require.Empty(m.t, m.state(), out)
+		require.Empty(m.t, c.pending(), out)
+		require.Equal(m.t, []string{"pve1"}, m.w.lab.Guests().Where(102), out)
+	})
+}
+
+func TestScenarioNoGuestReturnsToAHazardAfterARollbacksDrain(t *testing.T) {
+	failRollbackDrain(t, lab.Fault{Kind: "nic-hang", Target: "pve1"}, func(m *mix, c *controller, out string) {
+		for _, id := range []int{101, 102} {
+			require.Len(m.t, m.w.lab.Guests().Where(id), 1, out)
+			require.NotContains(m.t, m.w.lab.Guests().Where(id), "pve1", out)
+		}
+		require.True(m.t, m.requested("pve1"), out)
+
+		code, released := c.run("release", "--all", "-i", m.w.path("site.hcl"))
+		require.Equal(m.t, done, code, released)
+		m.w.pass(settles)
+		require.Empty(m.t, m.state(), released)
 	})
 }

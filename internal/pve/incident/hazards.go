@@ -16,8 +16,11 @@ import (
 // vitalDaemons are the daemons whose crash can fence a node, or break its containers.
 var vitalDaemons = []string{"corosync", "pve-cluster", "pmxcfs", "watchdog-mux", "pve-ha-lrm", "pve-ha-crm", "lxcfs"}
 
-// isHazard reports whether an incident endangers any guest that runs on its node.
-func (i Incident) isHazard() bool {
+// IsHazardOn reports whether an incident endangers any guest that runs on a host.
+func (i Incident) IsHazardOn(host string) bool {
+	if i.Node != host {
+		return false
+	}
 	if i.Kind == Daemon {
 		series, _, _ := strings.Cut(i.Name, "@")
 		return slices.ContainsFunc(vitalDaemons, func(name string) bool { return strings.HasSuffix(series, ":"+name) })
@@ -62,7 +65,7 @@ func (p Progress) FindHazards(ctx context.Context, conn transport.Conn, host str
 	found = lists.Map(merged(found), s.complete)
 	recorded = lists.Filter(recorded, func(i Incident) bool { return !slices.ContainsFunc(found, i.Repeats) })
 	return lists.Filter(Open(slices.Concat(found, recorded), p.Accepted), func(i Incident) bool {
-		return i.Node == host && i.isHazard() && !i.At.Before(left)
+		return i.IsHazardOn(host) && !i.At.Before(left)
 	}), nil
 }
 

@@ -103,6 +103,13 @@ func (w *Watch) Suspects() map[string]string {
 	return first
 }
 
+// EndangersGuests implements watch.Watch.
+func (w *Watch) EndangersGuests(host string) bool {
+	defer w.lock()()
+	isHazard := func(i incident.Incident) bool { return i.IsHazardOn(host) }
+	return w.record != nil && w.record.Update != nil && slices.ContainsFunc(w.record.Update.Open, isHazard)
+}
+
 // ReadSuspects returns the nodes on which the stored update has an open incident.
 func ReadSuspects(ctx context.Context, t module.Target) []string {
 	r, _ := load(ctx, t) // the watch reports a record that cannot be read
