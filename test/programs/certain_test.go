@@ -68,7 +68,7 @@ func (tr trial) checkCertainties(plan *engine.Plan, events []event.Event) {
 	for _, tp := range plan.Tasks {
 		task, run := tr.Task(tp.Step), runOf(tp.Step, afterPlanning(events))
 		tr.forgetBypassedHosts(run, tp.Step, afterPlanning(events))
-		tr.checkDeletions(task, tp, run)
+		tr.checkDeletions(plan, tp, run)
 		// A run_once task moves to the next host if the planned one has dropped out.
 		moved := task.Once && slices.ContainsFunc(failures, func(f failure) bool {
 			return f.step != tp.Step && len(tp.Hosts) > 0 && f.host == tp.Hosts[0].Host && !run.completed(f.host)
@@ -111,7 +111,8 @@ func covers(task *generator.Task, h engine.HostPlan, c module.Change) bool {
 
 // checkDeletions demands that the plan showed each deletion, whether as certain or not. If only the run knows the
 // items, the plan has to show that the task deletes something on the host.
-func (tr trial) checkDeletions(task *generator.Task, tp engine.TaskPlan, run taskRun) {
+func (tr trial) checkDeletions(plan *engine.Plan, tp engine.TaskPlan, run taskRun) {
+	task := tr.Task(tp.Step)
 	for _, made := range run.changes {
 		if made.Action != module.Delete {
 			continue
@@ -122,22 +123,31 @@ func (tr trial) checkDeletions(task *generator.Task, tp engine.TaskPlan, run tas
 		same := func(c module.Change) bool {
 			return c.Action == module.Delete && (itemsUnknown || c.Summary == made.Summary)
 		}
+		existed := strings.Contains(fmt.Sprint(tr.initial[made.Host]), strings.TrimPrefix(made.Summary, "remove ")+" ")
+		// A delegated task of a rolling block can reach a host before the earlier task under which the plan lists the path.
+		treeSuffices := !existed || task.Delegate != "" && tr.listsInBlock(plan, task.Block, made)
 		shows := func(h engine.HostPlan) bool {
 			if itemsUnknown {
 				h.Item = ""
 			}
-			return covers(task, h, made) && (slices.ContainsFunc(h.Changes, same) || tr.showsTreeOfNewPath(h, made))
+			return covers(task, h, made) && (slices.ContainsFunc(h.Changes, same) || treeSuffices && showsTreeOf(h, made))
 		}
 		require.True(tr.t, slices.ContainsFunc(tp.Hosts, shows), "%s: the plan did not show %s", tp.Step, shown(made))
 	}
 }
 
-// showsTreeOfNewPath reports whether a conditional plan removes a whole directory, in which the run itself has created
-// the deleted path. The plan must still list each path that existed before.
-func (tr trial) showsTreeOfNewPath(h engine.HostPlan, made module.Change) bool {
-	path := strings.TrimPrefix(made.Summary, "remove ")
-	existed := strings.Contains(fmt.Sprint(tr.initial[made.Host]), path+" ")
-	return h.Condition != "" && !existed && slices.ContainsFunc(h.Changes, func(c module.Change) bool {
+// listsInBlock reports whether any task of a rolling block shows a deletion.
+func (tr trial) listsInBlock(plan *engine.Plan, block string, made module.Change) bool {
+	same := func(c module.Change) bool { return c.Host == made.Host && c.Summary == made.Summary }
+	lists := func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, same) }
+	return block != "" && slices.ContainsFunc(plan.Tasks, func(tp engine.TaskPlan) bool {
+		return tr.Task(tp.Step).Block == block && slices.ContainsFunc(tp.Hosts, lists)
+	})
+}
+
+// showsTreeOf reports whether a conditional plan removes a whole directory that has the deleted path.
+func showsTreeOf(h engine.HostPlan, made module.Change) bool {
+	return h.Condition != "" && slices.ContainsFunc(h.Changes, func(c module.Change) bool {
 		removal, isTree := strings.CutSuffix(c.Summary, " and everything in it")
 		return isTree && c.Host == made.Host && strings.HasPrefix(made.Summary, removal+"/")
 	})
