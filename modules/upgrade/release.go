@@ -32,7 +32,7 @@ type releaseArgs struct {
 	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"Time limit for one migration."`
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a container's shutdown."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"IDs of guests that may stay stopped." example:"[\"104\"]"`
-	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return. After that, pxrun only warns."`
+	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return, and for the backup of a returning guest. After that, pxrun only warns."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }

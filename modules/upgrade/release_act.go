@@ -277,6 +277,9 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	j.Options.Released = f.l.Maintenance
 	move := func() error { return j.Run(ctx, t) }
 	took, err := timed(ctx, t, f.w.actor, move)
+	if err != nil && f.awaitBackup(ctx, t, g) {
+		took, err = timed(ctx, t, f.w.actor, move)
+	}
 	if err != nil && restartedInPlace(ctx, t, j, f.w.Now.Unix()) {
 		t.Warn(f.node, g.String()+" was restarted during its migration: trying again")
 		j.Ran = true
@@ -303,6 +306,17 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	own.failed = true
 	f.doubts.register(own)
 	return f.rescue(ctx, t, g, g.Node, err)
+}
+
+// awaitBackup reports whether a backup has locked a returning guest, and has ended in time.
+func (f filling) awaitBackup(ctx context.Context, t module.Target, g guest.Guest) bool {
+	site, err := moves.Read(ctx, t, f.w.actor)
+	if err != nil {
+		return false
+	}
+	now, _ := site.Guest(g.ID)
+	source := emptying{node: g.Node, w: f.w, args: drainArgs{Lock: &f.args.Settle}}
+	return now.Lock == "backup" && source.awaitUnlocked(ctx, t, g) == nil
 }
 
 // heldBack says why a guest stays where it is: its migration was refused, not begun or cancelled, another task has locked it

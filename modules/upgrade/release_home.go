@@ -35,7 +35,11 @@ func (f filling) homecomers() (home []module.Change, stay []string) {
 		case !mustReturn && f.l.Home == string(rolling.ReturnBalanced) && !f.improvesBalance(g, returning):
 			continue
 		}
-		if m := guest.CanMove(f.w.Site, g, f.node, options); !m.Can() {
+		afterBackup := g // bringHome waits for it
+		if g.Lock == "backup" {
+			afterBackup.Lock = ""
+		}
+		if m := guest.CanMove(f.w.Site, afterBackup, f.node, options); !m.Can() {
 			stay = append(stay, fmt.Sprintf("%s stays on %s: %s", g, g.Node, m.Reasons[0]))
 			continue
 		}

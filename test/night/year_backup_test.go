@@ -3,6 +3,7 @@ package night_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,10 +18,15 @@ import (
 // window is that of weeklyUpgrade.
 const window = 4 * time.Hour
 
+// returnWaits is the default of the release's argument settle.
+const returnWaits = 10 * time.Minute
+
 // backupJob backs up all guests during a night. Each guest takes a minute, but the first guest of one node is large.
 type backupJob struct {
-	ends    time.Time // for the large guest
-	faults  []int
+	ends   time.Time // for the large guest
+	faults []int
+	// held are the guests whose backup has taken longer than a return waits. They may stay where they run.
+	held    []int
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	output  testkit.Transcript
@@ -51,6 +57,11 @@ func (y *year) startBackup(week int) *backupJob {
 	job.cancel = cancel
 	job.running.Go(func() {
 		waitFor(ctx, delay+takes)
+		for _, g := range y.lab.Guests().List() {
+			if g.Node == large && g.Lock == "backup" && takes > returnWaits {
+				job.held = append(job.held, g.ID)
+			}
+		}
 		_ = y.lab.ClearFault(hang) // only this goroutine clears the fault
 	})
 	command := y.backupCommand()
@@ -109,4 +120,10 @@ func (y *year) finishBackup(job *backupJob, began time.Time) (outlasts bool) {
 	fmt.Fprint(&y.diary, &job.output)
 	require.False(y.t, slices.ContainsFunc(y.lab.Guests().List(), isLocked), "the upgrade has interrupted a backup")
 	return outlasts
+}
+
+// withoutHeld removes the held guests of a finished job from a map of places. job may be nil.
+func (job *backupJob) withoutHeld(places map[int][]string) map[int][]string {
+	maps.DeleteFunc(places, func(id int, _ []string) bool { return job != nil && slices.Contains(job.held, id) })
+	return places
 }

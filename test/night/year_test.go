@@ -199,7 +199,7 @@ func (y *year) playWeek(week int) {
 		y.checkWays(before, outages)
 	}
 	y.judgeNight(playedNight{eve: before, began: began, warned: warned, mail: mail, outlasted: outlasted})
-	assert.Equal(y.t, homes, y.lab.Guests().Places(), "guests that do not return pile up on other nodes")
+	assert.Equal(y.t, backup.withoutHeld(homes), backup.withoutHeld(y.lab.Guests().Places()), "guests that do not return pile up on other nodes")
 	y.checkGrowth(week)
 }
 

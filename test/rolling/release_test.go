@@ -2,6 +2,7 @@ package rolling_test
 
 import (
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -195,4 +196,24 @@ func TestScenarioARefusedReleaseStartsServersFirst(t *testing.T) {
 		require.Equal(w.t, clientsFirst, w.powerTasks(), out)
 		require.Equal(w.t, []string{"pve1"}, w.lab.Guests().Where(100), out)
 	})
+}
+
+func TestScenarioAReturnWaitsForAShortBackup(t *testing.T) {
+	for takes, returns := range map[string]bool{"5m": true, "30m": false} {
+		t.Run(takes, func(t *testing.T) {
+			s := three()
+			inWorld(t, s, func(t *testing.T, w *world) {
+				m := &mix{t: t, w: w, shape: s}
+				wait := w.controller().start(upgradeWords(w)...)
+				w.until(w.has("pve1", "/var/log/dpkg.log"))
+				away := w.lab.Guests().Where(102)
+				m.fault(lab.Fault{Kind: "slow", Target: away[0], Phase: "backup:run", Value: takes})
+				w.must(away[0], "systemd-run vzdump 102 --storage local")
+				code, out := wait()
+
+				require.Equal(t, done, code, out)
+				require.Equal(t, returns, slices.Equal([]string{"pve1"}, w.lab.Guests().Where(102)), out)
+			})
+		})
+	}
 }
