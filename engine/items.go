@@ -83,6 +83,7 @@ func (s assignment) joinItems(items []*Item, outcomes []*outcome) *outcome {
 	joined := &outcome{status: event.Skipped}
 	var plannedButNotBegun []made
 	var failuresWithKeys []error
+	var interruption error // It outranks tolerated failures, so that a resume runs the remaining items.
 	results := make([]HostResult, len(outcomes))
 	for i, ofItem := range outcomes {
 		if ofItem == nil { // The changes that the plan has promised for the item are reported as not done.
@@ -100,10 +101,13 @@ func (s assignment) joinItems(items []*Item, outcomes []*outcome) *outcome {
 		if ofItem.err != nil && severalMayFail && isFailure(statusOf(ofItem.err)) {
 			failuresWithKeys = append(failuresWithKeys, fmt.Errorf("%s: %w", items[i].Key, ofItem.err))
 		}
+		if loopContinuesAfterFailure && ofItem.result.Status == event.Cancelled {
+			interruption = ofItem.err
+		}
 	}
 	joined.notDone = append(joined.notDone, plannedButNotBegun...)
 	joined.result = joinResults(items, results)
-	joined.err = cmp.Or(errors.Join(failuresWithKeys...), joined.err)
+	joined.err = cmp.Or(interruption, errors.Join(failuresWithKeys...), joined.err)
 	if joined.err != nil {
 		joined.end(joined.err) // This sets the status from the error.
 	}

@@ -75,6 +75,13 @@ func TestRareResumes(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedLoopContinuesAfterAnIgnoredFailure(t *testing.T) {
+	const seed = 9200088
+	synctest.Test(t, func(t *testing.T) {
+		require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed, generator.Played{}))
+	})
+}
+
 // TestRareFailuresInThePlan has programs with a failure that the plan must foresee, and that few seeds draw.
 func TestRareFailuresInThePlan(t *testing.T) {
 	for _, seed := range []uint64{1159, 1351, 1417, 3721} {

@@ -68,12 +68,8 @@ func (tr trial) checkResume(whole *process, want map[string]generator.State, dra
 	if tr.retrySucceeded(slices.Concat(written, afterPlanning(p.events))) {
 		return retrySucceeded
 	}
-	got, repeatable := tr.inspect(), tr.repeatableActions(written)
-	for host, state := range got {
-		state.Actions = withoutRepeats(state.Actions, repeatable[host])
-		got[host] = state
-	}
-	require.Equal(tr.t, want, got, "a resume may repeat only %q", repeatable)
+	repeatable := tr.repeatableActions(written)
+	require.Equal(tr.t, want, withoutRepeats(tr.inspect(), want, repeatable), "a resume may repeat only %q", repeatable)
 	require.Equal(tr.t, whole.exit == 0, p.exit == 0, "the resume exits with %d", p.exit)
 	return resumed
 }
@@ -95,7 +91,8 @@ func (tr trial) checkInterrupt(whole *process, want map[string]generator.State, 
 	if p.exit != 0 {
 		require.Zero(tr.t, tr.pxrun(p.state, "resume", p.events[0].Run, "--auto-approve").exit)
 	}
-	require.Equal(tr.t, want, tr.inspect(), "after an interrupt")
+	failedItems := tr.repeatableActions(ofCancelledTasks(p.events)) // a resume retries the failed items of an unfinished loop
+	require.Equal(tr.t, want, withoutRepeats(tr.inspect(), want, failedItems), "after an interrupt")
 }
 
 // judgeRefusedResume allows one reason: the new plan foresees a failure that has ended the uninterrupted run.
@@ -178,13 +175,32 @@ func (tr trial) repeatableActions(journal []event.Event) map[string][]string {
 	return lines
 }
 
-// withoutRepeats removes the second occurrence of each repeatable line.
-func withoutRepeats(actions, repeatable []string) []string {
-	for _, line := range repeatable {
-		after := slices.Index(actions, line) + 1
-		if i := slices.Index(actions[after:], line); i >= 0 {
-			actions = slices.Delete(actions, after+i, after+i+1)
+// withoutRepeats removes each repeatable line once, where it has occurred before and is not wanted again.
+func withoutRepeats(got, want map[string]generator.State, repeatable map[string][]string) map[string]generator.State {
+	for host, state := range got {
+		var kept []string
+		wanted, unused := want[host].Actions, slices.Clone(repeatable[host])
+		for _, line := range state.Actions {
+			isNext := len(kept) < len(wanted) && wanted[len(kept)] == line
+			if i := slices.Index(unused, line); !isNext && i >= 0 && slices.Contains(kept, line) {
+				unused = slices.Delete(unused, i, i+1)
+			} else {
+				kept = append(kept, line)
+			}
+		}
+		state.Actions = append(state.Actions[:0], kept...)
+		got[host] = state
+	}
+	return got
+}
+
+// ofCancelledTasks selects the events of the tasks that an interrupt has cut short.
+func ofCancelledTasks(events []event.Event) []event.Event {
+	cancelled := map[string]bool{}
+	for _, e := range events {
+		if done, is := e.Body.(event.HostDone); is && done.Status == event.Cancelled {
+			cancelled[e.Step] = true
 		}
 	}
-	return actions
+	return lists.Filter(events, func(e event.Event) bool { return cancelled[e.Step] })
 }
