@@ -41,6 +41,9 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
+	if t.Block() != nil { // A refusal would leave the guests down that the drain has stopped.
+		o.BackupWait = drainArgs{}.backupWait(t)
+	}
 	refusals, waited, err := mayGoDown(ctx, t, host, o)
 	if err != nil {
 		return module.Untouched(err)

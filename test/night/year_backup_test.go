@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -18,7 +19,7 @@ import (
 // window is that of weeklyUpgrade.
 const window = 4 * time.Hour
 
-// returnWaits is the default of the release's argument settle.
+// returnWaits is how long a return waits for a backup.
 const returnWaits = 10 * time.Minute
 
 // backupJob backs up all guests during a night. Each guest takes a minute, but the first guest of one node is large.
@@ -26,11 +27,16 @@ type backupJob struct {
 	ends   time.Time // for the large guest
 	faults []int
 	// held are the guests whose backup has taken longer than a return waits. They may stay where they run.
-	held    []int
+	held []int
+	// spans has the time during which the job has run on each node.
+	spans   map[string]*span
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	output  testkit.Transcript
 }
+
+// span is measured on the lab's clock.
+type span struct{ from, to time.Duration }
 
 // startBackup lets a job begin just before the upgrade, or in its first minutes. It returns nil for a night without a backup.
 func (y *year) startBackup(week int) *backupJob {
@@ -48,7 +54,7 @@ func (y *year) startBackup(week int) *backupJob {
 	}
 	large := pickOne(y, y.workers...)
 	y.count("nights with a backup", "after", delay, "on", large, "for", takes)
-	job := &backupJob{ends: time.Now().Add(delay + takes)}
+	job := &backupJob{ends: time.Now().Add(delay + takes), spans: map[string]*span{}}
 	hang := y.addFault(lab.Fault{Kind: "hang", Target: large, Phase: "backup:run"})
 	for _, node := range y.workers {
 		job.faults = append(job.faults, y.addFault(lab.Fault{Kind: "slow", Target: node, Phase: "backup:run", Value: "1m", Every: true}))
@@ -66,9 +72,13 @@ func (y *year) startBackup(week int) *backupJob {
 	})
 	command := y.backupCommand()
 	for _, node := range y.workers {
+		ran := new(span)
+		job.spans[node] = ran
 		job.running.Go(func() {
 			if m := y.lab.Machine(node); waitFor(ctx, delay) && m.Up() {
+				ran.from = y.lab.Clock().Elapsed()
 				m.Exec(y.t.Context(), machine.Proc{Argv: command, Dir: "/", Stdout: &job.output, Stderr: &job.output})
+				ran.to = y.lab.Clock().Elapsed()
 			}
 		})
 	}
@@ -126,4 +136,18 @@ func (y *year) finishBackup(job *backupJob, began time.Time) (outlasts bool) {
 func (job *backupJob) withoutHeld(places map[int][]string) map[int][]string {
 	maps.DeleteFunc(places, func(id int, _ []string) bool { return job != nil && slices.Contains(job.held, id) })
 	return places
+}
+
+// withoutDelays shortens the outages during which a finished job began on the guest's node. No plan can know of that job,
+// and no reboot may interrupt it. job may be nil.
+func (job *backupJob) withoutDelays(outages []guest.Outage) []guest.Outage {
+	if job == nil {
+		return outages
+	}
+	return lists.Map(outages, func(o guest.Outage) guest.Outage {
+		if ran := job.spans[o.Node]; ran != nil && o.Start <= ran.from && ran.to <= o.Start+o.Duration {
+			o.Duration -= ran.to - ran.from
+		}
+		return o
+	})
 }

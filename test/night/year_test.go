@@ -194,7 +194,7 @@ func (y *year) playWeek(week int) {
 	mail := y.runSchedule(week)
 	outlasted := y.finishBackup(backup, began)
 	outages := y.lab.Guests().Outages()[earlier:]
-	y.checkDowntimes(announced(), outages)
+	y.checkDowntimes(announced(), backup.withoutDelays(outages))
 	if y.auto {
 		y.checkWays(before, outages)
 	}

@@ -19,7 +19,7 @@ type gatePoll struct {
 	gates Options
 
 	judgement Judgement
-	// awaited has the tasks of the last full reading by node. It is empty unless they close the only closed gate.
+	// awaited has the tasks of the last full reading by node. It is empty unless they are the only obstacle.
 	awaited      map[string][]Worker
 	partialPolls int
 }
@@ -52,10 +52,11 @@ func (p *gatePoll) pollClosedGates(ctx context.Context) (stillClosed bool) {
 	return stillClosed
 }
 
-// awaitedTasks returns the running tasks by node, or nil unless they are the only obstacle.
+// awaitedTasks returns the running tasks by node, or nil unless they are the only obstacle. Running guests are no further one,
+// because the backup of a stopped VM starts a QEMU.
 func awaitedTasks(f Facts, j Judgement) map[string][]Worker {
 	stopping := lists.Filter(j.Verdicts, Verdict.Stops)
-	otherGate := slices.ContainsFunc(stopping, func(v Verdict) bool { return v.Gate != Tasks })
+	otherGate := slices.ContainsFunc(stopping, func(v Verdict) bool { return v.Gate != Tasks && v.Gate != Guests })
 	if len(stopping) == 0 || otherGate || f.WorkersErr != nil {
 		return nil
 	}
