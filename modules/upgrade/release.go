@@ -32,7 +32,7 @@ type releaseArgs struct {
 	Move     time.Duration `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"Time limit for one migration."`
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a container's shutdown."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"IDs of guests that may stay stopped." example:"[\"104\"]"`
-	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return, and for the backup of a returning guest. After that, pxrun only warns."`
+	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return. After that, pxrun only warns."`
 
 	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }
@@ -104,6 +104,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	}
 	w.addRecordedServers(l)
 	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
+	f.failedByHA = map[string]bool{}
 	f.functions = &functionTest{done: make(chan struct{})}
 	f.doubts = &suspectMigrations{}
 	f.drainPlanned = drained
@@ -241,6 +242,8 @@ type filling struct {
 	stopped map[string]bool
 	// going are guests that still run although a run that was cut off has asked them to shut down.
 	going map[string]bool
+	// failedByHA are guests that the HA manager has failed to migrate back.
+	failedByHA map[string]bool
 
 	// drainPlanned is set if the same plan drains the node.
 	drainPlanned bool
@@ -448,7 +451,7 @@ func (f filling) forget(stay []string) module.Change {
 			if err := f.awaitHA(ctx, t); err != nil {
 				return err
 			}
-			if err := f.prove(ctx, t); err != nil {
+			if err := errors.Join(f.repeatHAReturns(ctx, t), f.prove(ctx, t)); err != nil {
 				return err
 			}
 			if err := f.awaitServers(ctx, t); err != nil {

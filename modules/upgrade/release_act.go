@@ -135,6 +135,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 			case svc.MaintenanceNode != f.node && svc.Target != f.node && from[sid] == "":
 			case tries.Failed(sid) >= vainTries || !moving && tries.Failed(sid) > 0 && svc.Node != f.node:
 				staying = append(staying, where+", its migration failed")
+				f.failedByHA[sid] = true
 			case moving && svc.Target == f.node && hasStalled(ctx, t, sid, svc, s.Now.Sub(started[sid]), f.args.Move):
 				waiting = append(waiting, where)
 				if err := cancelMigration(ctx, t, svc.Node, sid); err != nil { // The manager has forgotten the VM's home by now.
@@ -308,6 +309,9 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	return f.rescue(ctx, t, g, g.Node, err)
 }
 
+// returnLockWait is short, because the guest runs, and the next nodes are waiting.
+const returnLockWait = 10 * time.Minute
+
 // awaitBackup reports whether a backup has locked a returning guest, and has ended in time.
 func (f filling) awaitBackup(ctx context.Context, t module.Target, g guest.Guest) bool {
 	site, err := moves.Read(ctx, t, f.w.actor)
@@ -315,8 +319,18 @@ func (f filling) awaitBackup(ctx context.Context, t module.Target, g guest.Guest
 		return false
 	}
 	now, _ := site.Guest(g.ID)
-	source := emptying{node: g.Node, w: f.w, args: drainArgs{Lock: &f.args.Settle}}
+	source := emptying{node: g.Node, w: f.w, args: drainArgs{Lock: new(returnLockWait)}}
 	return now.Lock == "backup" && source.awaitUnlocked(ctx, t, g) == nil
+}
+
+// repeatHAReturns brings the HA guests home whose migration a backup has prevented. The HA manager tries only once.
+func (f filling) repeatHAReturns(ctx context.Context, t module.Target) (failed error) {
+	for _, g := range f.w.Guests {
+		if f.failedByHA[g.SID()] && (g.Lock == "backup" || f.awaitBackup(ctx, t, g)) {
+			failed = errors.Join(failed, f.bringHome(ctx, t, g))
+		}
+	}
+	return failed
 }
 
 // heldBack says why a guest stays where it is: its migration was refused, not begun or cancelled, another task has locked it

@@ -1,12 +1,16 @@
 package rolling_test
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -199,21 +203,38 @@ func TestScenarioARefusedReleaseStartsServersFirst(t *testing.T) {
 }
 
 func TestScenarioAReturnWaitsForAShortBackup(t *testing.T) {
-	for takes, returns := range map[string]bool{"5m": true, "30m": false} {
-		t.Run(takes, func(t *testing.T) {
-			s := three()
-			inWorld(t, s, func(t *testing.T, w *world) {
-				m := &mix{t: t, w: w, shape: s}
-				wait := w.controller().start(upgradeWords(w)...)
-				w.until(w.has("pve1", "/var/log/dpkg.log"))
-				away := w.lab.Guests().Where(102)
-				m.fault(lab.Fault{Kind: "slow", Target: away[0], Phase: "backup:run", Value: takes})
-				w.must(away[0], "systemd-run vzdump 102 --storage local")
-				code, out := wait()
-
-				require.Equal(t, done, code, out)
-				require.Equal(t, returns, slices.Equal([]string{"pve1"}, w.lab.Guests().Where(102)), out)
+	for name, c := range map[string]struct {
+		guest   int
+		takes   string
+		returns bool
+	}{"short": {102, "5m", true}, "long": {102, "30m", false}, "short under HA": {101, "5m", true}, "long under HA": {101, "30m", false}} {
+		t.Run(name, func(t *testing.T) {
+			upgradeWithBackup(t, three(), c.guest, c.takes, func(w *world) {
+				require.Len(t, w.lab.Guests().Where(c.guest), 1)
+				require.Equal(t, c.returns, slices.Contains(w.lab.Guests().Where(c.guest), "pve1"))
 			})
 		})
 	}
+}
+
+func TestScenarioARebootWaitsForTheBackupOfAStoppedGuest(t *testing.T) {
+	s := three(withStoppedGuest)
+	s.current = 2
+	upgradeWithBackup(t, s, 100, "20m", (*world).requireInService)
+}
+
+// upgradeWithBackup begins the backup of a guest while pve1 installs, and wants the upgrade to succeed.
+func upgradeWithBackup(t *testing.T, s shape, id int, takes string, check func(*world)) {
+	t.Helper()
+	inWorld(t, s, func(t *testing.T, w *world) {
+		wait := w.controller().start(upgradeWords(w)...)
+		w.until(w.has("pve1", "/var/log/dpkg.log"))
+		node := lists.First(w.lab.Guests().List(), func(g guest.State) bool { return g.ID == id }).Node
+		(&mix{t: t, w: w, shape: s}).fault(lab.Fault{Kind: "slow", Target: node, Phase: "backup:run", Value: takes})
+		admin.Excuse(w.lab)
+		w.must(node, fmt.Sprintf("systemd-run vzdump %d --storage local", id))
+		code, out := wait()
+		require.Equal(t, done, code, out)
+		check(w)
+	})
 }
