@@ -123,8 +123,8 @@ func (f filling) prove(ctx context.Context, t module.Target) error {
 	if err != nil && (ctx.Err() != nil || len(dead) == 0) {
 		return errors.Join(failedReturns, err)
 	}
-	if failed := f.rescueHAGuests(ctx, t, dead); failed != nil {
-		failedReturns = errors.Join(failedReturns, failed)
+	if slices.ContainsFunc(dead, func(d deadGuest) bool { return d.lasting }) {
+		failedReturns = errors.Join(failedReturns, f.rescueHAGuests(ctx, t, dead))
 		_ = wait(standsStill) // judgeDead names the guests that stay down
 	}
 	if err := f.judgeDead(t, dead); err != nil {

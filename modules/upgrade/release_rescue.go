@@ -211,19 +211,28 @@ func (f filling) startOrBringHome(ctx context.Context, t module.Target, g guest.
 	if err == nil || g.Node == f.node || ctx.Err() != nil {
 		return err
 	}
+	return f.startAtHome(ctx, t, g)
+}
+
+// startAtHome moves a guest that does not start on another node to the released node, and starts it there.
+func (f filling) startAtHome(ctx context.Context, t module.Target, g guest.Guest) error {
 	t.Warn(f.node, fmt.Sprintf("%s does not start on %s: starting it on %s, where it last ran", g, g.Node, f.node))
 	return f.migrateAndStart(ctx, t, g, g.Node, f.node)
 }
 
-// rescueHAGuests rescues the guests that have returned to the node, and that the HA manager has stopped trying to start.
+// rescueHAGuests rescues the guests that the HA manager has stopped trying to start, after their return or before it.
 func (f filling) rescueHAGuests(ctx context.Context, t module.Target, dead []deadGuest) error {
 	var errs []error
 	for _, d := range dead {
 		last := f.returnedFrom(d.guest)
 		haGaveUp, migratedBack := d.lasting, last != ""
 		mayStayDown := slices.Contains(f.args.MayStop, strconv.Itoa(d.guest.ID))
-		if haGaveUp && migratedBack && !mayStayDown {
+		switch {
+		case !haGaveUp || mayStayDown:
+		case migratedBack:
 			errs = append(errs, f.rescue(ctx, t, d.guest, last, errors.New(d.saw)))
+		case f.failedByHA[d.guest.SID()]:
+			errs = append(errs, f.startAtHome(ctx, t, d.guest))
 		}
 	}
 	return errors.Join(errs...)

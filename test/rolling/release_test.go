@@ -238,3 +238,19 @@ func upgradeWithBackup(t *testing.T, s shape, id int, takes string, check func(*
 		check(w)
 	})
 }
+
+func TestScenarioAnHAContainerStartsAtHomeAfterAFailedReturn(t *testing.T) {
+	s := three(func(s *shape) { s.guests[2].ha = true })
+	inWorld(t, s, func(t *testing.T, w *world) {
+		w.must("pve1", "ha-manager set ct:102 --max_relocate 0")
+		wait := w.controller().start(upgradeWords(w)...)
+		w.until(w.has("pve1", "/var/log/dpkg.log"))
+		away := w.lab.Guests().Where(102)[0]
+		m := &mix{t: t, w: w, shape: s}
+		m.fault(lab.Fault{Kind: "fail", Target: away, Phase: "migrate:locked:102"})
+		m.fault(lab.Fault{Kind: "fail", Target: away, Phase: "guest:start:ct", Every: true})
+		code, out := wait()
+		require.Equal(t, partly, code, "the failed start is an incident: %s", out)
+		w.requireInService()
+	})
+}
