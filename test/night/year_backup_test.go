@@ -127,6 +127,7 @@ func (y *year) finishBackup(job *backupJob, began time.Time) (outlasts bool) {
 		require.NoError(y.t, y.lab.ClearFault(id))
 	}
 	job.running.Wait()
+	<-time.After(10 * time.Second) // On the idle lab, the cleanup after the backup of a stopped VM would come hours late.
 	fmt.Fprint(&y.diary, &job.output)
 	require.False(y.t, slices.ContainsFunc(y.lab.Guests().List(), isLocked), "the upgrade has interrupted a backup")
 	return outlasts
