@@ -124,8 +124,8 @@ func (tr trial) checkDeletions(plan *engine.Plan, tp engine.TaskPlan, run taskRu
 			return c.Action == module.Delete && (itemsUnknown || c.Summary == made.Summary)
 		}
 		existed := strings.Contains(fmt.Sprint(tr.initial[made.Host]), strings.TrimPrefix(made.Summary, "remove ")+" ")
-		// A delegated task of a rolling block can reach a host before the earlier task under which the plan lists the path.
-		treeSuffices := !existed || task.Delegate != "" && tr.listsInBlock(plan, task.Block, made)
+		// The plan lists a path under the first task that deletes it. A failure or a rolling block can let a later task come first.
+		treeSuffices := !existed || listsEarlier(plan, tp.Step, made)
 		shows := func(h engine.HostPlan) bool {
 			if itemsUnknown {
 				h.Item = ""
@@ -136,13 +136,12 @@ func (tr trial) checkDeletions(plan *engine.Plan, tp engine.TaskPlan, run taskRu
 	}
 }
 
-// listsInBlock reports whether any task of a rolling block shows a deletion.
-func (tr trial) listsInBlock(plan *engine.Plan, block string, made module.Change) bool {
+// listsEarlier reports whether a task before a step shows a deletion.
+func listsEarlier(plan *engine.Plan, step string, made module.Change) bool {
 	same := func(c module.Change) bool { return c.Host == made.Host && c.Summary == made.Summary }
 	lists := func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, same) }
-	return block != "" && slices.ContainsFunc(plan.Tasks, func(tp engine.TaskPlan) bool {
-		return tr.Task(tp.Step).Block == block && slices.ContainsFunc(tp.Hosts, lists)
-	})
+	earlier := plan.Tasks[:slices.IndexFunc(plan.Tasks, func(tp engine.TaskPlan) bool { return tp.Step == step })]
+	return slices.ContainsFunc(earlier, func(tp engine.TaskPlan) bool { return slices.ContainsFunc(tp.Hosts, lists) })
 }
 
 // showsTreeOf reports whether a conditional plan removes a whole directory that has the deleted path.

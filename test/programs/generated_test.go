@@ -37,6 +37,7 @@ const (
 	resumeRefused  = "the resume foresees the failure of the run"
 	retrySucceeded = "a failed task passed in the resume"
 	blockRetried   = "the resume tried a failed block again"
+	verdictLost    = "a killed command with changed_when counts as changed"
 )
 
 // TestScenarioGeneratedPrograms tests three promises: a plan that passes applies, what it calls certain happens, and a
@@ -56,7 +57,7 @@ func TestScenarioGeneratedPrograms(t *testing.T) {
 		})
 	}
 	t.Log(counts)
-	exceptions := counts[knownFailure] + counts[contradiction] + counts[resumeRefused] + counts[retrySucceeded]
+	exceptions := counts[knownFailure] + counts[contradiction] + counts[resumeRefused] + counts[retrySucceeded] + counts[verdictLost]
 	require.LessOrEqual(t, exceptions, 2+tried/8, "too few programs have run")
 	require.LessOrEqual(t, counts[blockRetried], 2+tried/8, "too few resumes were compared")
 	if tried >= 100 {

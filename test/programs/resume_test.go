@@ -68,6 +68,9 @@ func (tr trial) checkResume(whole *process, want map[string]generator.State, dra
 	if tr.retrySucceeded(slices.Concat(written, afterPlanning(p.events))) {
 		return retrySucceeded
 	}
+	if tr.losesVerdict(written) {
+		return verdictLost
+	}
 	repeatable := tr.repeatableActions(written)
 	require.Equal(tr.t, want, withoutRepeats(tr.inspect(), want, repeatable), "a resume may repeat only %q", repeatable)
 	require.Equal(tr.t, whole.exit == 0, p.exit == 0, "the resume exits with %d", p.exit)
@@ -117,6 +120,24 @@ func (tr trial) retrySucceeded(events []event.Event) bool {
 		}
 	}
 	return false
+}
+
+// losesVerdict reports whether a journal ends during a command with changed_when, whose result another task uses.
+func (tr trial) losesVerdict(journal []event.Event) bool {
+	running := map[*generator.Task]int{}
+	for _, e := range journal {
+		switch e.Body.(type) {
+		case event.ChangeStarted:
+			running[tr.Task(e.Step)]++
+		case event.ChangeDone:
+			running[tr.Task(e.Step)]--
+		}
+	}
+	return slices.ContainsFunc(tr.Tasks, func(judged *generator.Task) bool {
+		isUser := func(t *generator.Task) bool { return t != judged && tr.BuildsOn(t, judged) }
+		hasCondition := judged.ChangedWhen.HCL != "" && judged.ChangedWhen.HCL != "false"
+		return running[judged] > 0 && hasCondition && slices.ContainsFunc(tr.Tasks, isUser)
+	})
 }
 
 // retriesBlock reports whether a task in a block with rescue or always has failed the run on a host, and ended there again.
