@@ -1,15 +1,18 @@
 package pve
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
 
 // Unsettled says what a cluster lacks whose members a host has just changed, by what its nodes say. It is "" when all is well, and also when time alone
 // does not mend it: then a task finishes what was cut off, or a gate refuses.
 func Unsettled(states []NodeState, host string) string {
-	i := slices.IndexFunc(states, func(s NodeState) bool { return s.Host == host })
-	if i < 0 {
+	node, found := lists.Find(states, func(s NodeState) bool { return s.Host == host })
+	if !found {
 		return ""
 	}
-	node := states[i]
 	name := node.ClusterName()
 	switch {
 	case node.Err != nil:

@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -110,10 +111,7 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	if err := s.Get(ctx, "/cluster/acme/challenge-schema", nil, &providers); err != nil {
 		return err
 	}
-	var known []string
-	for _, provider := range providers {
-		known = append(known, provider.ID)
-	}
+	known := lists.Map(providers, func(provider struct{ ID string }) string { return provider.ID })
 	if slices.Contains(known, p.API) {
 		return nil
 	}

@@ -163,8 +163,7 @@ func kernelProbe(want kernel.Want) transport.Command {
 			modules = append(modules, name)
 		}
 	}
-	slices.Sort(modules)
-	return frame.Command(time.Minute, kernel.Read(slices.Compact(modules)...))
+	return frame.Command(time.Minute, kernel.Read(lists.SortedSet(modules)...))
 }
 
 func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (kernel.State, error) {

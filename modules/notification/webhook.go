@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -23,10 +24,9 @@ import (
 func (a *targetArgs) complete(o object.Object) object.Object {
 	trim(o.Values, "body")
 	if a.Headers != nil {
-		var headers []string
-		for _, name := range slices.Sorted(maps.Keys(a.Headers)) {
-			headers = append(headers, name+": "+strings.TrimSpace(a.Headers[name]))
-		}
+		headers := lists.Map(slices.Sorted(maps.Keys(a.Headers)), func(name string) string {
+			return name + ": " + strings.TrimSpace(a.Headers[name])
+		})
 		o.Values["header"] = strings.Join(headers, "\n")
 	}
 	if a.Secrets != nil && len(a.Secrets) == 0 {

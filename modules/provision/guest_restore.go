@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -387,10 +388,9 @@ func (p *planning) restoreSlots(r *restoration) map[string]int {
 
 func (r *restoration) shown() map[string]string {
 	shown := map[string]string{"backup": r.backup.Volume}
-	var disks []string
-	for _, name := range slices.Sorted(maps.Keys(r.Sizes)) {
-		disks = append(disks, guest.FormatBytes(r.Sizes[name])+" on "+name)
-	}
+	disks := lists.Map(slices.Sorted(maps.Keys(r.Sizes)), func(name string) string {
+		return guest.FormatBytes(r.Sizes[name]) + " on " + name
+	})
 	for name, value := range map[string]string{"disks": strings.Join(disks, ", "), "not in the backup": strings.Join(r.Outside, ", ")} {
 		if value != "" {
 			shown[name] = value

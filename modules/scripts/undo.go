@@ -194,10 +194,9 @@ func listedValues(values map[string]lua.Value) string {
 	if len(values) == 0 {
 		return ""
 	}
-	var pairs []string
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		pairs = append(pairs, name+"="+lua.Show(values[name]))
-	}
+	pairs := lists.Map(slices.Sorted(maps.Keys(values)), func(name string) string {
+		return name + "=" + lua.Show(values[name])
+	})
 	return " (" + strings.Join(pairs, ", ") + ")"
 }
 

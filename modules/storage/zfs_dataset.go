@@ -348,12 +348,7 @@ func importDatasets(_ *reconcile.Session, all object.Objects, usual []object.Dec
 
 // notePool names the properties that are set on a pool's own data set, which its children inherit.
 func notePool(pool string, have object.Values) []object.Declared {
-	var own []string
-	for _, property := range slices.Sorted(maps.Keys(have)) {
-		if isOwn(have, property) {
-			own = append(own, property)
-		}
-	}
+	own := lists.Filter(slices.Sorted(maps.Keys(have)), func(property string) bool { return isOwn(have, property) })
 	if len(own) == 0 {
 		return nil
 	}

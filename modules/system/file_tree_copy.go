@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -173,10 +174,7 @@ func inspectEntries(ctx context.Context, t module.Target, root state, entries []
 
 // inspectMounts notes which entries are below a mount point where nothing is mounted.
 func inspectMounts(ctx context.Context, t module.Target, entries []*treeEntry) error {
-	var dirs []string
-	for _, e := range entries {
-		dirs = append(dirs, path.Dir(e.have.path))
-	}
+	dirs := lists.Map(entries, func(e *treeEntry) string { return path.Dir(e.have.path) })
 	dirs = slices.Compact(dirs)
 	outputs, err := askAbout(ctx, t, findUnmounted, nil, dirs)
 	if err != nil {

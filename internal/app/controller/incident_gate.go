@@ -106,7 +106,7 @@ func (g *incidentGate) recordUpdated(ctx context.Context, p *Part) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	done := p.Request.Cluster
-	g.pending = lists.Filter(g.pending, func(name string) bool { return name != done })
+	g.pending = lists.Without(g.pending, done)
 	if len(g.pending) > 0 {
 		if _, err := g.clusters[done].Begin(ctx, soak.Upgrade{Run: p.Run, Ended: g.c.Now(), For: g.pending}); err != nil {
 			g.c.View.Warn("new incidents on cluster " + done + " cannot be distinguished from earlier incidents: " + err.Error())
@@ -121,7 +121,7 @@ func (g *incidentGate) recordUpdated(ctx context.Context, p *Part) {
 // removeWaitingCluster takes a cluster off a record's list. If it was the last one, the watch for incidents ends.
 func removeWaitingCluster(r *soak.Record, cluster string) {
 	hadWaitingClusters := len(r.For) > 0
-	r.For = lists.Filter(r.For, func(name string) bool { return name != cluster })
+	r.For = lists.Without(r.For, cluster)
 	if hadWaitingClusters && len(r.For) == 0 {
 		r.ForgetIncidents()
 	}

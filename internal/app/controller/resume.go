@@ -388,9 +388,8 @@ func (r Request) requiresApprovedSources() bool { return r.unattended() || r.Kee
 // ignoredVars assign (NAME=VALUE).
 func changedSources(approved, now map[string]string, ignoredVars []string) []string {
 	ignored := lists.Map(ignoredVars, func(assignment string) string { return "var." + assignedName(assignment) })
-	names := slices.Concat(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
-	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+	names := lists.SortedSet(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
+	return slices.DeleteFunc(names, func(name string) bool {
 		return approved[name] == now[name] || slices.Contains(ignored, name)
 	})
 }

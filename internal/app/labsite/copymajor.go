@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/snapshot"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lab"
@@ -152,10 +153,9 @@ func matchFindings(ctx context.Context, m *machine.Machine, original *snapshot.U
 }
 
 func surveyCopy(ctx context.Context, m *machine.Machine) *snapshot.Upgrade {
-	var results []transport.Result
-	for _, command := range snapshot.UpgradeCommands(major.Surveys()) {
-		results = append(results, transport.Result{Stdout: runOnCopy(ctx, m, command.Script)})
-	}
+	results := lists.Map(snapshot.UpgradeCommands(major.Surveys()), func(command transport.Command) transport.Result {
+		return transport.Result{Stdout: runOnCopy(ctx, m, command.Script)}
+	})
 	return snapshot.ParseUpgrade(major.Surveys(), results)
 }
 

@@ -250,11 +250,9 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 		}
 	case event.RunDone:
 		m := t.ended(b)
-		var all []Message
-		for _, moment := range t.moments(b, targets) {
-			all = append(all, Message{Event: moment, Run: m.Run, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim})
-		}
-		return all
+		return lists.Map(t.moments(b, targets), func(moment string) Message {
+			return Message{Event: moment, Run: m.Run, Subject: m.Subject, Body: m.Body, ID: t.endID(b.Status), Claim: t.Claim}
+		})
 	}
 	return nil
 }

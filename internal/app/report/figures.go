@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/summary"
 )
 
 // countExpected counts changes as the total of a plan does.
@@ -63,7 +64,7 @@ func (t transcript) againstPlan(b event.RunDone) []string {
 		hasFailure := false
 		for _, h := range step.Hosts {
 			difference += len(h.Done)
-			hasFailure = hasFailure || IsHandled(h.Status)
+			hasFailure = hasFailure || summary.IsHandled(h.Status)
 		}
 		switch name := stepName(step.Step, t.start.Runbook); {
 		case difference > 0:

@@ -6,10 +6,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/app/summary"
 )
-
-// IsHandled reports whether a status is that of a failure which the runbook has rescued or ignored.
-func IsHandled(s event.Status) bool { return s == event.Rescued || s == event.Ignored }
 
 // HandledFailures has a line for each failure that was rescued or ignored. Hosts with the same error share a line.
 func HandledFailures(s event.Summary, runbook string) (lines []string) {
@@ -17,7 +15,7 @@ func HandledFailures(s event.Summary, runbook string) (lines []string) {
 		var alike folded[string]
 		var status event.Status
 		for _, h := range step.Hosts {
-			if IsHandled(h.Status) && h.Error != "" {
+			if summary.IsHandled(h.Status) && h.Error != "" {
 				first, _, _ := strings.Cut(strings.TrimPrefix(h.Error, h.Host+": "), "\n")
 				alike.add(Clean(first), h.Host)
 				status = h.Status

@@ -5,6 +5,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 )
 
@@ -20,10 +21,7 @@ func (l Look) partial(p *event.Partial) (lines []string) {
 	}
 	if len(p.Owed) > 0 {
 		say(caution, "Skipped follow-up tasks remain pending. They run with the next full apply, or with:")
-		var flags []string
-		for _, name := range p.Owed {
-			flags = append(flags, "--only "+shellescape.Quote(Clean(name)))
-		}
+		flags := lists.Map(p.Owed, func(name string) string { return "--only " + shellescape.Quote(Clean(name)) })
 		lines = append(lines, "  "+strings.Join(flags, " "))
 	}
 	return lines

@@ -54,8 +54,7 @@ func (p *ruleParts) numbers(name string, low, high int) (all []int) {
 		}
 		all = append(all, n)
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	return lists.SortedSet(all)
 }
 
 func (p *ruleParts) weekdays(name string) (all []wallclock.OrdinalDay) {

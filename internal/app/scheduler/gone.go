@@ -155,7 +155,6 @@ func (s *Scheduler) saveFormerName(heir, name string, old schedule.Memory) error
 		m = schedule.Memory{Cluster: old.Cluster}
 	}
 	names := strings.Fields(m.Formerly + " " + old.Formerly + " " + name)
-	slices.Sort(names)
-	m.Formerly = strings.Join(slices.Compact(names), " ")
+	m.Formerly = strings.Join(lists.SortedSet(names), " ")
 	return s.controller.SaveScheduleMemory(s.siteRequest, heir, m)
 }

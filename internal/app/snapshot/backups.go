@@ -71,11 +71,10 @@ func (s *Snapshot) ReadBackups(ctx context.Context, conn transport.Conn, connect
 
 func (s *Snapshot) backupsOn(ctx context.Context, conn transport.Conn, connect Connect, on config.Section) (out Backups, err error) {
 	allowed := on.List("nodes")
-	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Online && (len(allowed) == 0 || slices.Contains(allowed, n.Name)) })
-	if i < 0 {
+	node, found := lists.Find(s.Nodes, func(n Node) bool { return n.Online && (len(allowed) == 0 || slices.Contains(allowed, n.Name)) })
+	if !found {
 		return out, fmt.Errorf("none of the storage's nodes is reachable: %s", on.Value("nodes"))
 	}
-	node := s.Nodes[i]
 	if node.Name != s.From {
 		if conn, err = connect(ctx, node.Name, node.Address); err != nil {
 			return out, err

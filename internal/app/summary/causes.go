@@ -85,7 +85,7 @@ func withOriginalCause(causes []Cause, original string) []Cause {
 }
 
 func hasFailed(h event.HostSummary) bool {
-	return h.Error != "" && !handled(h.Status) && h.Status != event.Cancelled
+	return h.Error != "" && !IsHandled(h.Status) && h.Status != event.Cancelled
 }
 
 func addCause(causes []Cause, c Cause) []Cause {

@@ -140,7 +140,7 @@ func (l *hostLog) byTasks(s event.Summary) map[string]Progress {
 }
 
 func (l *hostLog) afterTask(before Progress, h event.HostSummary) Progress {
-	finished := Succeeded(h.Status) || handled(h.Status)
+	finished := Succeeded(h.Status) || IsHandled(h.Status)
 	switch {
 	case before == Failed, h.Status == event.Skipped:
 		return before

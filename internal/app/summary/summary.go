@@ -87,7 +87,8 @@ func (b *Builder) EndedBy(end event.RunDone) Run {
 // Succeeded reports whether a run or task has ended without a failure.
 func Succeeded(s event.Status) bool { return s == event.OK || s == event.Changed || s == event.Skipped }
 
-func handled(s event.Status) bool { return s == event.Rescued || s == event.Ignored }
+// IsHandled reports whether a status is that of a failure which the runbook has rescued or ignored.
+func IsHandled(s event.Status) bool { return s == event.Rescued || s == event.Ignored }
 
 // mostNames is the length at which a list of hosts or guests is shortened.
 const mostNames = 6

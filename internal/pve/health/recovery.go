@@ -145,10 +145,9 @@ func (u *Maintenance) warnOfLosses(by map[loss][]string) {
 	others(u.Backups.Never, noStorage, "guests in a backup job that have no recorded backup",
 		"pvenode task list --typefilter vzdump", "run the job, or wait for its first run")
 	others(u.Backups.Uncovered, noJob, "guests without an enabled backup job", "cat /etc/pve/jobs.cfg", noJob.remedy)
-	var partly []string
-	for _, id := range slices.Sorted(maps.Keys(u.Recovery.LeftOut)) {
-		partly = append(partly, id+" ("+strings.Join(u.Recovery.LeftOut[id], " ")+")")
-	}
+	partly := lists.Map(slices.Sorted(maps.Keys(u.Recovery.LeftOut)), func(id string) string {
+		return id + " (" + strings.Join(u.Recovery.LeftOut[id], " ") + ")"
+	})
 	u.warnOfBackups(partly, "partial", pve.Finding{
 		Severity: pve.Info, Check: "recovery", Group: "guests with a disk or mount point that is excluded from backups",
 		Remedy: "set backup=1 on each disk or mount point whose data you need. Back up bind mounts separately",

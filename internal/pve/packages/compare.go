@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -125,10 +126,9 @@ func Differences(nodes []Node, hold []string) map[string]string {
 		if len(byVersion) < 2 {
 			continue
 		}
-		var parts []string
-		for _, version := range slices.SortedFunc(maps.Keys(byVersion), pve.CompareVersions) {
-			parts = append(parts, version+" on "+strings.Join(byVersion[version], ", "))
-		}
+		parts := lists.Map(slices.SortedFunc(maps.Keys(byVersion), pve.CompareVersions), func(version string) string {
+			return version + " on " + strings.Join(byVersion[version], ", ")
+		})
 		differ[name] = strings.Join(parts, "; ")
 	}
 	return differ

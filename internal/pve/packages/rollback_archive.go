@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"maps"
 	"strings"
 
@@ -54,10 +55,7 @@ func (s State) reclaimed() map[string]Space {
 
 // Needs is what the checks of an upgrade want free where the way back lies. Until that exists, it is taken to be on /.
 func (s State) Needs(l Limits) (bytes int64) {
-	mount := s.WayBack.Archives.Mount
-	if mount == "" {
-		mount = s.Free["/"].Mount
-	}
+	mount := cmp.Or(s.WayBack.Archives.Mount, s.Free["/"].Mount)
 	if s.Free["/"].Mount == mount {
 		bytes = l.FreeRoot
 	}

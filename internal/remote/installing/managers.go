@@ -52,7 +52,7 @@ func aptVerb(args []string) string {
 // InGroup is a shell command that succeeds if a process group has a package manager. It leaves apt out, which may only be
 // refreshing its lists, and changes nothing in its first moments.
 func InGroup(group string) string {
-	others := slices.DeleteFunc(slices.Clone(managers), func(name string) bool { return name == "apt" || name == "apt-get" })
+	others := lists.Without(managers, "apt", "apt-get")
 	return `grep -sqE "^[0-9]+ \((` + strings.Join(others, "|") + `)\) [^Z] [0-9]+ ` + group + ` " /proc/[0-9]*/stat`
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/app/server/webhook"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Config is what the API serves.
@@ -29,11 +30,7 @@ type handlers Config
 
 // Routes lists the routes for the server to mount.
 func Routes(cfg Config) []access.Route {
-	var routes []access.Route
-	for _, op := range handlers(cfg).operations() {
-		routes = append(routes, op.Route)
-	}
-	return routes
+	return lists.Map(handlers(cfg).operations(), func(op operation) access.Route { return op.Route })
 }
 
 func (h handlers) operations() []operation {
