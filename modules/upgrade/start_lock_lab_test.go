@@ -92,7 +92,7 @@ func TestAStartWaitsForABackupThatHasJustBegun(t *testing.T) {
 		"rescue": func(tgt *labkit.Target, _ []module.Change) error {
 			tgt.Must("pve2", "pct start 101")
 			f := filling{node: "pve2", l: ledger{Since: 9999999999}, args: releaseArgs{Start: startLimit}}
-			return f.migrateAndStart(tgt.TB.Context(), tgt, guest.Guest{ID: 100, Kind: guest.CT}, "pve2")
+			return f.migrateAndStart(tgt.TB.Context(), tgt, guest.Guest{ID: 100, Kind: guest.CT}, "pve2", "pve2")
 		},
 		"after a crash": func(tgt *labkit.Target, _ []module.Change) error {
 			startOther := func() { tgt.Must("pve2", "pct start 101") }
