@@ -82,6 +82,17 @@ func (r Recovery) separate(rule Rule) {
 // Partners returns the guests that must run on one node with a guest, including that guest.
 func (r Recovery) Partners(sid string) []string { return r.together[sid] }
 
+// Home returns the node affinity or the group that applies to a guest.
+func (r Recovery) Home(sid string) (Rule, bool) { return r.home[sid], r.hasHome(sid) }
+
+// Separated returns the guests that must not run on the node of a guest.
+func (r Recovery) Separated(sid string) (others []string) {
+	for _, s := range r.apart[sid] {
+		others = lists.AppendNew(others, s.guest)
+	}
+	return others
+}
+
 // HasRules reports whether a rule or group says where a guest runs.
 func (r Recovery) HasRules(sid string) bool {
 	return r.hasHome(sid) || r.together[sid] != nil || r.apart[sid] != nil
