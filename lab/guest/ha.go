@@ -84,6 +84,13 @@ func (w *World) Shutdown(ctx context.Context, node, sid string, timeout time.Dur
 			return err
 		}
 		defer unlock()
+		conf, err := a.load(k, id)
+		if err != nil {
+			return err
+		}
+		if err := locked(k, conf); err != nil { // pve-container, Status.pm, vm_shutdown; qemu-server, _do_vm_stop
+			return err
+		}
 		return a.powerDown(ctx, k, id, timeout, k == vm, say)
 	}))
 	return err

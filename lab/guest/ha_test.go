@@ -21,3 +21,15 @@ func TestHAForcesOnlyMachinesOff(t *testing.T) {
 		require.Equal(t, []string{"pve1"}, s.guests.Where(200))
 	})
 }
+
+func TestHALeavesALockedGuestRunning(t *testing.T) {
+	inCluster(t, nines(2), func(s *site) {
+		s.put(1, guest.Spec{ID: 100, Running: true, Lock: "backup"})
+		s.put(1, guest.Spec{ID: 200, Type: "lxc", Running: true, Lock: "backup"})
+		for _, sid := range []string{"vm:100", "ct:200"} {
+			require.Error(t, s.guests.Shutdown(s.t.Context(), "pve1", sid, -1))
+			require.Error(t, s.guests.Migrate(s.t.Context(), "pve1", sid, "pve2", false))
+			require.True(t, s.guests.Running("pve1", sid))
+		}
+	})
+}
