@@ -144,7 +144,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 			case moving:
 				waiting = append(waiting, where)
 			case svc.Node != f.node && failsBack(s, sid):
-				staying = append(staying, where)
+				staying = append(staying, where+", possibly because of a rule")
 			}
 		}
 		if len(waiting) > 0 {
@@ -156,7 +156,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 	case ctx.Err() != nil:
 		return err
 	case len(waiting)+len(staying) > 0:
-		t.Warn(f.node, "the HA manager has not migrated all guests back, possibly because of its rules: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (check: ha-manager status)")
+		t.Warn(f.node, "the HA manager has not migrated all guests back: "+strings.Join(slices.Concat(waiting, staying), ", ")+" (check: ha-manager status)")
 		return nil
 	}
 	return err
