@@ -41,10 +41,11 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
-	if t.Block() != nil { // A refusal would leave the guests down that the drain has stopped.
-		o.BackupWait = drainArgs{}.backupWait(t)
-	}
 	refusals, waited, err := mayGoDown(ctx, t, host, o)
+	if t.Block() != nil && isHeldByBackup(host, refusals) {
+		waited = true
+		refusals, err = yieldToBackup(ctx, t, host, o, refusals)
+	}
 	if err != nil {
 		return module.Untouched(err)
 	}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -151,4 +153,13 @@ func (job *backupJob) withoutDelays(outages []guest.Outage) []guest.Outage {
 		}
 		return o
 	})
+}
+
+// resumeAfterBackup follows the advice of a night that a backup has ended with a node out of service.
+func (y *year) resumeAfterBackup(mail []string) {
+	if report, found := lists.Find(mail, func(text string) bool { return strings.Contains(text, "upgraded, out of service") }); found {
+		code, out := y.timer.run(append(admin.FirstAdvice(y.t, report).Command, "--auto-approve")...)
+		require.Zero(y.t, code, out)
+		y.count("admin: resumes after a backup")
+	}
 }

@@ -199,6 +199,9 @@ func (y *year) playWeek(week int) {
 		y.checkWays(before, outages)
 	}
 	y.judgeNight(playedNight{eve: before, began: began, warned: warned, mail: mail, outlasted: outlasted})
+	if outlasted {
+		y.resumeAfterBackup(mail)
+	}
 	assert.Equal(y.t, backup.withoutHeld(homes), backup.withoutHeld(y.lab.Guests().Places()), "guests that do not return pile up on other nodes")
 	y.checkGrowth(week)
 }

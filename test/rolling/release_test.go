@@ -217,10 +217,27 @@ func TestScenarioAReturnWaitsForAShortBackup(t *testing.T) {
 	}
 }
 
-func TestScenarioARebootWaitsForTheBackupOfAStoppedGuest(t *testing.T) {
-	s := three(withStoppedGuest)
-	s.current = 2
-	upgradeWithBackup(t, s, 100, "20m", (*world).requireInService)
+func TestScenarioGuestsRunWhileARebootWaitsForABackup(t *testing.T) {
+	for name, id := range map[string]int{"of a guest that is shut down": 100, "of a guest that was never running": 104} {
+		for _, underHA := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, HA %t", name, underHA), func(t *testing.T) {
+				s := three(withStoppedGuest)
+				s.current, s.guests[0].ha = 2, underHA
+				s.guests = append(s.guests, placed{node: "pve1", Spec: guest.Spec{ID: 104, Disks: s.guests[0].Disks}})
+				upgradeWithBackup(t, s, id, "25m", func(w *world) {
+					w.requireInService()
+					require.Less(t, admin.Downtimes(w.lab.Guests().Outages())[100], 12*time.Minute)
+					require.Empty(t, w.lab.Guests().Where(104))
+				})
+			})
+		}
+	}
+}
+
+func TestScenarioARebootWaitsForABackupOnAnEmptyNode(t *testing.T) {
+	s := three()
+	s.guests = append(s.guests, placed{node: "pve1", Spec: guest.Spec{ID: 104, Disks: s.guests[0].Disks}})
+	upgradeWithBackup(t, s, 104, "25m", (*world).requireInService)
 }
 
 // upgradeWithBackup begins the backup of a guest while pve1 installs, and wants the upgrade to succeed.

@@ -1,0 +1,35 @@
+package upgrade
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+)
+
+func isHeldByBackup(host string, refusals module.Refusals) bool {
+	return slices.ContainsFunc(refusals, func(r *module.Refusal) bool { return r.Problem == "busy:"+host+":vzdump" })
+}
+
+// yieldToBackup waits for a backup that has begun on a drained node, and returns the refusals that remain. If the drain has
+// shut guests down, it starts them instead. The engine then repeats the drain, which waits while they run.
+func yieldToBackup(ctx context.Context, t module.Target, host string, o gateOptions, refusals module.Refusals) (_ module.Refusals, err error) {
+	record, _ := readLedger(ctx, t, host)
+	isShutDown := func(g ledgerGuest) bool { return g.Fate == rolling.StopsIt }
+	if record != nil && record.Run == t.Run() && slices.ContainsFunc(record.Guests, isShutDown) {
+		t.Warn(host, "a backup delays the reboot: the guests that were shut down run until it ends")
+		starts, _ := planReturn(ctx, t, releaseArgs{Start: startLimit}, record, refusals) // A refused return only starts them.
+		for _, start := range starts {
+			_ = start.Apply(ctx, t) // It warns of each guest that stays down.
+		}
+	} else {
+		o.BackupWait = drainArgs{}.backupWait(t)
+		refusals, _, err = mayGoDown(ctx, t, host, o)
+	}
+	if isHeldByBackup(host, refusals) { // The backup of a stopped VM looks like a running guest.
+		refusals = slices.DeleteFunc(refusals, func(r *module.Refusal) bool { return strings.HasPrefix(r.Problem, "guest:") })
+	}
+	return refusals, err
+}
