@@ -22,6 +22,9 @@ func (a *attempt) makeChanges(ctx context.Context, changes []module.Change) erro
 		to := from + together(changes[from:])
 		o.notDone = slices.Concat(unmade, promises(changes[from:]))
 		if err := r.goOn(ctx); err != nil {
+			if from == 0 && !a.hasChanged() {
+				a.writable.withdrawChanges(ctx, changes...)
+			}
 			return err
 		}
 		if to == len(changes) {

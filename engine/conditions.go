@@ -246,7 +246,9 @@ func (p *planner) makeConditionalLate(n *node, h *HostPlan, cause *certainty.Cha
 	}
 	p.makeConditional(n, h, cause)
 	p.addChanges(n, h)
-	p.results.put(n.task, map[string]HostResult{h.Host: n.unknownResult()})
+	if _, isKnown := p.results.view()[n.task.Name]; isKnown { // Otherwise the new entry would lack the other hosts.
+		p.results.put(n.task, map[string]HostResult{h.Host: n.unknownResult()})
+	}
 }
 
 // rateUnchangedResult sets the marks for a task n whose plan hp has no changes, but which the earlier change cause may affect.

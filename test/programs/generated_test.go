@@ -76,11 +76,18 @@ func TestRareResumes(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedLoopContinuesAfterAnIgnoredFailure(t *testing.T) {
-	const seed = 9200088
-	synctest.Test(t, func(t *testing.T) {
-		require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed, generator.Played{}))
-	})
+func TestKeptPrograms(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"an interrupted loop continues after an ignored failure": 9200088,
+		"an interrupt before a change leaves no follow-up":       9222146,
+		"an output of a conditional task in a rolling block":     9227155,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				require.Equal(t, resumed, testProgram(t, generator.Draw(seed), seed, generator.Played{}))
+			})
+		})
+	}
 }
 
 // TestRareFailuresInThePlan has programs with a failure that the plan must foresee, and that few seeds draw.
@@ -173,6 +180,9 @@ func testProgram(t *testing.T, p *generator.Program, seed uint64, played generat
 			played.Add(p, p.Task(e.Step), string(done.Status))
 		}
 	}
+	if slices.ContainsFunc(failuresOf(run.events), tr.deletesLaterWork) {
+		return contradiction
+	}
 	tr.checkThatItApplies(run)
 	tr.checkCertainties(plan, run.events)
 	want, draw := tr.inspect(), rand.New(rand.NewPCG(seed, 1))
@@ -220,6 +230,15 @@ func (tr trial) judgeRefusal(failures []failure) string {
 	require.True(tr.t, slices.ContainsFunc(failures, tr.failsRun), "the plan is refused without a failure that counts")
 	require.True(tr.t, tr.Task(failures[0].step).MayFail, "a task that cannot fail is refused: %v", failures[0])
 	return knownFailure
+}
+
+// deletesLaterWork reports whether the run has refused to delete, on a delegate, what a later task of the same rolling block
+// has created there. No plan lists such a deletion.
+func (tr trial) deletesLaterWork(f failure) bool {
+	task := tr.Task(f.step)
+	creates := func(later *generator.Task) bool { return later.Block == task.Block && later.Path.HCL == task.Path.HCL }
+	later := tr.Tasks[slices.Index(tr.Tasks, task)+1:]
+	return strings.Contains(f.text, "is a deletion") && task.Block != "" && task.Delegate != "" && slices.ContainsFunc(later, creates)
 }
 
 // checkThatItApplies allows only the failures that the program intends.

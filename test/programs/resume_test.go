@@ -98,12 +98,15 @@ func (tr trial) checkInterrupt(whole *process, want map[string]generator.State, 
 	require.Equal(tr.t, want, withoutRepeats(tr.inspect(), want, failedItems), "after an interrupt")
 }
 
-// judgeRefusedResume allows one reason: the new plan foresees a failure that has ended the uninterrupted run.
+// judgeRefusedResume allows one reason: the new plan foresees a failure that has ended the uninterrupted run, or that of
+// a task which another failure has kept that run from reaching.
 func (tr trial) judgeRefusedResume(resume, whole *process) string {
 	ending := failuresOf(afterPlanning(whole.events))
 	isConfirmed := func(f failure) bool {
 		same := func(other failure) bool { return other.step == f.step && other.host == f.host }
-		return tr.Task(f.step).OnFailure == generator.Stop && slices.ContainsFunc(ending, same)
+		status := runOf(f.step, afterPlanning(whole.events)).status[f.host]
+		unreached := whole.exit != 0 && tr.Task(f.step).MayFail && (status == "" || status == event.Skipped)
+		return tr.Task(f.step).OnFailure == generator.Stop && (unreached || slices.ContainsFunc(ending, same))
 	}
 	require.True(tr.t, slices.ContainsFunc(failuresOf(resume.events), isConfirmed), "the resume is refused")
 	return resumeRefused
@@ -215,13 +218,16 @@ func withoutRepeats(got, want map[string]generator.State, repeatable map[string]
 	return got
 }
 
-// ofCancelledTasks selects the events of the tasks that an interrupt has cut short.
+// ofCancelledTasks selects the events of the tasks that an interrupt has cut short. The last task counts too, because
+// its failures are not handled yet.
 func ofCancelledTasks(events []event.Event) []event.Event {
-	cancelled := map[string]bool{}
+	cancelled, last := map[string]bool{}, ""
 	for _, e := range events {
-		if done, is := e.Body.(event.HostDone); is && done.Status == event.Cancelled {
-			cancelled[e.Step] = true
+		if done, is := e.Body.(event.HostDone); is {
+			cancelled[e.Step] = cancelled[e.Step] || done.Status == event.Cancelled
+			last = e.Step
 		}
 	}
+	cancelled[last] = true
 	return lists.Filter(events, func(e event.Event) bool { return cancelled[e.Step] })
 }
