@@ -80,8 +80,9 @@ var errRefused = errors.New("the plan does not pass")
 // procedure matches the plan of tasks that set a value and later set another. That is allowed, and has no state of rest.
 var procedure = regexp.MustCompile(` overrides .* of task `)
 
-// hoped matches a plan that lacks something which only a command could bring or free. The drawn commands do neither.
-var hoped = regexp.MustCompile(`an earlier task (that cannot be planned yet may create|may create .*: run |may free the \w+ ID)`)
+// hoped matches a plan that lacks something which only a command could bring or free, or an account that a service could
+// bring. The drawn commands and services do none of that.
+var hoped = regexp.MustCompile(`an earlier task (that cannot be planned yet may create|may create .*: run |may create the (user|group) \S+: |may free the \w+ ID)`)
 
 // drawnSite is a lab whose every command comes from a machine that knows nothing of the others.
 type drawnSite struct {
