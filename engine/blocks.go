@@ -170,11 +170,7 @@ func (n *node) isInProcedureOfBlock() bool {
 func (rb *Runbook) Tasks() []*Task {
 	b := &book{byTask: map[*Task]*node{}}
 	b.flatten(rb.Steps, nil)
-	tasks := make([]*Task, len(b.nodes))
-	for i, n := range b.nodes {
-		tasks[i] = n.task
-	}
-	return tasks
+	return lists.Map(b.nodes, func(n *node) *Task { return n.task })
 }
 
 // blockFailures holds the failures so far, by the outermost block around the failed task.

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/zclconf/go-cty/cty"
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 )
@@ -26,7 +27,7 @@ func (d *Document) Digest(key []byte) string {
 	h, site := d.hashOfTexts(key), d.folder()
 	reads := map[string][]byte{}
 	for path, sum := range d.reads {
-		reads[relative(site, d.locate(path))] = sum[:]
+		reads[checkout.PathFrom(site, d.locate(path))] = sum[:]
 	}
 	for _, name := range slices.Sorted(maps.Keys(reads)) {
 		hashPart(h, "read", name, reads[name])
@@ -55,7 +56,7 @@ func (d *Document) hashOfTexts(key []byte) hash.Hash {
 	begin := func() hash.Hash {
 		h, site := hmac.New(sha256.New, key), d.folder()
 		for _, name := range d.Names {
-			hashPart(h, "file", relative(site, d.locate(name)), d.Files[name].Bytes)
+			hashPart(h, "file", checkout.PathFrom(site, d.locate(name)), d.Files[name].Bytes)
 		}
 		return h
 	}
@@ -84,14 +85,6 @@ func (d *Document) locate(path string) string {
 	}
 	if abs, err := filepath.Abs(path); err == nil {
 		return abs
-	}
-	return path
-}
-
-// relative names a file as seen from a folder, so that the same site gives the same digest wherever it lies.
-func relative(base, path string) string {
-	if rel, err := filepath.Rel(base, path); err == nil {
-		return rel
 	}
 	return path
 }

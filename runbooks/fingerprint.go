@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -189,13 +190,8 @@ func (w *sourceWalk) reachScript(s *Script) {
 // reachFiles adds the files that the site has read, except files that only unrelated parts name, such as a schedule's
 // calendar.
 func (w *sourceWalk) reachFiles() {
-	var reachedTexts, siteTexts [][]byte
-	for _, content := range w.found {
-		reachedTexts = append(reachedTexts, content)
-	}
-	for _, file := range w.doc.Names {
-		siteTexts = append(siteTexts, w.doc.Files[file].Bytes)
-	}
+	reachedTexts := slices.Collect(maps.Values(w.found))
+	siteTexts := lists.Map(w.doc.Names, func(file string) []byte { return w.doc.Files[file].Bytes })
 	for path, sum := range w.doc.reads {
 		mentionsFile := func(text []byte) bool { return bytes.Contains(text, []byte(filepath.Base(path))) }
 		mentionedByRunbook := slices.ContainsFunc(reachedTexts, mentionsFile)
@@ -204,7 +200,7 @@ func (w *sourceWalk) reachFiles() {
 		}
 		// A file that nothing mentions has a computed name, so the runbook may be its reader.
 		if mentionedByRunbook || !slices.ContainsFunc(siteTexts, mentionsFile) {
-			w.found[relative(w.doc.folder(), w.doc.locate(path))] = sum[:]
+			w.found[checkout.PathFrom(w.doc.folder(), w.doc.locate(path))] = sum[:]
 			if w.doc.seen.readsVariables(path) { // the file itself may use any variable
 				w.reach("var")
 			}

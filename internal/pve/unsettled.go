@@ -20,7 +20,7 @@ func Unsettled(states []NodeState, host string) string {
 	case name == "":
 		return ""
 	}
-	in := slices.DeleteFunc(slices.Clone(states), func(s NodeState) bool { return s.Err != nil || s.ClusterName() != name })
+	in := lists.Filter(states, func(s NodeState) bool { return s.Err == nil && s.ClusterName() == name })
 	if conf := NewestConf(in); conf != nil {
 		in = slices.DeleteFunc(in, func(s NodeState) bool { // one that was removed still has the old configuration
 			_, listed := conf.Node(s.Hostname)

@@ -57,7 +57,7 @@ type restoration struct {
 
 // catalog lists the backups that guests may come from.
 func (p *planning) catalog(r *restoring) (*catalog, error) {
-	usable := slices.DeleteFunc(slices.Clone(p.Names()), func(node string) bool { return p.offline(node) || !p.t.Selected(node) })
+	usable := lists.Filter(p.Names(), func(node string) bool { return !p.offline(node) && p.t.Selected(node) })
 	sources, unseen := backupSources(p.Storages, r.from, p.Names(), usable)
 	for _, name := range r.from {
 		if !slices.ContainsFunc(sources, func(s backupSource) bool { return s.storage == name }) {

@@ -120,7 +120,7 @@ type imagePlace struct {
 // places are the copies that the task looks after.
 func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]imagePlace, error) {
 	allowed, hosts := storage.NodesOf(s.Section, view.Nodes), module.TaskHosts(t)
-	nodes := slices.DeleteFunc(slices.Clone(allowed), func(n string) bool { return !slices.Contains(hosts, n) || !t.Selected(n) })
+	nodes := lists.Filter(lists.Common(allowed, hosts), t.Selected)
 	if len(nodes) == 0 {
 		return nil, &module.Refusal{
 			Gate: "image " + f.volume(), Saw: fmt.Sprintf("storage %s is available only on %s", s.ID, cmp.Or(strings.Join(allowed, ", "), "other nodes")),

@@ -110,7 +110,7 @@ func (v *powerView) runs(g guest.Guest) bool {
 }
 
 func (v *powerView) nodesWhere(is func(powerNode) bool) []string {
-	return slices.DeleteFunc(slices.Clone(v.up), func(node string) bool { return !is(v.nodes[node]) })
+	return lists.Filter(v.up, func(node string) bool { return is(v.nodes[node]) })
 }
 
 func (v *powerView) guestsWhere(is func(guest.Guest) bool) []guest.Guest {

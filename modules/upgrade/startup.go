@@ -46,10 +46,7 @@ func (e emptying) planShutdowns(record *ledger, guests []guest.Guest) []module.C
 		slices.SortFunc(guests, func(a, b guest.Guest) int { return guest.StartOrder(b, a) }) // in reverse
 	}
 	locked := lists.Filter(guests, func(g guest.Guest) bool { return g.Lock != "" })
-	var out []module.Change
-	for _, g := range guests {
-		out = append(out, e.stopAfterUnlocks(g, locked))
-	}
+	out := lists.Map(guests, func(g guest.Guest) module.Change { return e.stopAfterUnlocks(g, locked) })
 	rebootTaskHandlesOnboot := e.deferring
 	neverReboots := e.args.OnlyOld // the drain only serves to give VMs the installed QEMU
 	if rebootTaskHandlesOnboot || neverReboots {

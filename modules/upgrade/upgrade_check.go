@@ -197,7 +197,7 @@ func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) 
 // laggingPackages returns the packages that would be older on one node than on another. It skips nodes on which apt
 // cannot simulate the upgrade.
 func (a upgradeCheckArgs) laggingPackages(nodes []packages.Node) []packages.Lag {
-	known := slices.DeleteFunc(slices.Clone(nodes), func(n packages.Node) bool { return !n.IsNode() || n.Unknown != "" })
+	known := lists.Filter(nodes, func(n packages.Node) bool { return n.IsNode() && n.Unknown == "" })
 	return packages.Lags(known, a.Different)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -35,7 +36,7 @@ func WithOnly(site *inventory.Site, cluster string) *inventory.Site {
 		return site
 	}
 	return &inventory.Site{
-		Clusters: slices.DeleteFunc(slices.Clone(site.Clusters), func(c *inventory.Cluster) bool { return c.Name != cluster }),
+		Clusters: lists.Filter(site.Clusters, func(c *inventory.Cluster) bool { return c.Name == cluster }),
 		Hosts:    slices.DeleteFunc(slices.Clone(site.Hosts), func(h inventory.Host) bool { return h.Cluster != "" && h.Cluster != cluster }),
 	}
 }

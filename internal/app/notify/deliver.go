@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/sourcegraph/conc"
 )
 
@@ -33,7 +34,7 @@ var (
 
 // Recipients are the targets that hear of a moment.
 func Recipients(all []Target, moment string) []Target {
-	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return !wants(all, t, moment) })
+	return lists.Filter(all, func(t Target) bool { return wants(all, t, moment) })
 }
 
 // Approvers are the targets that receive a request for approval. ask has the names from an approval block, if any.
@@ -41,7 +42,7 @@ func Approvers(all []Target, ask []string) []Target {
 	if len(ask) == 0 {
 		return Recipients(all, event.MomentPaused)
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return !slices.Contains(ask, t.Name) })
+	return lists.Filter(all, func(t Target) bool { return slices.Contains(ask, t.Name) })
 }
 
 // wants reports whether t hears of a moment. Moments that must not go unnoticed go with failures unless a target asks for them.

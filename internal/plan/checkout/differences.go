@@ -78,9 +78,9 @@ func (m *Manifest) valueDiffers(name string, in input, at Place) string {
 // nameOf returns the manifest's key for a file of another checkout. It tries the same path relative to the site, the
 // same absolute path, and the same path in the home folder.
 func (m *Manifest) nameOf(at Place, path string) string {
-	names := []string{pathFrom(at.Root, path), pathFrom(m.Root, path)}
+	names := []string{PathFrom(at.Root, path), PathFrom(m.Root, path)}
 	if folderContains(at.Home, path) {
-		names = append(names, pathFrom(m.Root, filepath.Join(m.Home, pathFrom(at.Home, path))))
+		names = append(names, PathFrom(m.Root, filepath.Join(m.Home, PathFrom(at.Home, path))))
 	}
 	for _, name := range names {
 		if _, known := m.Files[name]; known {

@@ -28,9 +28,9 @@ func (m *Manifest) Find(dir, file string) string {
 	}
 	planFolder := filepath.Dir(file)
 	candidates := []string{
-		filepath.Join(dir, pathFrom(m.Dir, m.Root)), // the same relative path from the working directory
+		filepath.Join(dir, PathFrom(m.Dir, m.Root)), // the same relative path from the working directory
 		m.findSiteAround(dir),
-		filepath.Join(planFolder, pathFrom(filepath.Dir(m.File), m.Root)), // the same relative path from the saved plan
+		filepath.Join(planFolder, PathFrom(filepath.Dir(m.File), m.Root)), // the same relative path from the saved plan
 		planFolder,
 		m.findSiteAround(planFolder),
 	}
@@ -45,7 +45,7 @@ func (m *Manifest) Find(dir, file string) string {
 // RootIn finds the site in or below dir, or returns "". It first tries the same relative path as at the time of the plan
 // (/job2/site in the example), where any .hcl file is enough. Another folder must have an .hcl file that the plan lists.
 func (m *Manifest) RootIn(dir string) string {
-	if below := filepath.Join(dir, pathFrom(m.Dir, m.Root)); folderContains(m.Dir, m.Root) && hasSite(below) {
+	if below := filepath.Join(dir, PathFrom(m.Dir, m.Root)); folderContains(m.Dir, m.Root) && hasSite(below) {
 		return below
 	}
 	if m.hasPlannedSiteFile(dir) {
@@ -93,7 +93,7 @@ func (m *Manifest) PinOutsidePaths(paths []string) {
 }
 
 func (m *Manifest) relocate(root, path string) string {
-	return filepath.Join(root, pathFrom(m.Root, path))
+	return filepath.Join(root, PathFrom(m.Root, path))
 }
 
 // Move translates the paths of a saved plan to another checkout, whose site is at root.

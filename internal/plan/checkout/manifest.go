@@ -90,7 +90,7 @@ func (r *Reads) Manifest(at Place, redact func(string) string) *Manifest {
 		e := Entry{Optional: in.kind.optional(), ReadInPlan: in.readInPlan}
 		method := methodFor(in, redact)
 		if in.kind.isFile() {
-			name = pathFrom(at.Root, name)
+			name = PathFrom(at.Root, name)
 			e.Sum = m.sum(method, name, in.content)
 			m.Files[name] = e
 			continue

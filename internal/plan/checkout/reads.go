@@ -136,8 +136,8 @@ type scripted interface {
 	CheckScripts(uses func(path string, text []byte)) *schema.Error
 }
 
-// pathFrom is a path as seen from a folder. Both are absolute.
-func pathFrom(folder, path string) string {
+// PathFrom is a path as seen from a folder, which is the same wherever the site lies. Without such a form, it is the path itself.
+func PathFrom(folder, path string) string {
 	if rel, err := filepath.Rel(folder, path); err == nil {
 		return rel
 	}
@@ -145,5 +145,5 @@ func pathFrom(folder, path string) string {
 }
 
 func folderContains(folder, path string) bool {
-	return folder != "" && filepath.IsLocal(pathFrom(folder, path))
+	return folder != "" && filepath.IsLocal(PathFrom(folder, path))
 }

@@ -1,6 +1,7 @@
 package traits
 
 import (
+	"cmp"
 	"regexp"
 	"sync"
 )
@@ -64,10 +65,7 @@ func (r Ref) MatchesArgument(argument string) bool {
 
 // Names returns the names in the value of such an argument.
 func (r Ref) Names(value string) (names []string) {
-	form := r.Form
-	if form == "" {
-		form = `.+`
-	}
+	form := cmp.Or(r.Form, `.+`)
 	for _, match := range compiled(form).FindAllStringSubmatch(value, -1) {
 		names = append(names, match[len(match)-1])
 	}

@@ -2,6 +2,7 @@
 package infra
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -98,10 +99,7 @@ func restsOn(s, under config.Section) bool {
 }
 
 func holdsPath(s config.Section, path string) bool {
-	folder := storage.OwnMount(s)
-	if folder == "" {
-		folder = strings.TrimSuffix(s.Values["path"], "/")
-	}
+	folder := cmp.Or(storage.OwnMount(s), strings.TrimSuffix(s.Values["path"], "/"))
 	return folder != "" && strings.HasPrefix(path+"/", folder+"/")
 }
 

@@ -84,7 +84,7 @@ func (c Config) up() Config {
 			want(i.Name)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(c), func(i Interface) bool { return !wanted[i.Name] })
+	return lists.Filter(c, func(i Interface) bool { return wanted[i.Name] })
 }
 
 // describe is Get, or else what the name alone says: a VLAN such as bond0.20 needs no stanza.
