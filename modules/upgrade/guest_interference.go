@@ -26,7 +26,7 @@ import (
 // the two apart. A deliberate start or stop is called an "order".
 
 // whyMigrationIsObsolete explains why a failed migration is no longer needed, or returns "" if it is still needed.
-// since is the Unix time at which the migration was planned.
+// Only a stop after the Unix time since counts.
 func whyMigrationIsObsolete(ctx context.Context, t module.Target, move *moves.Move, failed error, since int64) string {
 	if errors.Is(failed, moves.ErrStopped) {
 		return move.Guest.String() + " is no longer running, so it stays on " + move.Guest.Node

@@ -286,7 +286,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		j.Ran = true
 		took, err = timed(ctx, t, f.w.actor, move)
 	}
-	why := whyMigrationIsObsolete(ctx, t, j, err, f.w.Now.Unix())
+	why := whyMigrationIsObsolete(ctx, t, j, err, f.l.Since)
 	if why == "" && err != nil && ctx.Err() == nil {
 		why = heldBack(ctx, t, j, err)
 	}

@@ -158,8 +158,9 @@ var exceptions = []*exception{
 
 // refusesDisabledJob reports whether a drain, and not a return, was refused for a job that the site has not accepted.
 func refusesDisabledJob(n *night, out string) bool {
-	inService := len(n.nodesOutOfService()) == 0
-	return n.setting.job.disabled && !n.hasFeature(acceptedJob) && inService && enablesJob.MatchString(out)
+	keepsOldDrain := strings.Contains(out, "Resume rolling_upgrade") && strings.Contains(out, "evacuate: refused")
+	isDrain := len(n.nodesOutOfService()) == 0 || keepsOldDrain
+	return n.setting.job.disabled && !n.hasFeature(acceptedJob) && isDrain && enablesJob.MatchString(out)
 }
 
 func (n *night) cannotSyncForRollback(out string) bool {

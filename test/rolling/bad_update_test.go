@@ -83,6 +83,8 @@ var keptNights = map[uint64][]string{
 	345640704: {upgradeSucceeds},
 	// The next night meets an incident, and its node has left the cluster.
 	801496: {adviceAfterRelease, advisedRollback},
+	// Somebody begins to shut a container down just before its return is planned.
+	830076: {failsLast},
 	118:    {advisedRollback},
 	192:    {disabledJob, haContainer, slowNode, longAbsence},
 	193:    {disabledJob, slowNode},
