@@ -136,9 +136,11 @@ func (tr trial) checkDeletions(plan *engine.Plan, tp engine.TaskPlan, run taskRu
 	}
 }
 
-// listsEarlier reports whether a task before a step shows a deletion.
+// listsEarlier reports whether a task before a step shows a deletion, or that of a directory above the path.
 func listsEarlier(plan *engine.Plan, step string, made module.Change) bool {
-	same := func(c module.Change) bool { return c.Host == made.Host && c.Summary == made.Summary }
+	same := func(c module.Change) bool {
+		return c.Host == made.Host && (c.Summary == made.Summary || strings.HasPrefix(made.Summary, c.Summary+"/"))
+	}
 	lists := func(h engine.HostPlan) bool { return slices.ContainsFunc(h.Changes, same) }
 	earlier := plan.Tasks[:slices.IndexFunc(plan.Tasks, func(tp engine.TaskPlan) bool { return tp.Step == step })]
 	return slices.ContainsFunc(earlier, func(tp engine.TaskPlan) bool { return slices.ContainsFunc(tp.Hosts, lists) })
