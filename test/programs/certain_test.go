@@ -71,7 +71,8 @@ func (tr trial) checkCertainties(plan *engine.Plan, events []event.Event) {
 		tr.checkDeletions(plan, tp, run)
 		// A run_once task moves to the next host if the planned one has dropped out.
 		moved := task.Once && slices.ContainsFunc(failures, func(f failure) bool {
-			return f.step != tp.Step && len(tp.Hosts) > 0 && f.host == tp.Hosts[0].Host && !run.completed(f.host)
+			leftItsBlock := tr.Task(f.step).Catcher() != "" && run.status[f.host] == event.Skipped
+			return f.step != tp.Step && len(tp.Hosts) > 0 && f.host == tp.Hosts[0].Host && (leftItsBlock || !run.completed(f.host))
 		})
 		if tp.Deferred != "" || moved {
 			continue
