@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -145,6 +146,9 @@ func (a *attempt) approvedPlan() *HostPlan {
 			moved.Condition = "in place of " + other
 			if moved.Code == reasons.SharedPath { // With this reason code, even a conditional plan covers only its listed changes.
 				moved.Code = ""
+			}
+			if !slices.ContainsFunc(moved.footprint.WritePaths, certainty.IsShared) { // This host has other files.
+				moved.footprint.Deletion = ""
 			}
 			return &moved
 		}

@@ -78,7 +78,12 @@ func (tr trial) checkCertainties(plan *engine.Plan, events []event.Event) {
 			continue
 		}
 		for _, c := range tr.checkCertainChanges(tp, run, len(failures) > 0) {
-			leftOpen := func(h engine.HostPlan) bool { return !isCertain(h) && covers(task, h, c) }
+			leftOpen := func(h engine.HostPlan) bool {
+				if tr.LoopsOverOutput(task) { // the output may have more items in the run
+					h.Item = ""
+				}
+				return !isCertain(h) && covers(task, h, c)
+			}
 			require.True(tr.t, slices.ContainsFunc(tp.Hosts, leftOpen), "%s: the plan rules this out: %s", tp.Step, shown(c))
 		}
 		tr.checkFailures(task, tp, failures)

@@ -37,6 +37,7 @@ const (
 	resumeRefused  = "the resume foresees the failure of the run"
 	retrySucceeded = "a failed task passed in the resume"
 	blockRetried   = "the resume tried a failed block again"
+	deletionMoved  = "refused to delete on a host that stands in for another"
 	verdictLost    = "a killed command with changed_when counts as changed"
 )
 
@@ -57,7 +58,8 @@ func TestScenarioGeneratedPrograms(t *testing.T) {
 		})
 	}
 	t.Log(counts)
-	exceptions := counts[knownFailure] + counts[contradiction] + counts[resumeRefused] + counts[retrySucceeded] + counts[verdictLost]
+	exceptions := counts[knownFailure] + counts[contradiction] + counts[resumeRefused] + counts[retrySucceeded]
+	exceptions += counts[verdictLost] + counts[deletionMoved]
 	require.LessOrEqual(t, exceptions, 2+tried/8, "too few programs have run")
 	require.LessOrEqual(t, counts[blockRetried], 2+tried/8, "too few resumes were compared")
 	if tried >= 100 {
@@ -88,6 +90,13 @@ func TestKeptPrograms(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARunOnceTaskDeletesOnlyOnItsPlannedHost(t *testing.T) {
+	const seed = 9250199
+	synctest.Test(t, func(t *testing.T) {
+		require.Equal(t, deletionMoved, testProgram(t, generator.Draw(seed), seed, generator.Played{}))
+	})
 }
 
 // TestRareFailuresInThePlan has programs with a failure that the plan must foresee, and that few seeds draw.
@@ -183,6 +192,9 @@ func testProgram(t *testing.T, p *generator.Program, seed uint64, played generat
 	if slices.ContainsFunc(failuresOf(run.events), tr.deletesLaterWork) {
 		return contradiction
 	}
+	if tr.movesDeletion(failuresOf(run.events)) {
+		return deletionMoved
+	}
 	tr.checkThatItApplies(run)
 	tr.checkCertainties(plan, run.events)
 	want, draw := tr.inspect(), rand.New(rand.NewPCG(seed, 1))
@@ -239,6 +251,12 @@ func (tr trial) deletesLaterWork(f failure) bool {
 	creates := func(later *generator.Task) bool { return later.Block == task.Block && later.Path.HCL == task.Path.HCL }
 	later := tr.Tasks[slices.Index(tr.Tasks, task)+1:]
 	return strings.Contains(f.text, "is a deletion") && task.Block != "" && task.Delegate != "" && slices.ContainsFunc(later, creates)
+}
+
+// movesDeletion reports whether the run has refused the deletion of a run_once task, after its planned host had failed.
+func (tr trial) movesDeletion(failures []failure) bool {
+	isRefused := func(f failure) bool { return tr.Task(f.step).Once && strings.Contains(f.text, "is a deletion") }
+	return slices.IndexFunc(failures, isRefused) > 0
 }
 
 // checkThatItApplies allows only the failures that the program intends.
