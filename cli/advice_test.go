@@ -62,6 +62,8 @@ var neverShown = map[string]string{
 	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
 	"drain":   "restart target_storage with_local_disks allow", // allow as for power_off
 	"release": "restart target_storage with_local_disks ignore_options overcommit",
+	// It uses the release's plan only to start guests, and drops its errors.
+	"reboot": "restart overcommit " + ofMigrations,
 	// It migrates only stopped guests, replaces the advice on storages, and shows no override of a migration.
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.
