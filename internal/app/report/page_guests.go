@@ -21,12 +21,14 @@ type whereabouts struct {
 	recorded map[string]bool
 	// seen is when a guest that is down on record was seen running.
 	seen map[string]time.Time
+	// duringStop is a guest's account just before its latest stop ended.
+	duringStop map[string]PageGuest
 }
 
 func newWhereabouts() whereabouts {
 	return whereabouts{
 		node: map[string]string{}, busy: map[string]bool{}, unwatched: map[string]bool{}, recorded: map[string]bool{},
-		seen: map[string]time.Time{},
+		seen: map[string]time.Time{}, duringStop: map[string]PageGuest{},
 	}
 }
 
@@ -91,6 +93,11 @@ func (m *pageMaker) move(at time.Time, b module.Moved) {
 			})
 		}
 		m.where.node[id], m.where.recorded[id] = b.To, true
+	} else if i, known := m.guests[pageGuestKey(b.Guest)]; known && b.Way == "restart" {
+		// A container that does not start on its target has been down since its migration began.
+		if g, began := &m.p.Guests[i], at.Add(-b.Took); g.Since.After(began) {
+			g.Since = began
+		}
 	}
 	m.p.Moves = append(m.p.Moves, PageMove{At: at, Moved: b})
 }

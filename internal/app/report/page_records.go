@@ -79,7 +79,8 @@ func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
 	if d.Least {
 		m.endIfSeen(g)
 	}
-	delete(m.where.seen, guestID(d.Guest))
+	id := guestID(d.Guest)
+	delete(m.where.seen, id)
 	switch {
 	case d.Least:
 		if !g.Down {
@@ -90,9 +91,13 @@ func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
 		g.Frozen += took
 		g.Moves++
 	case d.How == "restarted":
+		if before := m.where.duringStop[id]; before.Since.After(at.Add(-took - d.Ago)) {
+			*g = before // The stop was a failed start within this restart.
+		}
 		g.Restarted += took
 		g.Restarts++
 	default:
+		m.where.duringStop[id] = *g
 		g.Stopped += took
 		g.Stops++
 	}
@@ -105,7 +110,7 @@ func (m *pageMaker) guestBack(at time.Time, back module.Moved) {
 	if i, known := m.guests[key]; known && m.p.Guests[i].Down {
 		g := &m.p.Guests[i]
 		if m.endIfSeen(g); g.Down {
-			m.downtime(at, module.Downtime{Guest: back.Guest, How: "stopped", Took: at.Sub(g.Since)})
+			m.downtime(at, module.Downtime{Guest: back.Guest, How: "stopped"})
 		}
 		return
 	}

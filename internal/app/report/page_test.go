@@ -211,6 +211,35 @@ func TestPageCountsDowntimeOnce(t *testing.T) {
 	require.Equal(t, 9*time.Second, byGuest["ct 301 (box)"].Restarted)
 }
 
+func TestDowntimeOfAFailedStart(t *testing.T) {
+	const box = "ct 301 (box)"
+	failedStart := module.Downtime{Guest: box, How: "stopped", Least: true, Error: "hookscript error"}
+	runsAgain := module.Downtime{Guest: box, How: "stopped"}
+	account := func(n *night) []report.PageGuest {
+		return report.NewPage(report.PageOf{Run: "01JDEMO"}, n.events).Guests
+	}
+	begin := func() *night {
+		n := &night{at: began}
+		n.tell(0, "", "", event.RunStarted{Command: "apply", Runbook: "site", Tasks: 1, Hosts: []string{"pve1", "pve2"}})
+		n.tell(time.Minute, "evacuate", "pve2", failedStart)
+		return n
+	}
+
+	t.Run("begins with the migration", func(t *testing.T) {
+		n := begin()
+		n.tell(0, "evacuate", "pve1", module.Moved{Guest: box, From: "pve1", To: "pve2", Way: "restart", Took: 35 * time.Second, Error: "exit 255"})
+		n.tell(20*time.Second, "evacuate", "pve1", runsAgain)
+		require.Equal(t, []report.PageGuest{{Guest: box, Stopped: 55 * time.Second, Stops: 1}}, account(n))
+	})
+	t.Run("counts once, and a later restart counts whole", func(t *testing.T) {
+		n := begin()
+		n.tell(30*time.Second, "back", "pve1", runsAgain)
+		n.tell(2*time.Second, "back", "pve2", module.Downtime{Guest: box, How: "restarted", Took: 54 * time.Second})
+		n.tell(time.Minute, "back", "pve1", module.Downtime{Guest: box, How: "restarted", Took: 10 * time.Second})
+		require.Equal(t, []report.PageGuest{{Guest: box, Restarted: 64 * time.Second, Restarts: 2}}, account(n))
+	})
+}
+
 // What an interrupted run has taken back runs again, where it was.
 func TestPageTellsOfGuestsThatWerePutBack(t *testing.T) {
 	n := &night{at: began}
