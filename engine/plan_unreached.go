@@ -1,6 +1,6 @@
 package engine
 
-import "slices"
+import "github.com/pxrun/pxrun/internal/base/lists"
 
 // If a plan fails because pve3 is down, pxrun advises the user to add --limit '!pve3'. This file collects the facts for that advice.
 
@@ -23,8 +23,7 @@ func (p *Plan) Unreached() (hosts, tasksNeedingThem []string, hasOtherProblems b
 			}
 		}
 	}
-	slices.Sort(hosts)
-	return slices.Compact(hosts), tasksNeedingThem, hasOtherProblems
+	return lists.SortedSet(hosts), tasksNeedingThem, hasOtherProblems
 }
 
 // hostsWithoutConnection normally returns the plan's own host, if that is unreachable. But a cluster-wide task that is planned

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
@@ -44,8 +45,7 @@ func (s *Script) UnsetGlobals(api *API, given ...string) (warnings diag.List) {
 		stringLiterals = append(stringLiterals, f.globals.literals...)
 		computesNames = computesNames || f.globals.dynamic
 	}
-	slices.Sort(assigned)
-	assigned = slices.Compact(assigned)
+	assigned = lists.SortedSet(assigned)
 	for _, f := range files {
 		for _, read := range f.globals.firstReads {
 			if _, isAssigned := slices.BinarySearch(assigned, read.name); isAssigned {

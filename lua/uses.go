@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
 )
@@ -144,9 +145,7 @@ func (part *section) addCall(n *ast.FuncCallExpr) {
 		return
 	}
 	use := Use{Name: name, At: part.file.wordAt(n.Line(), name), Called: true}
-	for _, arg := range n.Args {
-		use.Args = append(use.Args, literal(arg))
-	}
+	use.Args = lists.Map(n.Args, literal)
 	if name == "require" && len(use.Args) > 0 {
 		module, written := use.Args[0].(string)
 		use.Missing = written && part.file.runtime.required(strings.ReplaceAll(module, "/", ".")) == nil

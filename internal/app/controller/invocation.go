@@ -67,12 +67,10 @@ func exportMeta(m journal.Meta, redact func(string) string) journal.Meta {
 	}
 	out := m
 	out.Files, out.Folder, out.Unconfirmed = nil, "", nil // they have a meaning only on this machine
-	out.VarFiles, out.Arguments = nil, nil                // rebuilt below
+	out.Arguments = nil                                   // rebuilt below
 	out.Vars, out.Extra, out.Withheld = maps.Clone(m.Vars), maps.Clone(m.Extra), slices.Clone(m.Withheld)
 	hasSecret := func(text string) bool { return redact(text) != text }
-	for _, file := range m.VarFiles {
-		out.VarFiles = append(out.VarFiles, relative(file))
-	}
+	out.VarFiles = lists.Map(m.VarFiles, relative)
 	if script := m.Extra[extraScript]; script != "" {
 		out.Extra[extraScript] = relative(script)
 	}

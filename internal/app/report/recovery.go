@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 )
 
@@ -102,8 +103,6 @@ func (p *Page) recoverySection() pageSection {
 		left.add(problemSubject(problem), problem.Why)
 	}
 	s.Tables = []pageTable{guests, left}
-	for _, way := range p.recovery.ByHand {
-		s.Notes = append(s.Notes, line(way))
-	}
+	s.Notes = lists.Map(p.recovery.ByHand, line)
 	return s
 }

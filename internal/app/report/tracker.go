@@ -254,9 +254,7 @@ func (s *stepState) changeDone(e event.Event, b event.ChangeDone) {
 	}
 	delete(s.running, b.ID)
 	delete(s.since, b.ID)
-	if c.Host == "" {
-		c.Host = e.Host
-	}
+	c.Host = cmp.Or(c.Host, e.Host)
 	if b.Error == "" && !b.Unchanged {
 		s.made = append(s.made, c)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -142,7 +143,5 @@ func (l *Loss) compare(before, after Fields) {
 }
 
 func keysOf[M ~map[string]V, V any](a, b M) []string {
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	return lists.SortedSet(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b)))
 }

@@ -106,9 +106,7 @@ func (g *Guard) ask(ctx context.Context, logins []expected, edits []Edit) (setti
 	if said, is := strings.CutPrefix(out, "rejected "); is && !strings.Contains(said, "privilege separation directory") {
 		return nil, strings.Join(strings.Fields(flat.Place(strings.Split(said, "\n/dev/stdin: terminating")[0])), " "), err
 	}
-	for _, text := range strings.Split("\n"+out, "\n@ ")[1:] {
-		settings = append(settings, sshd.ParseSettings(text))
-	}
+	settings = lists.Map(strings.Split("\n"+out, "\n@ ")[1:], sshd.ParseSettings)
 	return settings, "", err
 }
 
