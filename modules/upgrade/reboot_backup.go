@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 func isHeldByBackup(host string, refusals module.Refusals) bool {
@@ -16,15 +18,24 @@ func isHeldByBackup(host string, refusals module.Refusals) bool {
 // yieldToBackup waits for a backup that has begun on a drained node, and returns the refusals that remain. If the drain has
 // shut guests down, it starts them instead. The engine then repeats the drain, which waits while they run.
 func yieldToBackup(ctx context.Context, t module.Target, host string, o gateOptions, refusals module.Refusals) (_ module.Refusals, err error) {
-	record, _ := readLedger(ctx, t, host)
-	isShutDown := func(g ledgerGuest) bool { return g.Fate == rolling.StopsIt }
-	if record != nil && record.Run == t.Run() && slices.ContainsFunc(record.Guests, isShutDown) {
-		t.Warn(host, "a backup delays the reboot: the guests that were shut down run until it ends")
-		starts, _ := planReturn(ctx, t, releaseArgs{Start: startLimit}, record, refusals) // A refused return only starts them.
-		for _, start := range starts {
-			_ = start.Apply(ctx, t) // It warns of each guest that stays down.
+	var starts []module.Change
+	planStarts := func(ctx context.Context) error {
+		record, err := readLedger(ctx, t, host)
+		isShutDown := func(g ledgerGuest) bool { return g.Fate == rolling.StopsIt }
+		if record != nil && record.Run == t.Run() && slices.ContainsFunc(record.Guests, isShutDown) {
+			starts, err = planReturn(ctx, t, releaseArgs{Start: startLimit}, record, refusals) // A refused return only starts them.
 		}
-	} else {
+		return err
+	}
+	// To fail here would keep the guests down for longer than the backup does.
+	if err := t.WaitFor(ctx, module.Condition{Name: host + " lists its guests", Timeout: time.Minute, Check: planStarts}); err != nil {
+		t.Warn(host, "a backup delays the reboot, and any guests that were shut down stay down: "+moves.FirstLine(err))
+	}
+	for _, start := range starts {
+		t.Warn(host, "a backup delays the reboot: the guests that were shut down run until it ends")
+		_ = start.Apply(ctx, t) // It warns of each guest that stays down.
+	}
+	if len(starts) == 0 {
 		o.BackupWait = drainArgs{}.backupWait(t)
 		refusals, _, err = mayGoDown(ctx, t, host, o)
 	}

@@ -1,16 +1,20 @@
 package rolling_test
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -234,6 +238,29 @@ func TestScenarioGuestsRunWhileARebootWaitsForABackup(t *testing.T) {
 	}
 }
 
+func TestScenarioAFailedReadKeepsNoGuestDownDuringABackup(t *testing.T) {
+	s := three(withStoppedGuest)
+	s.current = 2
+	s.guests = append(s.guests, placed{node: "pve1", Spec: guest.Spec{ID: 104, Disks: s.guests[0].Disks}})
+	for name, failing := range map[string]int32{"the drain record": 1, "the node's guests": 2} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, s, func(t *testing.T, w *world) {
+				wait := w.controller().start(upgradeWords(w)...)
+				w.until(w.has("pve1", "/var/log/dpkg.log"))
+				w.beginBackup(s, 104, "25m")
+				w.pass(4 * time.Minute) // The reboot is waiting for its safety checks.
+				var reads atomic.Int32
+				w.lab.Machine("pve1").BeforeExec(func(_ context.Context, p *machine.Proc) (int, bool) {
+					return 1, p.Name() == "cat" && slices.Contains(p.Args(), drainrecord.File) && reads.Add(1) == failing
+				})
+				code, out := wait()
+				require.Equal(t, done, code, out)
+				require.Less(t, admin.Downtimes(w.lab.Guests().Outages())[100], 12*time.Minute)
+			})
+		})
+	}
+}
+
 func TestScenarioARebootWaitsForABackupOnAnEmptyNode(t *testing.T) {
 	s := three()
 	s.guests = append(s.guests, placed{node: "pve1", Spec: guest.Spec{ID: 104, Disks: s.guests[0].Disks}})
@@ -246,14 +273,18 @@ func upgradeWithBackup(t *testing.T, s shape, id int, takes string, check func(*
 	inWorld(t, s, func(t *testing.T, w *world) {
 		wait := w.controller().start(upgradeWords(w)...)
 		w.until(w.has("pve1", "/var/log/dpkg.log"))
-		node := lists.First(w.lab.Guests().List(), func(g guest.State) bool { return g.ID == id }).Node
-		(&mix{t: t, w: w, shape: s}).fault(lab.Fault{Kind: "slow", Target: node, Phase: "backup:run", Value: takes})
-		admin.Excuse(w.lab)
-		w.must(node, fmt.Sprintf("systemd-run vzdump %d --storage local", id))
+		w.beginBackup(s, id, takes)
 		code, out := wait()
 		require.Equal(t, done, code, out)
 		check(w)
 	})
+}
+
+func (w *world) beginBackup(s shape, id int, takes string) {
+	node := lists.First(w.lab.Guests().List(), func(g guest.State) bool { return g.ID == id }).Node
+	(&mix{t: w.t, w: w, shape: s}).fault(lab.Fault{Kind: "slow", Target: node, Phase: "backup:run", Value: takes})
+	admin.Excuse(w.lab)
+	w.must(node, fmt.Sprintf("systemd-run vzdump %d --storage local", id))
 }
 
 func TestScenarioAnHAContainerStartsAtHomeAfterAFailedReturn(t *testing.T) {
