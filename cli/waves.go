@@ -25,11 +25,11 @@ func (a *app) inWaves(
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == r.Runbook })
-	if i < 0 && problems.HasErrors() {
+	book, found := lists.Find(doc.Runbooks, func(info runbooks.RunbookInfo) bool { return info.Name == r.Runbook })
+	if !found && problems.HasErrors() {
 		return controller.Check(c.View, problems)
 	}
-	if i < 0 || !doc.Runbooks[i].InWaves {
+	if !book.InWaves {
 		return plain()
 	}
 	if _, none := a.labIn(ctx, r.Paths()[0]); r.Lab && none != nil {
@@ -41,7 +41,7 @@ func (a *app) inWaves(
 	if err != nil {
 		return err
 	}
-	u, err := s.NewRunbookUpgrade(r.Runbook, clusters, doc.Runbooks[i].Clusters)
+	u, err := s.NewRunbookUpgrade(r.Runbook, clusters, book.Clusters)
 	if err == nil {
 		err = upgrade(u)
 	}

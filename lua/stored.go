@@ -307,8 +307,8 @@ func (d *decoder) decodeTagged(kind, text string, old lua.LValue) (lua.LValue, e
 		}
 		return d.decode(string(data), old)
 	case "host":
-		if i := slices.IndexFunc(env.Hosts, func(h Host) bool { return h.Name() == text }); i >= 0 {
-			return d.s.lua(d.l, hostObject{env.Hosts[i]})
+		if host, ok := lists.Find(env.Hosts, func(h Host) bool { return h.Name() == text }); ok {
+			return d.s.lua(d.l, hostObject{host})
 		}
 		return nil, fmt.Errorf("the value refers to the host %s, which is no longer in the site or is excluded by --limit", text)
 	case "cluster":

@@ -1,10 +1,9 @@
 package runbooks
 
 import (
-	"slices"
-
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // A site's hooks often come in pairs: one stops a service before a node's drain, and another starts it after the node
@@ -66,8 +65,8 @@ func pairHooks(hooks []placedHook) {
 // hook, the next hook that typically reverts something. It returns nil if there is none.
 func matchingAfterHook(at hookPlace, later []placedHook) *engine.HookPoint {
 	for _, wanted := range matchingPlaces[at] {
-		if i := slices.IndexFunc(later, func(h placedHook) bool { return h.hookPlace == wanted }); i >= 0 {
-			return later[i].point
+		if hook, ok := lists.Find(later, func(h placedHook) bool { return h.hookPlace == wanted }); ok {
+			return hook.point
 		}
 	}
 	if at.side == module.After || at == beforeRelease { // these hooks revert the work of others

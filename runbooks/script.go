@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/calls"
 	"github.com/pxrun/pxrun/lua"
@@ -134,9 +135,9 @@ func (bu *builder) rejectMixedBody() (wrong diag.List) {
 	if drift := bu.info.Drift; drift != nil && *drift {
 		wrong = diag.Error("Drift check not supported for scripts", scriptHasNoState, attributes["drift"].Range)
 	}
-	if i := slices.IndexFunc(bu.content.Blocks, isStep); i >= 0 {
+	if step, ok := lists.Find(bu.content.Blocks, isStep); ok {
 		const detail = "A runbook can have a script or steps, but not both. Use task(…) in the script to run a task or another runbook."
-		wrong = append(wrong, diag.Error("Runbook with both steps and a script", detail, bu.content.Blocks[i].DefRange)...)
+		wrong = append(wrong, diag.Error("Runbook with both steps and a script", detail, step.DefRange)...)
 	}
 	return wrong
 }

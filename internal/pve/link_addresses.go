@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // IsLinkName reports whether a ringN_addr is a host name and not an address.
@@ -69,12 +71,12 @@ func (s NodeState) StaleLinks(conf *CorosyncConf) []StaleLink {
 	var stale []StaleLink
 	own, _ := conf.Node(s.Hostname)
 	for _, l := range s.Links {
-		i := slices.IndexFunc(conf.Nodes, func(n ConfNode) bool { return n.ID == l.NodeID })
+		peer, found := lists.Find(conf.Nodes, func(n ConfNode) bool { return n.ID == l.NodeID })
 		switch {
-		case i < 0 || l.NodeID == own.ID || slices.ContainsFunc(stale, func(old StaleLink) bool { return old.Link == l.Link }):
-		case conf.Nodes[i].Links[l.Link] == "":
+		case !found || l.NodeID == own.ID || slices.ContainsFunc(stale, func(old StaleLink) bool { return old.Link == l.Link }):
+		case peer.Links[l.Link] == "":
 			stale = append(stale, StaleLink{l.Link, fmt.Sprintf("corosync still has link %d", l.Link)})
-		case AddressesDiffer(l.Local, own.Links[l.Link]) || AddressesDiffer(l.Remote, conf.Nodes[i].Links[l.Link]):
+		case AddressesDiffer(l.Local, own.Links[l.Link]) || AddressesDiffer(l.Remote, peer.Links[l.Link]):
 			stale = append(stale, StaleLink{l.Link, fmt.Sprintf("corosync still connects %s to %s on link %d", l.Local, l.Remote, l.Link)})
 		}
 	}

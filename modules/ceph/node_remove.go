@@ -158,8 +158,8 @@ func purgeAll(ctx context.Context, t module.Target, actor, node string, within t
 	err := await(ctx, t, "the OSDs of "+node+" are down", actor, 3*daemonTimeout, func(c *ceph.Cluster) string {
 		own = c.OSDsOn(node)
 		rebalances = c.Lost(ceph.IDs(own)) == ""
-		if i := slices.IndexFunc(own, func(o ceph.OSD) bool { return o.Up }); i >= 0 {
-			return fmt.Sprintf("osd.%d is up", own[i].ID)
+		if up, ok := lists.Find(own, func(o ceph.OSD) bool { return o.Up }); ok {
+			return fmt.Sprintf("osd.%d is up", up.ID)
 		}
 		return ""
 	})

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -92,8 +93,8 @@ func (w *world) admitsNew(gate, name string, s poolSettings) (after loads, ok bo
 func (w *world) admitsSettings(p ceph.Pool, diff []ceph.Setting, rule ceph.Rule) (after load, ok bool) {
 	gate := "change pool " + p.Name
 	number := func(option string, have int) int {
-		if i := slices.IndexFunc(diff, func(d ceph.Setting) bool { return d.Option == option }); i >= 0 {
-			have, _ = diff[i].After.(int)
+		if changed, ok := lists.Find(diff, func(d ceph.Setting) bool { return d.Option == option }); ok {
+			have, _ = changed.After.(int)
 		}
 		return have
 	}

@@ -202,9 +202,9 @@ func unused(ctx context.Context, s *reconcile.Session, a acmeArgs, removals []mo
 			uses := func(d domain) bool {
 				return c.ID == plugins.ID("", d.plugin) || c.ID == accounts.ID("", config.account)
 			}
-			if i := slices.IndexFunc(config.domains, uses); i >= 0 {
+			if user, ok := lists.Find(config.domains, uses); ok {
 				return &module.Refusal{
-					Gate: c.Summary, Saw: fmt.Sprintf("%s needs this account or plugin to renew %s", name, config.domains[i].name),
+					Gate: c.Summary, Saw: fmt.Sprintf("%s needs this account or plugin to renew %s", name, user.name),
 					Want: "no node that uses the account or plugin",
 					Fix:  fmt.Sprintf("add %s = [] to \"domains\", or first switch the node to another account or plugin", name),
 				}

@@ -128,14 +128,14 @@ const minRSABits = 2048
 // keyOf returns the private key of the chain as the single block that Proxmox VE takes. No error quotes the key.
 func (c chain) keyOf(text secret.String) (secret.String, error) {
 	all := blocks(text.Reveal())
-	i := slices.IndexFunc(all, func(b *pem.Block) bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") })
+	block, found := lists.Find(all, func(b *pem.Block) bool { return strings.HasSuffix(b.Type, "PRIVATE KEY") })
 	switch {
-	case i < 0:
+	case !found:
 		return secret.String{}, errors.New("the argument \"key\" has no private key in PEM format")
-	case all[i].Type == "ENCRYPTED PRIVATE KEY" || all[i].Headers["DEK-Info"] != "":
+	case block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "":
 		return secret.String{}, errors.New("key has a passphrase")
 	}
-	key := pem.EncodeToMemory(&pem.Block{Type: all[i].Type, Bytes: all[i].Bytes})
+	key := pem.EncodeToMemory(&pem.Block{Type: block.Type, Bytes: block.Bytes})
 	for n := range c {
 		_, err := tls.X509KeyPair([]byte(c[n:n+1].pem()), key)
 		switch public, isRSA := c[n].PublicKey.(*rsa.PublicKey); {

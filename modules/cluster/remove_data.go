@@ -160,8 +160,8 @@ func (c copies) warnOfLiving(ctx context.Context) {
 		byContent := map[string][]string{}
 		for _, item := range all {
 			safe := slices.ContainsFunc(c.site.Guests, func(g guest.Guest) bool { // it leaves with its guest, or is a replica
-				i := slices.IndexFunc(g.Volumes, func(v guest.Volume) bool { return (!v.CDROM || v.CloudInit) && item.is(v) })
-				return i >= 0 && (g.Node == c.args.Node || (len(g.Jobs) > 0 && c.lists(ctx, g.Node, g.Volumes[i])))
+				volume, found := lists.Find(g.Volumes, func(v guest.Volume) bool { return (!v.CDROM || v.CloudInit) && item.is(v) })
+				return found && (g.Node == c.args.Node || (len(g.Jobs) > 0 && c.lists(ctx, g.Node, volume)))
 			})
 			if !safe && (!claimedShared(s) || !c.elsewhere(ctx, s, guest.Volume{Storage: s.ID, File: item.Volid})) {
 				byContent[item.Content] = append(byContent[item.Content], item.Volid)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -170,8 +171,8 @@ func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string,
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(site.Guests, func(g guest.Guest) bool { return g.Node == r.node && which(g) }); i >= 0 {
-			return fmt.Errorf("%s is still on the node", site.Guests[i])
+		if left, ok := lists.Find(site.Guests, func(g guest.Guest) bool { return g.Node == r.node && which(g) }); ok {
+			return fmt.Errorf("%s is still on the node", left)
 		}
 		return nil
 	}})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -175,8 +176,8 @@ func (b bridgeBlock) declared() (interfaces.Declared, error) {
 	case b.VLANAware != nil: // Proxmox VE reads any value as yes
 		d.Options["bridge-vlan-aware"], d.Options["bridge-vids"] = "", ""
 	}
-	if i := slices.IndexFunc(b.VLANs, func(v string) bool { return !isTagRange(v) }); i >= 0 {
-		return d, schema.At("vlans", fmt.Errorf("%q is not a tag from 1 to 4094, or a range such as 20-30", b.VLANs[i]))
+	if wrong, ok := lists.Find(b.VLANs, func(v string) bool { return !isTagRange(v) }); ok {
+		return d, schema.At("vlans", fmt.Errorf("%q is not a tag from 1 to 4094, or a range such as 20-30", wrong))
 	}
 	if len(b.VLANs) > 0 {
 		d.Options["bridge-vids"] = strings.Join(b.VLANs, " ")

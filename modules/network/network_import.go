@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -176,11 +177,11 @@ func (a *arguments) common(i interfaces.Interface) Block {
 
 func (a *arguments) family(i interfaces.Interface, suffix string) (address, gateway *string) {
 	is := func(addr netip.Addr) bool { return addr.Is4() == (suffix == "") }
-	if at := slices.IndexFunc(i.Addresses, func(p netip.Prefix) bool { return is(p.Addr()) }); at >= 0 {
-		address = a.optional("address"+suffix, i.Addresses[at].String())
+	if prefix, ok := lists.Find(i.Addresses, func(p netip.Prefix) bool { return is(p.Addr()) }); ok {
+		address = a.optional("address"+suffix, prefix.String())
 	}
-	if at := slices.IndexFunc(i.Gateways, is); at >= 0 {
-		gateway = a.optional("gateway"+suffix, i.Gateways[at].String())
+	if router, ok := lists.Find(i.Gateways, is); ok {
+		gateway = a.optional("gateway"+suffix, router.String())
 	}
 	return address, gateway
 }

@@ -171,8 +171,8 @@ func (w *rewiring) judgeGained(peers []pve.NodeState) {
 	}
 	for _, a := range w.Gained() {
 		p := checks.Diagnosis{Want: "no address on two nodes", Allow: "duplicate:" + a.String()}
-		if i := slices.IndexFunc(peers, func(s pve.NodeState) bool { return s.HasAddress(a) }); i >= 0 {
-			p.Saw, p.Fix = fmt.Sprintf("%s already has the address %s", peers[i].Host, a), "choose an unused address"
+		if peer, ok := lists.Find(peers, func(s pve.NodeState) bool { return s.HasAddress(a) }); ok {
+			p.Saw, p.Fix = fmt.Sprintf("%s already has the address %s", peer.Host, a), "choose an unused address"
 		} else if first := w.claim(a); first != w.host {
 			p.Saw = fmt.Sprintf("%s is declared for both %s and %s", a, min(first, w.host), max(first, w.host))
 			p.Fix = "give each node its own address, for example from self.vars"

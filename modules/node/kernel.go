@@ -77,8 +77,8 @@ func (d *declaration) set(argument string, k kernel.Setting, value string) {
 
 func (d *declaration) arguments(set, remove []string) {
 	for name, list := range map[string][]string{"arguments": set, "remove_arguments": remove} {
-		if i := slices.IndexFunc(list, func(a string) bool { return len(strings.Fields(a)) != 1 }); i >= 0 {
-			d.errs = append(d.errs, schema.At(name, fmt.Errorf("%q is not a single boot argument: use a separate string for each argument", list[i])))
+		if wrong, ok := lists.Find(list, func(a string) bool { return len(strings.Fields(a)) != 1 }); ok {
+			d.errs = append(d.errs, schema.At(name, fmt.Errorf("%q is not a single boot argument: use a separate string for each argument", wrong)))
 			return
 		}
 	}

@@ -64,14 +64,14 @@ func (p *planning) checkID(leftover bool) error {
 		found, unread := p.find(p.shelves("backup", "images", "rootdir"))
 		var doubts []checks.Diagnosis
 		slices.SortStableFunc(found, func(a, b entry) int { return cmp.Compare(b.CTime, a.CTime) })
-		if i := slices.IndexFunc(found, func(e entry) bool { return e.Content == "backup" }); i >= 0 {
+		if backup, ok := lists.Find(found, func(e entry) bool { return e.Content == "backup" }); ok {
 			restore := "qmrestore %[1]s %[2]d"
-			if strings.Contains(found[i].Volid, "/vzdump-lxc-") || strings.Contains(found[i].Volid, "/ct/") {
+			if strings.Contains(backup.Volid, "/vzdump-lxc-") || strings.Contains(backup.Volid, "/ct/") {
 				restore = "pct restore %[2]d %[1]s"
 			}
 			doubts = append(doubts, checks.Diagnosis{
-				Allow: found[i].Volid, Saw: fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, found[i]),
-				Fix: "use another id, or restore the guest with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, found[i].Volid, p.ID),
+				Allow: backup.Volid, Saw: fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, backup),
+				Fix: "use another id, or restore the guest with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, backup.Volid, p.ID),
 			})
 		}
 		for _, e := range found {

@@ -7,12 +7,12 @@ import (
 	"maps"
 	"net/url"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -97,8 +97,8 @@ func (h *nodeHost) disk(volume string, owner int) (size int64, lacks bool) {
 		params = nil
 	}
 	listed, ok := getOfNode[[]entry](h, module.UntilWrite, params, "storage", v.Storage, "content")
-	if i := slices.IndexFunc(listed, func(e entry) bool { return guestconf.SameVolume(e.Volid, volume) }); i >= 0 {
-		return listed[i].bytes(), false
+	if found, isListed := lists.Find(listed, func(e entry) bool { return guestconf.SameVolume(e.Volid, volume) }); isListed {
+		return found.bytes(), false
 	}
 	return 0, ok
 }
@@ -146,7 +146,7 @@ func (h *nodeHost) Running() map[int]guestconf.Config {
 }
 
 func (h *nodeHost) Mapped(name string) int {
-	return len(slices.DeleteFunc(slices.Clone(h.mapped("pci/"+name)), func(node string) bool { return node != h.node.Name }))
+	return len(lists.Filter(h.mapped("pci/"+name), func(node string) bool { return node == h.node.Name }))
 }
 
 // free is the space that a storage has left.

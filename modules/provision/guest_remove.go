@@ -106,8 +106,8 @@ func removingReplicas(g guest.Guest, jobs []guest.Job) module.Change {
 			Name: fmt.Sprintf("the replicas of %s are gone", g), Timeout: 2 * powerWait,
 			Check: func(ctx context.Context) error {
 				left, err := fetchList[struct{ ID string }](ctx, t, []string{g.Node}, api.Get("/cluster/replication", nil))
-				if i := slices.IndexFunc(left, func(j struct{ ID string }) bool { return targets[j.ID] != "" }); i >= 0 {
-					return fmt.Errorf("the scheduler on %s has not removed job %s; check: pvesr status", g.Node, left[i].ID)
+				if remaining, ok := lists.Find(left, func(j struct{ ID string }) bool { return targets[j.ID] != "" }); ok {
+					return fmt.Errorf("the scheduler on %s has not removed job %s; check: pvesr status", g.Node, remaining.ID)
 				}
 				return err
 			},
@@ -210,9 +210,9 @@ func (p *planning) unshared(volume string) error {
 		others = append(others, p.earlier.blueprints[id].Guest)
 	}
 	for _, g := range others {
-		i := slices.IndexFunc(g.Volumes, func(v guest.Volume) bool { return v.File == volume || strings.HasPrefix(v.File, volume+"/") })
-		if i >= 0 && g.ID != p.ID && !p.earlier.removes(guestID(g.ID)) {
-			r := p.refuse(fmt.Sprintf("%s of %s needs %s", g.Volumes[i].Key, g, volume), "a volume that no other guest needs",
+		needed, found := lists.Find(g.Volumes, func(v guest.Volume) bool { return v.File == volume || strings.HasPrefix(v.File, volume+"/") })
+		if found && g.ID != p.ID && !p.earlier.removes(guestID(g.ID)) {
+			r := p.refuse(fmt.Sprintf("%s of %s needs %s", needed.Key, g, volume), "a volume that no other guest needs",
 				"detach the volume from that guest in a separate run, or destroy that guest first")
 			r.Look = fmt.Sprintf("%s config %d", g.Kind.Tool(), g.ID)
 			return r

@@ -97,8 +97,8 @@ func (p *planning) choose(c *catalog, begun *restoreNote) (storage.Backup, bool)
 		kept.Backup = begun.Backup
 	}
 	all := slices.DeleteFunc(slices.Clone(c.byGuest[p.ID]), func(b storage.Backup) bool { return p.kind != "" && b.Kind != string(p.kind) })
-	if i := slices.IndexFunc(all, func(b storage.Backup) bool { return b.Volume == kept.Backup && !b.Damaged }); i >= 0 {
-		return all[i], true
+	if backup, ok := lists.Find(all, func(b storage.Backup) bool { return b.Volume == kept.Backup && !b.Damaged }); ok {
+		return backup, true
 	}
 	return storage.Choose(all, p.restore.before, p.restore.newest)
 }

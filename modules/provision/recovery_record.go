@@ -224,13 +224,13 @@ func takenBack(record *held.Recovery, jobs []map[string]plain) (back []held.Sett
 	own := func(id string) bool { n, _ := strconv.Atoi(id); return slices.Contains(record.Guests, n) }
 	for _, s := range record.Back {
 		if s.Option == "vmid" || s.Option == "exclude" {
-			i := slices.IndexFunc(jobs, func(job map[string]plain) bool {
+			job, found := lists.Find(jobs, func(job map[string]plain) bool {
 				return api.Join("/cluster/backup", string(job["id"])) == s.Path
 			})
-			if i < 0 || jobs[i][s.Option] == "" { // the job is gone, or chooses its guests in another way now
+			if !found || job[s.Option] == "" { // the job is gone, or chooses its guests in another way now
 				continue
 			}
-			ids := config.SplitList(string(jobs[i][s.Option]))
+			ids := config.SplitList(string(job[s.Option]))
 			if s.Option == "exclude" {
 				ids = slices.DeleteFunc(ids, own)
 			}

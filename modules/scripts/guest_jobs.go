@@ -3,10 +3,10 @@ package scripts
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -44,8 +44,8 @@ func (g *scriptGuest) readIdle(ctx context.Context, matters func(d guest.Detail,
 				return module.Fatal(err)
 			}
 			found = found || len(jobs) > 0
-			if i := slices.IndexFunc(jobs, atWork); i >= 0 {
-				return fmt.Errorf("the job is still running; see `systemctl status %s` on %s", jobs[i].Unit, d.Node)
+			if running, ok := lists.Find(jobs, atWork); ok {
+				return fmt.Errorf("the job is still running; see `systemctl status %s` on %s", running.Unit, d.Node)
 			}
 			return nil
 		},

@@ -218,8 +218,8 @@ func holdLaterWaves(parts []*Part) {
 			continue
 		}
 		failedEarlier := func(q *Part) bool { return q.Wave < p.Wave && q.Code() != engine.ExitDone }
-		if i := slices.IndexFunc(parts, failedEarlier); i >= 0 {
-			p.WhyNotRun = cmp.Or(p.WhyNotRun, fmt.Sprintf("held by %s, which is in an earlier wave", parts[i].Request.Cluster))
+		if failed, ok := lists.Find(parts, failedEarlier); ok {
+			p.WhyNotRun = cmp.Or(p.WhyNotRun, fmt.Sprintf("held by %s, which is in an earlier wave", failed.Request.Cluster))
 		}
 	}
 }

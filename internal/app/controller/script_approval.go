@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
@@ -135,9 +136,9 @@ func (h checklistEntry) covers(now checklistEntry) bool {
 		return false
 	}
 	for _, c := range now.Changes {
-		i := slices.IndexFunc(h.Changes, func(was module.Change) bool { return was.ID == c.ID })
-		shownExactly := i >= 0 && h.Changes[i].Predicted == "" // a forecast promises no values
-		if shownExactly && describeEffect(h.Changes[i]) != describeEffect(c) {
+		shown, found := lists.Find(h.Changes, func(was module.Change) bool { return was.ID == c.ID })
+		shownExactly := found && shown.Predicted == "" // a forecast promises no values
+		if shownExactly && describeEffect(shown) != describeEffect(c) {
 			return false
 		}
 	}

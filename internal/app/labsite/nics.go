@@ -79,8 +79,8 @@ func withoutBridge(login string, declared []interfaces.Declared) []interfaces.De
 		return d.V4.Address == nil || d.V4.Address.Addr() != own.Addr()
 	})
 	nic := interfaces.Declared{Name: "nic0", Kind: interfaces.NIC, V4: interfaces.Family{Address: &own}}
-	if i := slices.IndexFunc(holders, func(d interfaces.Declared) bool { return d.Kind == interfaces.NIC }); i >= 0 {
-		nic.Name, nic.V4 = holders[i].Name, holders[i].V4
+	if holder, ok := lists.Find(holders, func(d interfaces.Declared) bool { return d.Kind == interfaces.NIC }); ok {
+		nic.Name, nic.V4 = holder.Name, holder.V4
 	} else if len(holders) > 0 || bridge.V4.Address == nil || bridge.Ports == nil || len(*bridge.Ports) > 0 {
 		return nil
 	}

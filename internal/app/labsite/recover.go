@@ -28,8 +28,8 @@ func Lost(ctx context.Context, s *snapshot.Snapshot, doc *runbooks.Document, o O
 	old, _ := config.ParseSections([]byte(s.Files["storage.cfg"])) // the snapshot has written it
 	root := slices.IndexFunc(old, func(one config.Section) bool { return one.ID == "local-zfs" && one.Value("pool") == "rpool/data" })
 	o.lost, o.onZFS = true, root >= 0
-	if i := slices.IndexFunc(s.Nodes, func(n snapshot.Node) bool { return n.Version != "" }); i >= 0 {
-		o.Release = release(s.Nodes[i].Version)
+	if surveyed, ok := lists.Find(s.Nodes, func(n snapshot.Node) bool { return n.Version != "" }); ok {
+		o.Release = release(surveyed.Version)
 	}
 	c := &copied{}
 	c.spec, _ = siteSpec(doc, o, true)
@@ -204,11 +204,11 @@ func (c *copied) keepDisks(storages []config.Section, g snapshot.Guest) {
 }
 
 func (c *copied) keepFile(storages []config.Section, id, file string) {
-	i := slices.IndexFunc(storages, func(one config.Section) bool { return one.ID == id })
-	if i < 0 {
+	section, found := lists.Find(storages, func(one config.Section) bool { return one.ID == id })
+	if !found {
 		return
 	}
-	server, place := placeOf(storages[i])
+	server, place := placeOf(section)
 	if h := c.at(server); h != nil && h.PVE == "" {
 		if e := slices.IndexFunc(h.Exports, func(e labstorage.Export) bool { return e.Name == place }); e >= 0 {
 			h.Exports[e].Files += file + "\n"

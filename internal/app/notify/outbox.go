@@ -79,8 +79,8 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 // route gives each target the first of some alternatives that it asks for.
 func (o *Outbox) route(alternatives []Message) (items []outbox.Item) {
 	for _, t := range o.Targets {
-		if i := slices.IndexFunc(alternatives, func(m Message) bool { return wants(o.Targets, t, m.Event) }); i >= 0 {
-			items = append(items, o.Items(alternatives[i], []Target{t})...)
+		if wanted, ok := lists.Find(alternatives, func(m Message) bool { return wants(o.Targets, t, m.Event) }); ok {
+			items = append(items, o.Items(wanted, []Target{t})...)
 		}
 	}
 	return items

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 )
@@ -63,8 +64,8 @@ func (f *Field) respell(v cty.Value, t reflect.Type) cty.Value {
 	case k == kindString && f.spelling.joined && len(f.OneOf) == 0 && f.kind == kindList:
 		return asText
 	case k == kindString && !slices.Contains(f.OneOf, text):
-		if i := slices.IndexFunc(f.OneOf, func(word string) bool { return strings.EqualFold(word, text) }); i >= 0 {
-			return cty.StringVal(f.OneOf[i])
+		if known, ok := lists.Find(f.OneOf, func(word string) bool { return strings.EqualFold(word, text) }); ok {
+			return cty.StringVal(known)
 		}
 	case k == kindString && len(f.OneOf) > 0:
 		return asText

@@ -4,6 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const (
@@ -102,8 +104,8 @@ func hasFlag(args []string, letters string) bool {
 }
 
 func changedFile(program string, files []string) string {
-	if i := slices.IndexFunc(files, persistent); i >= 0 {
-		return program + " " + files[i]
+	if file, ok := lists.Find(files, persistent); ok {
+		return program + " " + file
 	}
 	return ""
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 )
 
@@ -223,8 +224,8 @@ func (p *Place) Open() bool {
 func Module(name string, ours []string) (module, sentence string) {
 	name = name[strings.LastIndex(name, ".")+1:] // the collection of an Ansible module
 	name = strings.TrimPrefix(strings.TrimPrefix(name, "proxmox_"), "virtual_environment_")
-	if i := slices.IndexFunc(ours, func(own string) bool { return same(own, name) }); i >= 0 {
-		return ours[i], ""
+	if match, ok := lists.Find(ours, func(own string) bool { return same(own, name) }); ok {
+		return match, ""
 	}
 	for _, r := range rows()["task"] {
 		if _, _, ok := r.match(name); ok {

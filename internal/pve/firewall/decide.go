@@ -214,8 +214,8 @@ func (f *Filter) set(name string) func(netip.Addr) answer {
 		return compiled
 	}
 	member := map[netip.Prefix]bool{}
-	if i := slices.IndexFunc(f.cluster.Sets, func(s Set) bool { return s.Name == name }); i >= 0 {
-		for _, e := range f.cluster.Sets[i].Entries {
+	if set, ok := lists.Find(f.cluster.Sets, func(s Set) bool { return s.Name == name }); ok {
+		for _, e := range set.Entries {
 			network, _ := parseNetwork(e.Value) // a faulty entry matches nothing
 			if ref, ok := parseReference(e.Value); ok {
 				network = f.cluster.alias(ref.name)

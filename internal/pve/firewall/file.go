@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Scope is what a file is for.
@@ -275,11 +276,11 @@ func (p *parser) rule(list *[]Rule, text, comment string) bool {
 		if len(flag) > len("-p") {
 			flag = strings.Replace(strings.TrimPrefix(flag, "-"), "proto", "p", 1)
 		}
-		i := slices.IndexFunc(known, func(p parameter) bool { return p.flag == flag })
-		if i < 0 || len(pair) < 2 {
+		option, found := lists.Find(known, func(p parameter) bool { return p.flag == flag })
+		if !found || len(pair) < 2 {
 			return false
 		}
-		*known[i].value = pair[1]
+		*option.value = pair[1]
 	}
 	p.use(text, r.Source, r.Dest)
 	*list = append(*list, r)

@@ -17,8 +17,8 @@ func judge(raw map[string]Answer, reads []Read) Answers {
 	for name, answer := range raw {
 		family := familyOf(name, reads)
 		clean, found := family.Judge(name, answer.RC, answer.Text)
-		if i := slices.IndexFunc(found, func(u forms.Unread) bool { return !u.Partial }); i >= 0 {
-			a.corrected[name] = Answer{Text: []byte(found[i].Error.Error()), RC: notUnderstood}
+		if unread, ok := lists.Find(found, func(u forms.Unread) bool { return !u.Partial }); ok {
+			a.corrected[name] = Answer{Text: []byte(unread.Error.Error()), RC: notUnderstood}
 		} else if len(clean) != len(answer.Text) {
 			a.corrected[name] = Answer{Text: clean, RC: answer.RC}
 		}

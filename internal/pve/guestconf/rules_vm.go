@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -51,11 +52,11 @@ var processorRules = []rule{
 	}},
 	{atStart, "cpu", "choose a CPU type and flags that the node supports", func(s *subject) string {
 		flags, needed := s.node().Flags, s.cpuFlags()
-		i := slices.IndexFunc(needed, func(flag string) bool { return !flags[flag] })
-		if i < 0 || !flags["lm"] || !s.on("kvm") || s.get("cpu") == "host" {
+		missing, found := lists.Find(needed, func(flag string) bool { return !flags[flag] })
+		if !found || !flags["lm"] || !s.on("kvm") || s.get("cpu") == "host" {
 			return ""
 		}
-		return fmt.Sprintf("cpu %s needs the flag %s, which the node's CPUs do not have", s.get("cpu"), needed[i])
+		return fmt.Sprintf("cpu %s needs the flag %s, which the node's CPUs do not have", s.get("cpu"), missing)
 	}},
 	{atStart, "cpu", "choose a 64-bit CPU type", func(s *subject) string {
 		old := oneOf(s.get("cpu"), "486 pentium pentium2 pentium3 coreduo athlon kvm32 qemu32")

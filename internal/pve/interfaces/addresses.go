@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // ofFamily returns the indexes of an interface's addresses or gateways of one family, whatever their stanza is called.
@@ -17,8 +19,8 @@ func (f *File) ofFamily(name, key, family string) []int {
 func (f *File) stanzaFor(name, family string) stanza {
 	all := f.stanzas(name)
 	for _, wanted := range []string{family, ""} {
-		if i := slices.IndexFunc(all, func(s stanza) bool { return s.family == wanted }); i >= 0 {
-			return all[i]
+		if found, ok := lists.Find(all, func(s stanza) bool { return s.family == wanted }); ok {
+			return found
 		}
 	}
 	last := all[len(all)-1]

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
@@ -127,8 +128,8 @@ func (s State) vendor(k Setting, value string) (name string) {
 // source names a file from which modprobe has a setting.
 func (s State) source(k Setting) string {
 	name := "modprobe's configuration (see modprobe -c)"
-	if i := slices.IndexFunc(s.files, func(f File) bool { return moduleValues(f)[k] != "" }); i >= 0 && k.Kind == replaced {
-		name = s.files[i].Path
+	if file, ok := lists.Find(s.files, func(f File) bool { return moduleValues(f)[k] != "" }); ok && k.Kind == replaced {
+		name = file.Path
 	}
 	return cmp.Or(s.vendor(k, ""), name)
 }

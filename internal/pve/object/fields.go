@@ -3,9 +3,9 @@ package object
 import (
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -81,8 +81,8 @@ func Tagged(tag string) Field {
 
 // Named returns the field of a name; a plain one if the kind does not know it.
 func (fs Fields) Named(name string) Field {
-	if i := slices.IndexFunc(fs, func(f Field) bool { return f.Name == name }); i >= 0 {
-		return fs[i]
+	if field, ok := lists.Find(fs, func(f Field) bool { return f.Name == name }); ok {
+		return field
 	}
 	return Field{Name: name}
 }

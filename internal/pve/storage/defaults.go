@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -80,9 +81,9 @@ func AskDefaults(ctx context.Context, conn transport.Conn, sections []config.Sec
 		if !Shared(s) {
 			s.Values["shared"] = "0"
 		}
-		if i := slices.IndexFunc(listed, func(l listedStorage) bool { return l.ID == s.ID }); i >= 0 {
-			s.Values["content"] = listed[i].Content
-			if config.Bool(strings.Trim(string(listed[i].Shared), `"`)) {
+		if actual, ok := lists.Find(listed, func(l listedStorage) bool { return l.ID == s.ID }); ok {
+			s.Values["content"] = actual.Content
+			if config.Bool(strings.Trim(string(actual.Shared), `"`)) {
 				s.Values["shared"] = "1"
 			}
 		}

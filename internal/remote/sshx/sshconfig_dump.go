@@ -46,10 +46,9 @@ func (out dump) settings(own *reading) settings {
 			s.add(own.settings.line(keyword)) // "none" is not printed
 		}
 		for _, value := range values {
-			i := slices.IndexFunc(own.candidates, func(d directive) bool { return d.keyword == keyword && printsAs(d, value, t) })
+			line, found := lists.Find(own.candidates, func(d directive) bool { return d.keyword == keyword && printsAs(d, value, t) })
 			switch {
-			case i >= 0:
-				line := own.candidates[i]
+			case found:
 				line.trusted = true // ssh has checked the file by its own rules
 				s.add(line)
 			case !isDefault(keyword, value, t):

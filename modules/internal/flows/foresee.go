@@ -116,8 +116,8 @@ func (r Reading) host(t module.Target, s pve.NodeState, conf *pve.CorosyncConf) 
 		!s.HasAddress(h.Login.To.Addr()) {
 		h.Login = &fw.Login{From: h.Login.From, To: netip.AddrPortFrom(h.Address, h.Login.To.Port())}
 	}
-	if i := slices.IndexFunc(s.HostnameAddrs, netip.Addr.IsGlobalUnicast); i >= 0 {
-		h.Address = s.HostnameAddrs[i]
+	if global, ok := lists.Find(s.HostnameAddrs, netip.Addr.IsGlobalUnicast); ok {
+		h.Address = global
 	}
 	member, isMember := conf.Node(s.Host)
 	if declared.Node != nil && (r.Ahead || !isMember) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -163,10 +164,10 @@ func (h health) lostLink(before health) error {
 // lostPort checks the guests that still run.
 func (h health) lostPort(before health) error {
 	for _, was := range before.ports {
-		i := slices.IndexFunc(h.ports, func(p port) bool { return p.Name == was.Name })
+		now, found := lists.Find(h.ports, func(p port) bool { return p.Name == was.Name })
 		switch {
-		case i < 0 || was.Master == "" || !guestPort.MatchString(was.Name):
-		case h.ports[i].Master != was.Master:
+		case !found || was.Master == "" || !guestPort.MatchString(was.Name):
+		case now.Master != was.Master:
 			return fmt.Errorf("the guest port %s is no longer on the bridge %s", was.Name, was.Master)
 		case before.hasUplink(was.Master) && !h.hasUplink(was.Master):
 			return fmt.Errorf("the bridge %s, which the guest port %s uses, has no uplink with a carrier", was.Master, was.Name)

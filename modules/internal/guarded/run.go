@@ -6,11 +6,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
@@ -53,8 +53,8 @@ func newRun(t module.Target, trial Change) (*run, error) {
 // each calls do for some nodes at once. It returns a fatal error before any other.
 func each(nodes []*node, do func(*node) error) error {
 	errs := iter.Mapper[*node, error]{MaxGoroutines: len(nodes)}.Map(nodes, func(n **node) error { return do(*n) })
-	if i := slices.IndexFunc(errs, fatal); i >= 0 {
-		return errs[i]
+	if err, ok := lists.Find(errs, fatal); ok {
+		return err
 	}
 	return cmp.Or(errs...)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -54,9 +55,9 @@ type carrier struct {
 }
 
 func (c *carrier) carry(ctx context.Context, commands []transport.Command, _ transport.Send) ([]transport.Result, error) {
-	change := slices.IndexFunc(commands, func(c transport.Command) bool { return c.Mutates })
-	if change >= 0 {
-		return c.withRecord(ctx, commands, commands[change])
+	change, mutates := lists.Find(commands, func(c transport.Command) bool { return c.Mutates })
+	if mutates {
+		return c.withRecord(ctx, commands, change)
 	}
 	if len(commands) == 0 || !c.probe.Swap(false) {
 		return c.conn.Batch(ctx, commands)

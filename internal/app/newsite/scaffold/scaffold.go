@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -49,8 +50,8 @@ func Check(dir string, names ...string) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(entries, runbooks.IsSource); i >= 0 {
-		return fmt.Errorf("this folder already has a site (%q)", entries[i].Name())
+	if source, ok := lists.Find(entries, runbooks.IsSource); ok {
+		return fmt.Errorf("this folder already has a site (%q)", source.Name())
 	}
 	for _, name := range names {
 		for _, step := range steps(name) {

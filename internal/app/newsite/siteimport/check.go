@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
@@ -144,8 +145,8 @@ func invalidIn(parts []part, problems diag.List) (out []omission) {
 		if d.Severity != hcl.DiagError || d.Subject == nil {
 			continue
 		}
-		if i := slices.IndexFunc(parts, func(p part) bool { return p.lines.ContainsOffset(d.Subject.Start.Byte) }); i >= 0 {
-			out = append(out, omission{part: parts[i], why: cmp.Or(d.Detail, d.Summary)})
+		if faulty, ok := lists.Find(parts, func(p part) bool { return p.lines.ContainsOffset(d.Subject.Start.Byte) }); ok {
+			out = append(out, omission{part: faulty, why: cmp.Or(d.Detail, d.Summary)})
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/webhook"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 func (h handlers) metricsOperation() operation {
@@ -113,8 +114,7 @@ func (g gauges) schedule(s fleet.Schedule) {
 }
 
 func (g gauges) webhook(hook webhook.Status) {
-	if i := slices.IndexFunc(hook.Deliveries, func(d webhook.Delivery) bool { return d.State != webhook.Superseded }); i >= 0 {
-		last := hook.Deliveries[i]
+	if last, ok := lists.Find(hook.Deliveries, func(d webhook.Delivery) bool { return d.State != webhook.Superseded }); ok {
 		g.timestamp("webhook_last_timestamp_seconds", "Arrival time of the last Git push. A label shows its state.",
 			last.Received, "site", hook.Site, "state", string(last.State))
 	}

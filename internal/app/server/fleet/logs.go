@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const defaultWindow, maxWindow = 64 << 10, 1 << 20
@@ -43,11 +45,11 @@ func (f *Fleet) readLog(id, host string, at, length int64, backward bool) (LogWi
 	if err != nil {
 		return LogWindow{}, err
 	}
-	i := slices.IndexFunc(logs, func(l HostLog) bool { return l.Host == host })
-	if i < 0 {
+	log, found := lists.Find(logs, func(l HostLog) bool { return l.Host == host })
+	if !found {
 		return LogWindow{}, fail(ErrNotFound, "this controller has no log of host %q in run %s", host, id)
 	}
-	return f.openLog(id, logs[i], at, length, backward)
+	return f.openLog(id, log, at, length, backward)
 }
 
 func (f *Fleet) openLog(id string, log HostLog, at, length int64, backward bool) (LogWindow, error) {

@@ -88,8 +88,8 @@ func (s *site) rolloutOf(state rolloutState, now time.Time) Rollout {
 			v.Waves = append(v.Waves, Wave{Name: m.Wave.Name, Soak: m.Wave.Soak, MaxParallel: m.Wave.MaxParallel})
 		}
 		status := scheduler.Status{Schedule: m.Schedule, Entry: m.Entry, Now: m.Now}
-		if j := slices.IndexFunc(s.schedules, func(o scheduleState) bool { return o.Name == m.Name }); j >= 0 {
-			status = s.schedules[j].Status // it has a pause as soon as that is set
+		if current, ok := lists.Find(s.schedules, func(o scheduleState) bool { return o.Name == m.Name }); ok {
+			status = current.Status // it has a pause as soon as that is set
 		}
 		member := memberOf(r, m, status, now)
 		if j := slices.Index(s.info.Clusters, m.Cluster); j >= 0 && s.clusters[j].Report != nil {
