@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/pxrun/pxrun/internal/app/service"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/spf13/pflag"
 )
@@ -143,7 +144,7 @@ func (a *app) notInstalled(ctx context.Context, doc *runbooks.Document) (names [
 	services := slices.DeleteFunc(service.Installed(), func(s service.Spec) bool { return s.Lab })
 	ticked := func(name string) bool {
 		file, err := filepath.Abs(name)
-		if own := slices.DeleteFunc(slices.Clone(services), func(s service.Spec) bool { return !s.Reads(file) }); len(own) > 0 {
+		if own := lists.Filter(services, func(s service.Spec) bool { return s.Reads(file) }); len(own) > 0 {
 			return slices.ContainsFunc(own, func(s service.Spec) bool { return service.Ticking(ctx, s) })
 		}
 		state, failed := a.stateDir()

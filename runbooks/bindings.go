@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -359,10 +360,5 @@ func (b *binding) evaluate(current engine.Scope, deps uses, evaluated map[*bindi
 }
 
 func firstError(diags diag.List) *hcl.Diagnostic {
-	for _, d := range clean(diags) {
-		if d.Severity == hcl.DiagError {
-			return d
-		}
-	}
-	return nil
+	return lists.First(clean(diags), func(d *hcl.Diagnostic) bool { return d.Severity == hcl.DiagError })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Many modules name their object after the task: `task "vm" "db"` creates the VM "db". If that task is in a runbook which
@@ -28,12 +29,8 @@ func (bu *builder) warnOfPrefix(call *hcl.Block, steps []engine.Step) {
 	if callerHasChosen || isLoopItem {
 		return
 	}
-	var named []*engine.Task
-	for _, t := range (&engine.Runbook{Steps: steps}).Tasks() {
-		if bu.l.argumentsOf[t].namedAfterTask() {
-			named = append(named, t)
-		}
-	}
+	tasks := (&engine.Runbook{Steps: steps}).Tasks()
+	named := lists.Filter(tasks, func(t *engine.Task) bool { return bu.l.argumentsOf[t].namedAfterTask() })
 	if len(named) == 0 {
 		return
 	}

@@ -1,6 +1,7 @@
 package ceph
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,9 +60,7 @@ func (u *upgrade) restartsOf(ctx context.Context, t module.Target, kind string, 
 		if len(changes) == 0 {
 			first = u.findCanary(ctx, t, kind, soak)
 		}
-		if first.host == "" {
-			first.host = host
-		}
+		first.host = cmp.Or(first.host, host)
 		if host != first.host && first.age < soak {
 			changes = append(changes, u.soakChange(kind, first.host, soak-first.age))
 			first.age = soak

@@ -62,10 +62,7 @@ func clearJobsOn(ctx context.Context, net Network, host string, wanted func(deta
 	if len(jobs) == 0 {
 		return nil, nil
 	}
-	units := make([]string, len(jobs))
-	for i, j := range jobs {
-		units[i] = j.Unit
-	}
+	units := lists.Map(jobs, func(j detach.Left) string { return j.Unit })
 	gone, err := (&detach.Runner{}).Clear(ctx, conn, units...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", host, err)

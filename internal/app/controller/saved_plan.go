@@ -116,11 +116,7 @@ func (s *session) newSavedPlan(plan *engine.Plan) (*SavedPlan, error) {
 		Lab: s.req.Lab, Plan: text.Bytes(), Args: s.publicArguments(), Parallelism: s.req.Parallelism, Inputs: s.doc.Inputs(key),
 		Accept: s.req.Accept, Guests: s.req.guests, Timestamp: s.req.timestamp,
 	}
-	for _, v := range s.req.Vars {
-		if !sensitiveVariable(s.doc, v) {
-			saved.Vars = append(saved.Vars, v)
-		}
-	}
+	saved.Vars = lists.Filter(s.req.Vars, func(v string) bool { return !sensitiveVariable(s.doc, v) })
 	if saved.Paths, err = Absolute(s.req.Paths()); err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/gofrs/flock"
 	"github.com/oklog/ulid/v2"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
@@ -383,12 +384,9 @@ func (s *Store) Find(word string) (string, error) {
 		return s.lastInScope(ids)
 	}
 	upper := strings.ToUpper(word)
-	var matches []string
-	for _, id := range ids {
-		if strings.HasPrefix(id, upper) || len(upper) >= 4 && strings.HasSuffix(id, upper) {
-			matches = append(matches, id)
-		}
-	}
+	matches := lists.Filter(ids, func(id string) bool {
+		return strings.HasPrefix(id, upper) || len(upper) >= 4 && strings.HasSuffix(id, upper)
+	})
 	if len(matches) == 1 {
 		return matches[0], nil
 	}

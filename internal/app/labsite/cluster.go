@@ -1,12 +1,14 @@
 package labsite
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
 	labceph "github.com/pxrun/pxrun/lab/ceph"
@@ -131,11 +133,7 @@ func linksOf(h inventory.Host, address string) []string {
 	if len(h.Node.Links) == 0 {
 		return []string{address}
 	}
-	var links []string
-	for _, l := range h.Node.Links {
-		links = append(links, l.Address.String())
-	}
-	return links
+	return lists.Map(h.Node.Links, func(l inventory.Link) string { return l.Address.String() })
 }
 
 // corosync writes the corosync.conf that the inventory wants.
@@ -200,10 +198,7 @@ func (g *grown) ceph() *labceph.Formed {
 			disks = []inventory.OSD{{Device: "/dev/disk/by-id/" + id}}
 		}
 		for _, d := range disks {
-			class := d.Class
-			if class == "" {
-				class = "ssd"
-			}
+			class := cmp.Or(d.Class, "ssd")
 			f.OSDs = append(f.OSDs, labceph.FormedOSD{ID: len(f.OSDs), Node: h.Name, Host: h.Name, Class: class, Device: d.Device, DB: d.DBDevice, WAL: d.WALDevice, Up: true, In: true})
 		}
 	}

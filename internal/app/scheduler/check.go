@@ -172,11 +172,7 @@ func (s *Scheduler) appendClusterChecks(ctx context.Context, all []Finding, enab
 	readiness, explained := s.checkReadiness(ctx, lists.Filter(s.doc.Site.Clusters, k.canLogInTo))
 	k.explained = explained
 	found := wait.All(enabled, checkAtOnce, func(sch schedule.Schedule) []Finding { return k.checkSchedule(ctx, sch) })
-	for _, f := range slices.Concat(found...) {
-		if !slices.Contains(all, f) { // schedules share hosts and boards
-			all = append(all, f)
-		}
-	}
+	all = lists.AppendNew(all, slices.Concat(found...)...) // schedules share hosts and boards
 	return append(all, readiness...)
 }
 

@@ -4,12 +4,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/luafile"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Files finds the files that paths mean, each once. Folders whose names begin with a dot are left out.
@@ -46,11 +46,8 @@ func Files(paths, sites []string) ([]string, error) {
 			return nil, err
 		}
 	}
-	for i := range files {
-		files[i] = filepath.Clean(files[i])
-	}
-	slices.Sort(files)
-	if files = slices.Compact(files); len(files) == 0 {
+	files = lists.SortedSet(lists.Map(files, filepath.Clean))
+	if len(files) == 0 {
 		return nil, controller.Invalid(
 			"there is no file *%s in %s\nSee docs/reference/testing.md, or create an example in an empty folder: pxrun init --example tested-gate",
 			luafile.TestSuffix, strings.Join(paths, ", "))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
@@ -67,8 +68,7 @@ func (f field) values(text string) (all []int, _ error) {
 			}
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all), nil
+	return lists.SortedSet(all), nil
 }
 
 func (f field) span(text string, stepped bool) (first, last int, err error) {

@@ -166,9 +166,5 @@ func (b *Body) suggest(name string) string {
 }
 
 func (b *Body) names() []string {
-	names := make([]string, len(b.fields))
-	for i, f := range b.fields {
-		names[i] = f.Name
-	}
-	return names
+	return lists.Map(b.fields, func(f *Field) string { return f.Name })
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // A saved plan may be applied in another copy ("checkout") of the site's files, for example in a later CI job. This
@@ -34,10 +36,8 @@ func (m *Manifest) Find(dir, file string) string {
 		planFolder,
 		m.findSiteAround(planFolder),
 	}
-	for _, root := range candidates {
-		if m.hasPlannedSiteFile(root) {
-			return root
-		}
+	if root, found := lists.Find(candidates, m.hasPlannedSiteFile); found {
+		return root
 	}
 	return m.Root
 }

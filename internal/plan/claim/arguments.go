@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // A claim is a value that a task wants a field of an object to have. This file derives claims from a module's argument
@@ -34,8 +36,7 @@ func (o Object) claimArgument(field string, v reflect.Value) {
 		for _, element := range v.Seq2() {
 			elements = append(elements, fmt.Sprint(element))
 		}
-		slices.Sort(elements)
-		o.Set(field, strings.Join(slices.Compact(elements), ","))
+		o.Set(field, strings.Join(lists.SortedSet(elements), ","))
 	default:
 		o.Set(field, fmt.Sprint(v))
 	}

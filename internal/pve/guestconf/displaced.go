@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
@@ -86,10 +87,6 @@ func (w Want) moved(have Config, slot, key string) bool {
 // systemDisk is the disk that a VM boots from.
 func (c Config) systemDisk() string {
 	disks := (&comparison{have: c}).disks()
-	for _, key := range slices.Concat(split(formatOf(guest.VM, "boot").parse(c.Next["boot"])["order"]), disks) {
-		if slices.Contains(disks, key) {
-			return key
-		}
-	}
-	return ""
+	order := slices.Concat(split(formatOf(guest.VM, "boot").parse(c.Next["boot"])["order"]), disks)
+	return lists.First(order, func(key string) bool { return slices.Contains(disks, key) })
 }

@@ -5,6 +5,7 @@
 package detach
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -117,9 +118,7 @@ func (r *Runner) describe(host, run string, j module.Job) (*job, error) {
 	nonce := make([]byte, 8)
 	rand.Read(nonce)
 	folder := folderOf(r.Folder)
-	if run == "" {
-		run = "-"
-	}
+	run = cmp.Or(run, "-")
 	if j.Timeout <= 0 {
 		j.Timeout = defaultTimeout
 	}

@@ -11,6 +11,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -115,7 +116,7 @@ exit 0
 // Clear removes what jobs have left on a node, by their units. Jobs that have not ended stay. It returns the units of those it removed. The
 // result of a job that its run still waits for is lost.
 func (r *Runner) Clear(ctx context.Context, c transport.Conn, units ...string) ([]string, error) {
-	units = slices.DeleteFunc(slices.Clone(units), func(unit string) bool { return !unitName.MatchString(unit) })
+	units = lists.Filter(units, unitName.MatchString)
 	cmd := transport.Command{Script: clearScript, Argv: append([]string{folderOf(r.Folder)}, units...), Mutates: true, Timeout: time.Minute}
 	res, err := c.Run(ctx, cmd)
 	if err == nil {

@@ -2,6 +2,7 @@ package editor
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -83,7 +84,7 @@ func At(src []byte, offset int) Place {
 			}
 		case hclsyntax.TokenOBrace:
 			next := &frame{}
-			if top.block != nil && !has(top.statement, hclsyntax.TokenEqual) && len(top.statement) > 0 {
+			if top.block != nil && !slices.ContainsFunc(top.statement, isEqualSign) && len(top.statement) > 0 {
 				head := headOf(top.statement)
 				next.block = &head
 				top.statement = nil
@@ -121,7 +122,7 @@ func placeIn(frames []*frame, offset int) Place {
 	p.Used = around.used
 	text, quoted := openText(top.statement)
 	switch {
-	case top != around || has(around.statement, hclsyntax.TokenEqual):
+	case top != around || slices.ContainsFunc(around.statement, isEqualSign):
 		if len(around.statement) == 0 {
 			return Place{}
 		}
@@ -138,15 +139,6 @@ func placeIn(frames []*frame, offset int) Place {
 		p.Kind, p.Word = Statement, string(top.statement[0].Bytes)
 	}
 	return p
-}
-
-func has(tokens hclsyntax.Tokens, kind hclsyntax.TokenType) bool {
-	for _, t := range tokens {
-		if t.Type == kind {
-			return true
-		}
-	}
-	return false
 }
 
 // headOf reads the head of a block; a label that is not closed yet counts.
@@ -194,3 +186,5 @@ func reference(tokens hclsyntax.Tokens, offset int) string {
 	}
 	return chain
 }
+
+func isEqualSign(t hclsyntax.Token) bool { return t.Type == hclsyntax.TokenEqual }

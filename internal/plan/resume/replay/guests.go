@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -57,9 +58,7 @@ type GuestChanges struct {
 func (l *Log) ChangesOfGuest(id int) (changes GuestChanges) {
 	guest := Subject("guest/" + strconv.Itoa(id))
 	for subject, last := range l.past.lastChange {
-		if subject == "" { // older records have no subjects
-			subject = Anything
-		}
+		subject = cmp.Or(subject, Anything) // older records have no subjects
 		changes.Possible = changes.Possible || subject.mayAlter(guest)
 		changes.Direct = changes.Direct || subject == guest || subject == Anything
 		if subject == guest {
