@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/modules/internal/patch"
 )
@@ -43,9 +44,9 @@ func (u *guestUpgrade) upgrade(ctx context.Context) error {
 	if err := u.takeSnapshot(ctx); err != nil {
 		return err
 	}
-	err := inOrder(ctx, u.install, u.verify)
+	err := wait.InOrder(ctx, u.install, u.verify)
 	if err == nil && u.needsReboot() {
-		err = inOrder(ctx, u.awaitIdle, u.askGates, u.reboot, u.verify)
+		err = wait.InOrder(ctx, u.awaitIdle, u.askGates, u.reboot, u.verify)
 	}
 	if err != nil {
 		return u.handleFailure(ctx, err)
@@ -64,20 +65,10 @@ func (u *guestUpgrade) prepare(ctx context.Context) error {
 		return err
 	}
 	if u.state.Begun { // The guest may be unhealthy, and dpkg may still be running.
-		return inOrder(ctx, u.refreshLists, u.awaitState)
+		return wait.InOrder(ctx, u.refreshLists, u.awaitState)
 	}
 	// An earlier process may have left its snapshot before the installation, or after the verification or the rollback.
-	return inOrder(ctx, u.deleteSnapshot, u.runCheck, u.refreshLists, u.download, u.awaitState, u.askGates)
-}
-
-// inOrder runs steps until one fails.
-func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
-	for _, step := range steps {
-		if err := step(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return wait.InOrder(ctx, u.deleteSnapshot, u.runCheck, u.refreshLists, u.download, u.awaitState, u.askGates)
 }
 
 // handleFailure rolls the guest back if the rule allows that. It returns the failure, with what has become of the guest.
@@ -96,7 +87,7 @@ func (u *guestUpgrade) handleFailure(ctx context.Context, failure error) error {
 	}
 	u.row.Result = guestpatch.RolledBack
 	failure = fmt.Errorf("%w\n  %s was rolled back, and has lost the writes of up to %s", failure, u, u.ops.ageOf(u.attempt.SnapshotAt))
-	return errors.Join(failure, inOrder(ctx, u.awaitState, u.cleanUp))
+	return errors.Join(failure, wait.InOrder(ctx, u.awaitState, u.cleanUp))
 }
 
 // adviseRepair returns the lines that tell what a person can do with a guest that was not rolled back.

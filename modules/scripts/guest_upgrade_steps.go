@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -87,7 +88,7 @@ func (u *guestUpgrade) awaitIdle(ctx context.Context) error {
 
 // awaitState reads the state of the guest's packages, as soon as the guest is idle and answers.
 func (u *guestUpgrade) awaitState(ctx context.Context) error {
-	return inOrder(ctx, u.awaitIdle, u.awaitAnswer)
+	return wait.InOrder(ctx, u.awaitIdle, u.awaitAnswer)
 }
 
 func (u *guestUpgrade) awaitAnswer(ctx context.Context) error {
@@ -171,7 +172,7 @@ func (u *guestUpgrade) verify(ctx context.Context) error {
 	if err := cmp.Or(u.awaitAnswer(ctx), u.t.Sleep(ctx, crashesWithin)); err != nil {
 		return err
 	}
-	isHealthy := func(ctx context.Context) error { return inOrder(ctx, u.readState, u.checkSystem, u.runCheck) }
+	isHealthy := func(ctx context.Context) error { return wait.InOrder(ctx, u.readState, u.checkSystem, u.runCheck) }
 	if err := u.await(ctx, "is healthy", healthyWithin, isHealthy); err != nil {
 		return err
 	}

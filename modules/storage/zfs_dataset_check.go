@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -117,26 +118,16 @@ func (l layout) mountAdvice(name string) string {
 	return "mount it with zfs mount -l " + name
 }
 
-// inTurn runs checks until one refuses.
-func inTurn(ctx context.Context, checks ...func(context.Context) error) error {
-	for _, check := range checks {
-		if err := check(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func checkChange(ctx context.Context, s *reconcile.Session, a datasetArgs, step reconcile.Step) error {
 	x, err := foresee(ctx, s, a, step.Action, fieldsOf(step))
 	if err != nil {
 		return err
 	}
 	if step.Action == module.Delete {
-		return inTurn(ctx, x.checkPool, x.checkUsers, x.checkLoss, x.checkBusy)
+		return wait.InOrder(ctx, x.checkPool, x.checkUsers, x.checkLoss, x.checkBusy)
 	}
 	properties := func(ctx context.Context) error { return x.checkProperties(ctx, step) }
-	err = inTurn(ctx, x.checkPool, properties, x.checkParent, x.checkKey,
+	err = wait.InOrder(ctx, x.checkPool, properties, x.checkParent, x.checkKey,
 		x.checkUsers, x.checkArrivals, x.checkVanishing, x.checkExposure, x.checkBusy)
 	if err == nil {
 		x.warnOfHeirs()

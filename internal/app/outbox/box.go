@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 )
 
 // Item is one message for one notify block. It holds the block's name, never its URL.
@@ -183,7 +185,7 @@ func (b *Box) Next(block, controller string, now time.Time) (at time.Time, ok bo
 		if item.To != block {
 			continue
 		}
-		if held = later(held, plausible(item.Held, now)); item.Stale(now) {
+		if held = wallclock.Later(plausible(item.Held, now), held); item.Stale(now) {
 			continue
 		}
 		due := now
@@ -194,7 +196,7 @@ func (b *Box) Next(block, controller string, now time.Time) (at time.Time, ok bo
 			at, ok = due, true
 		}
 	}
-	return later(at, held), ok
+	return wallclock.Later(held, at), ok
 }
 
 // MaxHold bounds the pause that a service may ask for.
@@ -205,14 +207,7 @@ func plausible(t, now time.Time) time.Time {
 	if t.Sub(now) > 2*MaxHold {
 		return now
 	}
-	return later(t, now)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
+	return wallclock.Later(now, t)
 }
 
 // Take hands out the oldest item of a block to be sent, and holds the block meanwhile; nil if none may be sent now.
@@ -243,7 +238,7 @@ func (b *Box) held(block string, now time.Time) bool {
 
 // Delivered notes that an item has arrived. The others of its block are due at once.
 func (b *Box) Delivered(item Item, now time.Time) {
-	b.receipt(item.Key(), later(now, item.Expires).Add(KeepFor).Truncate(time.Second))
+	b.receipt(item.Key(), wallclock.Later(item.Expires, now).Add(KeepFor).Truncate(time.Second))
 	for i := range b.Waiting {
 		if other := &b.Waiting[i]; other.To == item.To {
 			other.By, other.Retry = "", time.Time{}

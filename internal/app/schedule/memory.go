@@ -88,7 +88,7 @@ func (s Schedule) CheckDue(m Memory, now time.Time) bool {
 // LastEnded is the latest due run without a known outcome whose window has ended since the last check; else zero.
 func (s Schedule) LastEnded(m Memory, now time.Time) (last time.Time) {
 	longest := s.LatestStart(now).Sub(now) + outcomeWithin
-	due := later(m.Counted, m.Checked.Add(-longest))
+	due := wallclock.Later(m.Counted, m.Checked.Add(-longest))
 	for range maxCounted {
 		due = s.Next(due)
 		if due.IsZero() || due.After(now) || now.Before(s.outcomeDeadline(due)) {

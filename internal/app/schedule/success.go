@@ -96,11 +96,11 @@ func (s Schedule) startCount(b *Board, local Memory, now time.Time) Success {
 			since = local.Counted
 		}
 		c.Timing = s.timing()
-		c.Counted = later(c.Counted, since)
+		c.Counted = wallclock.Later(c.Counted, since)
 	}
-	c.Counted = later(c.Counted, local.Enabled)
+	c.Counted = wallclock.Later(c.Counted, local.Enabled)
 	if local.Last.Equal(c.Last) && c.Lost > 0 {
-		c.Notified = later(c.Notified, local.Notified)
+		c.Notified = wallclock.Later(c.Notified, local.Notified)
 	}
 	return c
 }
@@ -125,7 +125,7 @@ func (s Schedule) classify(b *Board, due time.Time, skip Skip) Skip {
 		return SkipWaiting
 	case o.Status != event.Skipped:
 		return SkipLost
-	case s.isPlannedBreak(e, due), s.isPlannedBreak(e, later(due, o.Ended)):
+	case s.isPlannedBreak(e, due), s.isPlannedBreak(e, wallclock.Later(due, o.Ended)):
 		return SkipPlanned
 	case e.Pause.Endless():
 		return SkipLost
@@ -180,11 +180,4 @@ func (c *Claim) isRunningOnTime(now time.Time) bool {
 // NeedsNotice reports whether the problem is new, or was last notified a week ago. A run in progress may still end it.
 func (c Success) NeedsNotice(e *Entry, now time.Time) bool {
 	return c.Stalled() && !e.Claim.isRunningOnTime(now) && now.Sub(c.Notified) >= remindEvery-clockSlack
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

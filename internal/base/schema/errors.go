@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 )
@@ -162,10 +163,4 @@ func quote(text string) string {
 }
 
 // sentence ends a text as a sentence.
-func sentence(text string) string {
-	text = strings.TrimSpace(text)
-	if text == "" || strings.HasSuffix(text, ".") || strings.HasSuffix(text, "?") || strings.HasSuffix(text, "!") {
-		return text
-	}
-	return text + "."
-}
+func sentence(text string) string { return humanize.Sentence(strings.TrimSpace(text)) }

@@ -1,6 +1,10 @@
 package wait
 
-import "github.com/sourcegraph/conc/pool"
+import (
+	"context"
+
+	"github.com/sourcegraph/conc/pool"
+)
 
 // All calls f for each element, for at most some at once, and returns the results in the order of the list.
 // A panic in f goes on in the caller.
@@ -12,4 +16,14 @@ func All[E, V any](list []E, atOnce int, f func(E) V) []V {
 	}
 	work.Wait()
 	return results
+}
+
+// InOrder runs steps one after another, until one fails.
+func InOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-// Package wait waits for real time to pass, and for work that is done at once.
+// Package wait waits for real time to pass, and for work that is done at once or in order.
 package wait
 
 import (

@@ -83,3 +83,11 @@ func (o OrdinalDay) InYear(day time.Time) bool {
 func (o OrdinalDay) at(day, days int) bool {
 	return o.N == 0 || o.N == (day-1)/7+1 || o.N == -((days-day)/7+1)
 }
+
+// Later returns the later of two times, or a if they are the same instant.
+func Later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

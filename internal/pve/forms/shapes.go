@@ -69,14 +69,10 @@ func rows(expression string) shape {
 
 // some is a text in which at least one line matches. Its parser skips the lines that it does not need.
 func some(expression string) shape {
-	matches := matcher(expression)
+	firstMatch := value(expression)
 	return func(text string) (string, string) {
-		for line := range strings.Lines(text) {
-			if matches(line) {
-				return text, ""
-			}
-		}
-		return text, firstContent(text)
+		_, unknown := firstMatch(text)
+		return text, unknown
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/function"
@@ -124,12 +125,10 @@ func (n node) changedAt(mark NodeBaseline) time.Time {
 		at = all[len(all)-1].at
 	}
 	if n.boot != mark.Boot {
-		return later(at, later(n.booted, mark.At))
+		return wallclock.Later(at, wallclock.Later(n.booted, mark.At))
 	}
 	return at
 }
-
-func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
 // unproved are the functions of the baseline that have not worked since the node last changed.
 func (n node) unproved(mark NodeBaseline) []string {
@@ -203,7 +202,7 @@ func (n node) reportsCountFrom(mark NodeBaseline, name string) time.Time {
 	if !slices.Contains(n.unproved(mark), name) {
 		return time.Time{}
 	}
-	return later(n.booted, n.tried.reports.NewCode)
+	return wallclock.Later(n.booted, n.tried.reports.NewCode)
 }
 
 // WithResults records the new baselines of a reading, and the functions that need not be tried again: all that were

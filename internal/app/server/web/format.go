@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -27,7 +28,7 @@ func templateFuncs(a assets, lab bool) template.FuncMap {
 		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },
-		"zone":     func() string { return zone(time.Now()) }, "localTimes": localTimes, "sentence": sentence, "finding": finding,
+		"zone":     func() string { return zone(time.Now()) }, "localTimes": localTimes, "sentence": humanize.Sentence, "finding": finding,
 		"stamp": func(t time.Time) string { return t.Format(time.RFC3339Nano) },
 	}
 }
@@ -120,20 +121,12 @@ func localTimes(timezone, text string) string {
 	})
 }
 
-// sentence ends a text with a full stop, unless it has one.
-func sentence(text string) string {
-	if text == "" || strings.ContainsAny(text[len(text)-1:], ".?!") {
-		return text
-	}
-	return text + "."
-}
-
 // plainStart matches a first word that can take a capital. Any other may be the name of a node, storage or program.
 var plainStart = lazy.Compile(`^(the|an?|no|it|its|in|run|guests?|nodes?|locked:) `)
 
 // finding is what was seen, and where.
 func finding(f pve.Finding) string {
-	text := sentence(f.Saw)
+	text := humanize.Sentence(f.Saw)
 	if f.Node != "" && !strings.HasPrefix(text, f.Node) {
 		return f.Node + ": " + text
 	}
