@@ -155,16 +155,11 @@ func (x *transition) holdsData(ctx context.Context, name string) (bool, error) {
 		return true, nil
 	case set[isPlanned] != "":
 		return false, nil
-	case at == "" || x.now.covered(name):
+	case at == "" || x.now.taken(at, name): // not mounted, or shares its mount point with another mount
 		return true, nil
 	}
 	found, err := x.ask(ctx, inspectFolder, at)
 	return content(found) != emptyFolder && content(found) != onlyFolders, err
-}
-
-// covered reports whether a data set shares its mount point with another mount.
-func (l layout) covered(name string) bool {
-	return l.taken(l.sets[name][mountedAt], name)
 }
 
 // taken reports whether anything but one data set is mounted at a point.

@@ -50,7 +50,7 @@ func backends(doc *runbooks.Document) []storage.Backend {
 	var out []storage.Backend
 	for _, rb := range doc.Builds() {
 		for _, task := range tasksOf("storage", rb.Steps) {
-			for _, scope := range scopesOf(task) {
+			for _, scope := range scopesOn(task, nil) {
 				args, unknown, problems := task.Args(scope)
 				if problems.HasErrors() || unknown != nil {
 					continue

@@ -99,10 +99,7 @@ func tasksOf(module string, steps []engine.Step) []*engine.Task {
 	return out
 }
 
-// scopesOf are the items of a task with for_each, or one empty scope.
-func scopesOf(task *engine.Task) []engine.Scope { return scopesOn(task, nil) }
-
-// scopesOn is scopesOf for the items of one host.
+// scopesOn are the items of a task with for_each, or one empty scope. The host may be nil.
 func scopesOn(task *engine.Task, host *inventory.Host) []engine.Scope {
 	if task.Items == nil {
 		return []engine.Scope{{}}

@@ -85,7 +85,8 @@ func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn
 		failed = fmt.Errorf("timed out after %.0f s", checkTimeout.Seconds())
 	}
 	unanswered := slices.DeleteFunc(slices.Clone(ids), func(id int) bool { _, answered := out[id]; return answered })
-	return out, fmt.Errorf("cannot query %s for the migration preconditions of %s: %w", node, idList(unanswered), failed)
+	list := strings.Join(lists.Map(unanswered, strconv.Itoa), ", ")
+	return out, fmt.Errorf("cannot query %s for the migration preconditions of %s: %w", node, list, failed)
 }
 
 // reply is the JSON of a check, or what it failed with.
@@ -109,8 +110,4 @@ func check(ctx context.Context, conn transport.Conn, node string, id int) (reply
 		return reply{refusal.Message, r.Exit}, nil
 	}
 	return reply{text: string(r.Stdout)}, err
-}
-
-func idList(ids []int) string {
-	return strings.Join(lists.Map(ids, strconv.Itoa), ", ")
 }

@@ -87,8 +87,7 @@ type Dialer struct {
 	bastions map[string]*bastion
 	conns    map[*conn]bool    // those that are not closed
 	moved    map[string]string // addresses by host name: see Reconnect
-	closed   bool
-	ctx      context.Context // ends with the dialer: jump hosts outlive the call that dialled them
+	ctx      context.Context   // ends with the dialer: jump hosts outlive the call that dialled them
 	cancel   context.CancelFunc
 	wg       conc.WaitGroup
 }
@@ -137,7 +136,6 @@ func (d *Dialer) Close() {
 	d.cancel()
 	d.wg.Wait()
 	d.mu.Lock()
-	d.closed = true
 	open := d.bastions
 	d.bastions = map[string]*bastion{}
 	d.mu.Unlock()

@@ -46,7 +46,7 @@ type link struct {
 func newLink(ep endpoint, peer *peer, wire *wireConn, every time.Duration, count int) *link {
 	l := &link{
 		name: ep.name, client: &goph.Client{Client: &ssh.Client{Conn: peer.conn}}, wire: wire, become: newBecome(ep.become),
-		timeout: ep.timeout, pool: newPool(ep.sessions), dead: make(chan struct{}),
+		timeout: ep.timeout, pool: &pool{limit: ep.sessions}, dead: make(chan struct{}),
 		announce: "export PXRUN_LOGIN=" + quote(peer.key+" "+ep.user) + " PXRUN_ANSWERED=" + strconv.FormatBool(peer.answered) + ";",
 	}
 	l.spawn(func() { l.tend(peer, every, count) })

@@ -17,10 +17,6 @@ type pool struct {
 	freed chan struct{} // closed when a place or a shell becomes free; nil while nobody waits
 }
 
-func newPool(limit int) *pool {
-	return &pool{limit: limit}
-}
-
 // shell returns an idle shell or starts one, or waits for either.
 func (p *pool) shell(ctx context.Context, l *link) (*shell, error) {
 	for {

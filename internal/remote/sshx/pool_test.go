@@ -10,7 +10,7 @@ import (
 
 func TestCancelledCommandReturnsItsSlotWhenTheEvictedShellEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &link{pool: newPool(1), dead: make(chan struct{})}
+		l := &link{pool: &pool{limit: 1}, dead: make(chan struct{})}
 		require.NoError(t, l.pool.place(t.Context(), l))
 		idle := &shell{link: l, dead: make(chan struct{})}
 		l.pool.back(idle)

@@ -193,11 +193,7 @@ func (g *Guard) byEditedKeys(ctx context.Context, f *facts, edits []Edit, unsure
 		return nil, err
 	}
 	before, err := g.byKeys(ctx, f, settings, earlier, unsure)
-	return added(before, after), err
-}
-
-func added(before, after []loss) []loss {
-	return lists.Without(after, before...)
+	return lists.Without(after, before...), err
 }
 
 // byInterfaces returns the logins whose address would be off the network after a reload of the files, as edits leave them.
@@ -247,5 +243,5 @@ func (g *Guard) byEditedInterfaces(ctx context.Context, f *facts, edits []Edit) 
 			after = append(after, loss{of: OfPxrun, why: "the connection may need the gateway " + gateway})
 		}
 	}
-	return added(before, after), err
+	return lists.Without(after, before...), err
 }

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 const hostnameFile, hostsFile = "/etc/hostname", "/etc/hosts"
@@ -25,7 +27,7 @@ func (g *Guard) byEditedNames(ctx context.Context, f *facts, edits []Edit) ([]lo
 				"pve-cluster, which provides root's SSH keys, does not start without such an address", hostsFile, name))
 		}
 	}
-	return added(losses[0], losses[1]), nil
+	return lists.Without(losses[1], losses[0]...), nil
 }
 
 // resolves reports whether the text of /etc/hosts gives a name an address that is not a loopback one.

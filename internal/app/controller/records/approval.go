@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -63,7 +64,8 @@ func (n Nodes) Answer(ctx context.Context, run journal.Meta, a journal.Answer) e
 	if err != nil {
 		return err
 	}
-	command := transport.Command{Script: answerScript, Argv: []string{answerPath(run.ID, versionOf(run), a.Number), string(text)}, Mutates: true}
+	file := fmt.Sprintf("%s/%s/%s.%d.answer", Dir, run.ID, versionOf(run), a.Number)
+	command := transport.Command{Script: answerScript, Argv: []string{file, string(text)}, Mutates: true}
 	var errs []error
 	for _, host := range slices.Sorted(maps.Keys(run.Remote.Sizes)) {
 		_, err := output(ctx, n.Connect, host, command)

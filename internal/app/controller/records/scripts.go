@@ -55,10 +55,6 @@ printf '%s\n' "$2" >"$1" && exit
 // answersScript takes the run's folder and the number of a question, and prints the answers that any process of the run has got.
 const answersScript = `for f in "$1"/*."$2".answer; do [ ! -e "$f" ] || cat "$f"; done`
 
-func answerPath(id string, v version, question int) string {
-	return fmt.Sprintf("%s/%s/%s.%d.answer", Dir, id, v, question)
-}
-
 // output runs a command that must succeed.
 func output(ctx context.Context, connect engine.Connect, host string, c transport.Command) ([]byte, error) {
 	conn, err := connect(ctx, host)
