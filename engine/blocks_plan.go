@@ -54,7 +54,7 @@ func isSkippedByBlock(plans []HostPlan) bool {
 
 // withRescueCondition marks the condition of a rescue task as unknown, because only the run shows whether the block
 // fails. Other calls are returned unchanged.
-func (p *planner) withRescueCondition(n *node, c *call) *call {
+func (p *planner) withRescueCondition(n *node, c *call, hasRun bool) *call {
 	block := n.handlingBlocks.RescueOf()
 	isRescueTask := block != nil
 	isSkippedAnyway := c.skip != ""
@@ -62,8 +62,8 @@ func (p *planner) withRescueCondition(n *node, c *call) *call {
 		return c
 	}
 	// Some plans, such as a drift check, do not guess the changes of a task whose condition is unknown. They treat a rescue task
-	// as an ordinary task if its block is certain to fail.
-	if !p.showsLikelyChanges() && p.failures.certain.decide(n, c.host) == flow.Runs {
+	// as an ordinary task if its block is certain to fail. So does a resume, if the task has run before it.
+	if (hasRun || !p.showsLikelyChanges()) && p.failures.certain.decide(n, c.host) == flow.Runs {
 		return c
 	}
 	return &call{host: c.host, item: c.item, facts: c.facts, unknown: "it runs " + rescueCondition(block), unknownCondition: true}

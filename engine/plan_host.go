@@ -223,7 +223,7 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 		setFailure(&hp, t.resumed.refusal)
 		return hp
 	}
-	c = p.withRescueCondition(n, c) // Only the run knows whether a rescue task is needed.
+	c = p.withRescueCondition(n, c, t.resumed.result.Changed) // Only the run knows whether a rescue task is needed.
 	return p.planEvaluated(ctx, t, s, scope, c, hp)
 }
 

@@ -83,6 +83,7 @@ func TestKeptPrograms(t *testing.T) {
 		"an interrupted loop continues after an ignored failure": 9200088,
 		"an interrupt before a change leaves no follow-up":       9222146,
 		"an output of a conditional task in a rolling block":     9227155,
+		"a finished rescue task affects no later task":           9243027,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
