@@ -45,7 +45,7 @@ type guestUpgradeArgs struct {
 	Tags           []string      `hcl:"with_tags,optional" doc:"Also select the guests with one of these tags."`
 	Check          string        `hcl:"check_command,optional" doc:"A read-only shell command that succeeds in a healthy guest."`
 	Reboot         string        `hcl:"reboot,optional" default:"never" oneof:"never needed" doc:"Whether to reboot a guest whose updates need it."`
-	RollbackWithin time.Duration `hcl:"rollback_within,optional" default:"30m" min:"0s" doc:"Never roll back to an older snapshot."`
+	RollbackWithin time.Duration `hcl:"rollback_within,optional" default:"0s" min:"0s" doc:"Roll a broken guest back if its snapshot is younger than this. The guest loses its writes since the snapshot."`
 }
 
 // Traits implements traits.Declarer.

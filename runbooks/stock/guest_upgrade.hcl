@@ -38,7 +38,7 @@ runbook "guest_upgrade" {
 
   argument "rollback_within" {
     type        = string
-    default     = "30m"
-    description = "Never roll back to an older snapshot; 0s turns rollbacks off"
+    default     = "0s"
+    description = "Roll a broken guest back if its snapshot is younger than this; the guest loses its writes since the snapshot"
   }
 }

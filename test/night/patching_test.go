@@ -26,9 +26,10 @@ import (
 const (
 	thinStorage = "\nlvmthin: thin\n\tthinpool data\n\tvgname pve\n\tcontent images,rootdir\n"
 	// untilUpgrade is a health check that an upgrade breaks.
-	untilUpgrade = "! grep -q ' upgrade libc6' /var/log/dpkg.log"
-	exitFailed   = engine.ExitPartly
-	exitRefused  = engine.ExitRefused
+	untilUpgrade  = "! grep -q ' upgrade libc6' /var/log/dpkg.log"
+	withRollbacks = "--arg=rollback_within=30m"
+	exitFailed    = engine.ExitPartly
+	exitRefused   = engine.ExitRefused
 )
 
 // guestsToPatch adds a node. Of the guests with the tag "patch", ct 200 and vm 201 have updates, vm 203 is stopped, vm 204 has no
@@ -175,7 +176,7 @@ func TestAGuestThatStopsBeforeItsTurnIsSkipped(t *testing.T) {
 			}
 			return 0, false
 		})
-		ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.Skipped)
+		ann.expectPatch(patchCommand(withRollbacks), 0, guestpatch.Updated, guestpatch.Skipped)
 	})
 }
 
@@ -209,12 +210,12 @@ func TestAFailedUpgradeIsRolledBackOnlyByTheRule(t *testing.T) {
 	breaksApt := fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
 	for name, c := range map[string]struct {
 		cause                    func(*night)
-		argument                 string
+		argument, within         string
 		rollsBack, keepsSnapshot bool
 	}{
 		"a failing postinst":    {cause: breaksApt, rollsBack: true},
 		"a failing check":       {argument: "check=" + untilUpgrade, rollsBack: true},
-		"an old snapshot":       {cause: breaksApt, argument: "rollback_within=1s", keepsSnapshot: true},
+		"an old snapshot":       {cause: breaksApt, within: "1s", keepsSnapshot: true},
 		"no answer":             {cause: func(n *night) { n.afterUpgrade("systemctl", 1) }, keepsSnapshot: true},
 		"a refused rollback":    {cause: fault(lab.Fault{Kind: "fail", Match: "pct rollback", Every: true}), argument: "check=" + untilUpgrade, keepsSnapshot: true},
 		"an unhealthy guest":    {argument: "check=false"},
@@ -231,7 +232,8 @@ func TestAFailedUpgradeIsRolledBackOnlyByTheRule(t *testing.T) {
 				if c.rollsBack {
 					result = guestpatch.RolledBack
 				}
-				ann.expectPatch(patchCommand("--arg", cmp.Or(c.argument, "check=true")), exitFailed, result, guestpatch.NotAttempted)
+				within := "rollback_within=" + cmp.Or(c.within, "30m")
+				ann.expectPatch(patchCommand("--arg", within, "--arg", cmp.Or(c.argument, "check=true")), exitFailed, result, guestpatch.NotAttempted)
 				require.Equal(t, c.rollsBack, n.bootsOf(200) > 1)
 				require.Equal(t, c.keepsSnapshot, n.hasSnapshot())
 				require.False(t, n.isPatched(201))
@@ -240,10 +242,28 @@ func TestAFailedUpgradeIsRolledBackOnlyByTheRule(t *testing.T) {
 	}
 }
 
+func TestPatchingDiscardsNoWritesByDefault(t *testing.T) {
+	for name, command := range map[string][]string{
+		"the built-in runbook": patchCommand(),
+		"a task of the site":   {"apply", "patch", "--auto-approve", "--json"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			patching(t, func(t *testing.T, n *night) {
+				n.site += "runbook \"patch\" {\n cluster = cluster.pve\n task \"guest_upgrade\" \"all\" { guests = [200] }\n}\n"
+				n.fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
+				n.laptop("ann").expectPatch(command, exitFailed, guestpatch.Failed)
+				require.Zero(t, n.tasksOf(200, "rollback"))
+				require.Equal(t, 1, n.bootsOf(200))
+				require.True(t, n.hasSnapshot())
+			})
+		})
+	}
+}
+
 func TestABrokenGuestFailsEachRunUntilSomebodyActs(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")
-		out := ann.expectPatch(patchCommand("--arg", "check="+untilUpgrade, "--arg", "rollback_within=0s"), exitFailed, guestpatch.Failed)
+		out := ann.expectPatch(patchCommand("--arg", "check="+untilUpgrade), exitFailed, guestpatch.Failed)
 		require.Regexp(t, `pct rollback 200 pxrun-patch-\w+ --start 1`, out)
 		ann.ask("pve1", "pct stop 200")
 		out = ann.expectPatch(patchCommand(), exitRefused)
@@ -276,7 +296,7 @@ func TestAResumeNeverReturnsToAnOldSnapshot(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		n.fault(lab.Fault{Kind: "slow", Target: "in200", Phase: "apt:setup", Value: "1m"})
 		ann := n.laptop("ann")
-		ann.start(patchCommand("--arg", "check="+untilUpgrade)...)
+		ann.start(patchCommand(withRollbacks, "--arg", "check="+untilUpgrade)...)
 		n.until(func() bool { return n.isPatched(200) })
 		ann = ann.kill()
 		n.pass(3 * time.Minute)
@@ -308,7 +328,7 @@ func TestPatchingJudgesAServiceThatCrashesAfterTheUpgrade(t *testing.T) {
 					code, result = 0, guestpatch.Updated
 				}
 				n.fault(lab.Fault{Kind: "daemon-crash", Target: "in200", Value: "app", Package: "libc6", After: 12 * time.Second})
-				n.laptop("ann").expectPatch(patchCommand(), code, result)
+				n.laptop("ann").expectPatch(patchCommand(withRollbacks), code, result)
 			})
 		})
 	}
@@ -367,7 +387,7 @@ pass("open")`}
 		require.False(t, n.isPatched(200))
 
 		ann.ask("pve1", "pct exec 200 -- rm /root/closed")
-		code, out := ann.run(patchCommand()...)
+		code, out := ann.run(patchCommand(withRollbacks)...)
 		require.NotZero(t, code, out)
 		require.True(t, n.isPatched(200) && n.hasSnapshot())
 		require.False(t, n.isPatched(201))
@@ -400,7 +420,7 @@ func (n *night) playPatching(check string, after int, keepsState bool) []string 
 			kill()
 		}
 	}
-	code, out := ann.run(patchCommand("--arg", "check="+check)...)
+	code, out := ann.run(patchCommand(withRollbacks, "--arg", "check="+check)...)
 	if after > 0 {
 		if keepsState {
 			require.NoError(n.t, os.Chmod(next.state, 0o700))

@@ -56,8 +56,10 @@ type Attempt struct {
 // RollbackObstacle says why the guest must not be rolled back after a failure, or returns "".
 func (a Attempt) RollbackObstacle(failure error, now time.Time, within time.Duration) string {
 	switch {
+	case within == 0:
+		return "a rollback discards the guest's writes, and rollback_within is 0s"
 	case !a.OwnSnapshot:
-		return "that needs a new snapshot, a rollback_within above 0s, and a run that is not resumed"
+		return "that needs a new snapshot, and a run that is not resumed"
 	case !a.Changed:
 		return "dpkg is not known to have changed anything"
 	case !errors.Is(failure, ErrBroken):
