@@ -2,6 +2,7 @@
 package main
 
 import (
+	_ "embed"
 	"os"
 	_ "time/tzdata" // windows name time zones, and small machines have no list of them
 
@@ -9,9 +10,14 @@ import (
 	"github.com/pxrun/pxrun/internal/base/memory"
 )
 
+//go:embed CHANGELOG.md
+var changelog string
+
 func main() {
 	if os.Getenv("GOGC") == "" {
 		memory.Tune(os.Args[1:])
 	}
-	os.Exit(cli.Main(os.Args[1:], cli.SystemStreams()))
+	streams := cli.SystemStreams()
+	streams.Changelog = changelog
+	os.Exit(cli.Main(os.Args[1:], streams))
 }

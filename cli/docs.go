@@ -33,7 +33,7 @@ In a terminal, a long page opens in $PAGER (default: less).
 }
 
 func showDocs(a *app, query string) error {
-	pages := manual.Load(docs.Pages)
+	pages := manual.Load(docs.Pages, a.Changelog)
 	page, found := pages.Find(query)
 	switch {
 	case !found && strings.Contains(query, ".md"):

@@ -24,6 +24,8 @@ type Streams struct {
 	Modules  module.Registry
 	In       io.Reader
 	Out, Err io.Writer
+	// Changelog is the text of CHANGELOG.md, which only the package beside that file can embed.
+	Changelog string
 	// InTerminal says that a person can answer questions; OutTerminal that Out understands cursor movement.
 	InTerminal, OutTerminal, ErrTerminal bool
 	// Width tells how many columns the terminal has; 0 if that is not known.

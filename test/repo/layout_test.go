@@ -360,7 +360,7 @@ func TestTheManualHasShortLinesAndNamesNoTests(t *testing.T) {
 	aboutTests := []string{formatsPage, "docs/internals/recipes.md", "docs/internals/testing.md"}
 	testName := regexp.MustCompile(`\b(Test|Fuzz|Benchmark)[A-Z]\w+|\w_test\.go`)
 	texts(t, func(path, text string) {
-		if !strings.HasPrefix(path, "docs/") && path != "README.md" || filepath.Ext(path) != ".md" {
+		if !strings.HasPrefix(path, "docs/") && path != "README.md" && path != "CHANGELOG.md" || filepath.Ext(path) != ".md" {
 			return
 		}
 		for i, line := range strings.Split(text, "\n") {

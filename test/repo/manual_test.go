@@ -16,7 +16,7 @@ import (
 // manualPages returns the text of each page that is written for users.
 func manualPages(t *testing.T) map[string]string {
 	t.Helper()
-	forUsers := regexp.MustCompile(`^(README|docs/(guides/|reference/|reference/modules/)?[^/]+)\.md$`)
+	forUsers := regexp.MustCompile(`^(README|CHANGELOG|docs/(guides/|reference/|reference/modules/)?[^/]+)\.md$`)
 	pages := map[string]string{}
 	texts(t, func(name, text string) {
 		if forUsers.MatchString(name) && name != "docs/architecture.md" {

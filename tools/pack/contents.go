@@ -50,7 +50,7 @@ func contents(ctx context.Context, binary string, r release) (files tree, err er
 func addDocs(ctx context.Context, files tree) error {
 	list, _ := exec.CommandContext(ctx, "git", "ls-files", "-z").Output() // empty outside a clone
 	source, tracked := os.DirFS("."), strings.Split(string(list), "\x00")
-	for _, root := range []string{"README.md", "docs", "examples"} {
+	for _, root := range []string{"README.md", "CHANGELOG.md", "docs", "examples"} {
 		if err := fs.WalkDir(source, root, func(name string, d fs.DirEntry, err error) error {
 			needsSource := path.Dir(name) == "examples" || name == "docs/docs.go"
 			if err == nil && d.Type().IsRegular() && !needsSource && (len(list) == 0 || slices.Contains(tracked, name)) {

@@ -44,7 +44,7 @@ func debTree(r release, files tree, maintainer string) (tree, error) {
 	}
 	// The first boot of an image enables every unit that no preset disables.
 	t["usr/lib/systemd/system-preset/90-pxrun.preset"] = []byte("disable " + service.Packaged().Timer().Name + "\ndisable " + service.PackagedServer().Name + "\n")
-	t["usr/"+docDir+"changelog.gz"] = compress(fmt.Appendf(nil, "pxrun (%s) unstable; urgency=medium\n\n  * See the git history.\n\n -- %s  %s\n",
+	t["usr/"+docDir+"changelog.gz"] = compress(fmt.Appendf(nil, "pxrun (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n",
 		debianVersion(r.version), maintainer, r.time.Format(time.RFC1123Z)), gzip.BestCompression)
 
 	t["usr/"+docDir+"copyright"] = withCommonLicenses(t["usr/"+docDir+"copyright"])

@@ -16,6 +16,12 @@ import (
 // pageOrder decides between pages of the same name, and between equal matches: an admin's jobs come first.
 var pageOrder = []string{"guides/recipes.md", "README.md", "guides/*.md", "reference/*.md", "*.*", "reference/modules/*.md", "*/*.md"}
 
+// changelogPage is beside the README, and not in docs/.
+const changelogPage = "CHANGELOG.md"
+
+// otherNames lead from what users type, in lower case, to the short name of a page.
+var otherNames = map[string]string{"changelog": "CHANGELOG", "updating": "CHANGELOG"}
+
 // fillers are the words of a question that say nothing about its subject. The stem of "has" would be "HA".
 var fillers = strings.Fields("a an the my i how do does can to in on of for is what why when if from with one up has")
 
@@ -54,7 +60,7 @@ type Section struct {
 type Manual []*Section
 
 // Load splits the embedded pages, which cannot fail to be read. It drops their comments and anchors, which only a browser hides.
-func Load(files fs.FS) (all Manual) {
+func Load(files fs.FS, changelog string) (all Manual) {
 	var names []string
 	for _, pattern := range pageOrder {
 		found, _ := fs.Glob(files, pattern) // the patterns are valid
@@ -64,7 +70,7 @@ func Load(files fs.FS) (all Manual) {
 		text, _ := fs.ReadFile(files, name)
 		all = append(all, split("docs/"+name, html.ReplaceAllString(string(text), ""))...)
 	}
-	return all
+	return append(all, split(changelogPage, changelog)...)
 }
 
 func split(page, text string) []*Section {
@@ -108,7 +114,7 @@ func (s *Section) Name() string { return shortName(s.Page) + s.Anchor }
 // If no heading has the anchor, Find returns the whole page.
 // A plain word such as "ha" is an admin's question, so it does not name a page in a folder for developers.
 func (m Manual) Find(name string) (*Section, bool) {
-	wanted := "/" + shortName(name)
+	wanted := "/" + cmp.Or(otherNames[strings.ToLower(shortName(name))], shortName(name))
 	isPath := strings.ContainsAny(name, "./#")
 	section, found := lists.Find(m, func(s *Section) bool {
 		own := "/" + s.Name()

@@ -26,7 +26,14 @@ func small() manual.Manual {
 		"reference/README.md": {Data: []byte("# Reference\n")},
 		"reference/lab.md":    {Data: []byte("<!-- Generated -->\n<a id=\"top\"></a>\n" + reference)},
 		"internals/ha.md":     {Data: []byte("# Stop disks\nStop a disk, or stop all disks.\n")},
-	})
+	}, "# Changelog\n## 2027-01-05\nText.\n")
+}
+
+func whole(t *testing.T) manual.Manual {
+	t.Helper()
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	require.NoError(t, err)
+	return manual.Load(docs.Pages, string(changelog))
 }
 
 func TestAPageIsFoundByEachFormOfItsPath(t *testing.T) {
@@ -40,6 +47,10 @@ func TestAPageIsFoundByEachFormOfItsPath(t *testing.T) {
 		"../reference/lab.md#kinds":        "reference/lab#kinds",
 		"internals/ha":                     "internals/ha",
 		"ha.md":                            "internals/ha",
+		"updating":                         "CHANGELOG",
+		"docs/updating.md#one-time-steps":  "CHANGELOG",
+		"changelog":                        "CHANGELOG",
+		"../CHANGELOG.md#2027-01-05":       "CHANGELOG#2027-01-05",
 		"reference/lab#gone":               "reference/lab",
 		"/usr/share/doc/pxrun/docs/lab.md": "guides/lab",
 	} {
@@ -73,7 +84,7 @@ func ranked(query string, pages map[string]string) []string {
 	for name, text := range pages {
 		files[name] = &fstest.MapFile{Data: []byte(text)}
 	}
-	return lists.Map(manual.Load(files).Search(query), (*manual.Section).Name)
+	return lists.Map(manual.Load(files, "").Search(query), (*manual.Section).Name)
 }
 
 func TestHeadingsMatchBeforeText(t *testing.T) {
@@ -112,19 +123,19 @@ func TestFormsOfAWordMatchButFillersDoNot(t *testing.T) {
 
 func TestNoPageShowsHTML(t *testing.T) {
 	tag := regexp.MustCompile(`<!--|</\w+>|<(a|br|hr|img)\b`)
-	for _, section := range manual.Load(docs.Pages) {
+	for _, section := range whole(t) {
 		assert.Empty(t, tag.FindString(section.Text), section.Name())
 	}
 }
 
 func TestPlaceholdersAreNotHTML(t *testing.T) {
 	const text = "# Hosts\nWrite `results[<host>]` or <address>.\n"
-	page, _ := manual.Load(fstest.MapFS{"hosts.md": {Data: []byte(text)}}).Find("hosts")
+	page, _ := manual.Load(fstest.MapFS{"hosts.md": {Data: []byte(text)}}, "").Find("hosts")
 	assert.Equal(t, text, page.Plain())
 }
 
 func TestEveryPathThatAReleasePrintsHasItsPage(t *testing.T) {
-	m := manual.Load(docs.Pages)
+	m := whole(t)
 	paths, err := os.ReadFile("testdata/released-paths.txt")
 	require.NoError(t, err)
 	for path := range strings.FieldsSeq(string(paths)) {
@@ -135,7 +146,7 @@ func TestEveryPathThatAReleasePrintsHasItsPage(t *testing.T) {
 }
 
 func TestScenarioAnAdminsWordsFindThePageAmongTheFirstThree(t *testing.T) {
-	m := manual.Load(docs.Pages)
+	m := whole(t)
 	for query, name := range map[string]string{
 		"exclude host from upgrade":            "guides/recipes#skip-a-node",
 		"How do I remove nodes?":               "guides/recipes#remove-a-node",
