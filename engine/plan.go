@@ -74,6 +74,8 @@ type TaskPlan struct {
 	On []string `json:"on,omitempty"`
 	// Skipped, if set, is why the task will not run: its when, tags, or no hosts.
 	Skipped string `json:"skipped,omitempty"`
+	// OutsideLimit has the hosts of a task that is skipped because the limit selects none of them. It is not saved.
+	OutsideLimit []string `json:"-"`
 	// Deferred, if set, is why the task cannot be planned yet as a whole.
 	Deferred string `json:"deferred,omitempty"`
 	// Continue says that a failure on a host does not keep the others, or the later tasks, from running.

@@ -225,6 +225,10 @@ func (p *planner) prepare(n *node, tp *TaskPlan) []string {
 	case problems.HasErrors():
 	case len(hosts) == 0 && len(p.e.cfg.Limit) > 0:
 		tp.Skipped = "none of its hosts is selected"
+		wanted, _, _ := p.e.wantedHosts(p.b, n, scope)
+		if !slices.ContainsFunc(wanted, p.e.limitAllows) {
+			tp.OutsideLimit = wanted
+		}
 	case len(hosts) == 0:
 		tp.Skipped = noHosts
 	}

@@ -79,7 +79,11 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 // plan creates the plan and reports problems in the runbook's expressions.
 func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 	if s.script != nil {
-		return s.previewScript(ctx)
+		plan, err := s.previewScript(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return plan, s.checkLimit(plan)
 	}
 	cluster := cmp.Or(s.book.Cluster, &inventory.Cluster{}).Name
 	// apt's simulations are slow, so their results are cached between plans.
@@ -94,6 +98,9 @@ func (s *session) plan(ctx context.Context) (*engine.Plan, error) {
 		return nil, Exit(engine.ExitInterrupted) // the report has said so
 	}
 	if err := s.c.View.Suspend(func() error { return s.c.showProblems(problems) }); err != nil {
+		return nil, err
+	}
+	if err := s.checkLimit(plan); err != nil {
 		return nil, err
 	}
 	if err := s.refuseOlderUpgrade(plan); err != nil { // a rollback that would reverse the wrong upgrade

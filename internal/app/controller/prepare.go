@@ -94,6 +94,7 @@ func (r Request) selectTasks(book *engine.Runbook) (*engine.Runbook, error) {
 // limitTo restricts the run to the hosts that match patterns. Without patterns, all hosts stay selected.
 func (s *session) limitTo(patterns []string) (err error) {
 	if len(patterns) > 0 {
+		s.limitPatterns = patterns
 		s.req.Limit, err = SelectHosts(s.doc.Site, patterns)
 	}
 	return err

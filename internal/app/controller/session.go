@@ -42,6 +42,8 @@ type session struct {
 	req  Request
 	doc  *runbooks.Document
 	book *engine.Runbook
+	// limitPatterns are the words of --limit. req.Limit has the hosts that they select.
+	limitPatterns []string
 
 	// The connections and the engine. These fields are set by connect and startEngine.
 	net       Network
