@@ -80,6 +80,9 @@ func newGate() module.Module {
 // planGate asks while a task is performed, too: then a gate that is closed for now is asked again.
 func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change, error) {
 	g := newQuestion(ctx, t, a, nil)
+	if err := g.requireTag(ctx, t); err != nil || g.asked.Moment == sitegate.OtherGuest {
+		return nil, err
+	}
 	if a.Script == "" {
 		if g.asked.Name == "" {
 			return nil, errNoScript

@@ -47,5 +47,6 @@ var upgradeChecks = []Entry{
 	{Name: "upgraded", Forms: []string{"upgraded:NODE:PART"}, Accept: ByPattern}, // the new version is not running
 	{Name: "shutdown", Forms: []string{"shutdown:SUBJECT"}, Accept: ByFullName},  // the cluster cannot stop cleanly
 	{Name: "gate", Forms: []string{"gate:NODE:NAME"}, Accept: ByPattern},         // one of the site's own checks fails
+	{Name: "gate_tag", Forms: []string{"gate_tag:TAG"}, Accept: ByPattern},       // no guest has a gate's tag
 	{Name: "unverified", Forms: []string{"unverified:NODE:GATE"}},                // a gate cannot read its data
 }

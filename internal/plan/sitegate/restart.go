@@ -43,8 +43,8 @@ type member struct {
 // The next guest can restart after last. The error is the refusal of a gate that is already closed while the plan is made.
 func GuardRestart(ctx context.Context, t module.Target, first, last *module.Change, guests ...Guest) error {
 	members := findMembers(t, guests)
-	if len(members) == 0 {
-		return nil
+	if err := askOtherGates(ctx, t, guests); err != nil || len(members) == 0 {
+		return err
 	}
 	enclose(first, last, guests, true)
 	names := lists.SortedSet(lists.Map(members, func(m member) string { return m.gate.Name }))
@@ -53,6 +53,25 @@ func GuardRestart(ctx context.Context, t module.Target, first, last *module.Chan
 		return nil
 	}
 	return askMembers(ctx, t, members, Leaving)
+}
+
+// askOtherGates lets the gates that select none of the guests object, since a wrong tag may have been meant for these guests.
+func askOtherGates(ctx context.Context, t module.Target, guests []Guest) (err error) {
+	restarts := func(g Guest) bool { return !g.Starts && !HasMade(t, CreationID(g.ID)) }
+	if module.Performing(t) || module.SituationOf(t).Comparing || !slices.ContainsFunc(guests, restarts) {
+		return nil
+	}
+	asked := []string{""}
+	for _, g := range guests {
+		asked = append(asked, g.Tags...)
+	}
+	for _, gate := range module.GatesOf(t) {
+		if !slices.Contains(asked, gate.Tag) {
+			asked = append(asked, gate.Tag)
+			err = Join(err, gate.Ask(context.WithValue(ctx, momentKey{}, OtherGuest)))
+		}
+	}
+	return err
 }
 
 // Enqueue is GuardRestart for changes that take their turn even if a gate is closed.
@@ -176,7 +195,8 @@ func Join(errs ...error) error {
 	if all == nil {
 		return nil
 	}
-	return all
+	// A gate without guests gives each restart the same refusal.
+	return slices.CompactFunc(all, func(a, b *module.Refusal) bool { return a.Error() == b.Error() })
 }
 
 // refuseSecondStop refuses a restart during which another guest of the gate is down too.

@@ -49,6 +49,8 @@ const (
 	Back
 	// Between is before one of the gate's guests stops, after another has.
 	Between
+	// OtherGuest is before a guest restarts that the gate does not select. The gate only checks that it selects any guest.
+	OtherGuest
 )
 
 // Question is what the run knows when it asks a gate about a node.
