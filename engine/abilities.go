@@ -55,10 +55,11 @@ type abilities interface {
 	claim.Keeper     // what each task manages, to find conflicts
 
 	// Values that tasks share.
-	module.Memory         // parsed reads
-	ability.Resumed       // the changes of earlier attempts of the run
-	ability.CounterKeeper // counters
-	ability.LateChecker   // checks that run together after all tasks are planned
+	module.Memory          // parsed reads
+	ability.Resumed        // the changes of earlier attempts of the run
+	ability.CounterKeeper  // counters
+	ability.BaselineKeeper // records of unchanged objects, which an apply writes
+	ability.LateChecker    // checks that run together after all tasks are planned
 
 	// Output.
 	module.Teller            // results for the user

@@ -179,6 +179,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 		r.nothing(ctx, p)
 		r.printPlannedValues(ctx, p)
 		r.clearFollowUpNotes(work)
+		r.writeBaselines(work)
 		r.recovery.readReport(work)
 		if err := r.endUnfinishedWatches(ctx, work); err != nil {
 			return err
@@ -215,6 +216,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.reportEarlyEnd(work)
 	r.recheckFindings(work)
 	r.clearFollowUpNotes(work)
+	r.writeBaselines(work)
 	r.rollback.performSteps(work)
 	r.recovery.readReport(work)
 	return r.blocked()

@@ -24,6 +24,7 @@ type book struct {
 	unfinished sync.Map
 	watched    sync.Map // the *blockWatch that the plan has asked, by *Rolling
 	rolls      sync.Map // the latest module.Roll by *Rolling
+	baselines  sync.Map // the latest baseline by its name
 
 	rb     *Runbook
 	nodes  []*node

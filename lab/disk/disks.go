@@ -26,7 +26,9 @@ type Disks struct {
 	disks []*device
 	vgs   map[string]*group
 	pools map[string][]vdev // the imported ZFS pools
-	paths multipathd
+	// compression is what each ZFS pool was created with.
+	compression map[string]string
+	paths       multipathd
 	// arrays are the software mirrors, and whether each is degraded.
 	arrays map[string]bool
 }
@@ -86,7 +88,7 @@ func New(m *machine.Machine, specs []Spec) (*Disks, error) {
 	if !ok {
 		return nil, errors.New("the machine has no /dev")
 	}
-	d := &Disks{m: m, dev: dev, vgs: map[string]*group{}, pools: map[string][]vdev{}}
+	d := &Disks{m: m, dev: dev, vgs: map[string]*group{}, pools: map[string][]vdev{}, compression: map[string]string{}}
 	specs, partitions := splitPartitions(specs)
 	taken := map[string]bool{}
 	for _, s := range specs {

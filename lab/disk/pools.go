@@ -54,6 +54,13 @@ func (d *Disks) Pools() map[string][]string {
 	return out
 }
 
+// Compression returns the compression that a ZFS pool was created with; "" if none was given.
+func (d *Disks) Compression(pool string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.compression[pool]
+}
+
 // ThinPools lists the thin pools that were created on the disks, each after its volume group: "data", "data/thin".
 func (d *Disks) ThinPools() []string {
 	d.mu.Lock()
@@ -133,6 +140,7 @@ func (d *Disks) createZFS(name string, on []*device, o map[string]string) error 
 	case len(on) < level.least || raid == "single" && len(on) > 1 || raid == "raid10" && len(on)%2 != 0:
 		return errors.New("wrong number of disks for " + raid)
 	}
+	d.compression[name] = o["compression"]
 	width := len(on)
 	if raid == "raid10" {
 		width = 2

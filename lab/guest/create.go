@@ -171,6 +171,9 @@ func (c *call) extract(ctx context.Context, say func(string)) (map[string]string
 		return nil, err
 	}
 	say(fmt.Sprintf("extracting archive '%s'", template))
+	if err := c.setUpRoot(); err != nil {
+		return nil, err
+	}
 	system, _, _ := strings.Cut(path.Base(template), "-")
 	if ct.schema()["ostype"].Check(system) != "" {
 		system = "debian"

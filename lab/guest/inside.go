@@ -3,13 +3,16 @@ package guest
 import (
 	"bytes"
 	"context"
+	"crypto/sha512"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/go-crypt/x/crypt"
 	"github.com/pxrun/pxrun/lab/internal/perl"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
@@ -42,13 +45,55 @@ func execute(ctx context.Context, c *call) int {
 	if len(c.args) == 0 {
 		return c.fail(fmt.Errorf("missing command"))
 	}
-	c.w.awaitSystem(ctx, c.id)
-	m := c.w.inside(c.id)
-	if m == nil || !has(ctx, m, c.args[0]) {
-		return pvetool.Die(c.p, 127, "lxc-attach: %d: ../src/lxc/attach.c: lxc_attach_run_command: 1841 No such file or directory - Failed to exec \"%s\"", c.id, c.args[0])
-	}
-	return c.p.Attach(ctx, m, c.args)
+	return c.w.attach(ctx, c.p, c.id, c.args)
 }
+
+func (w *World) attach(ctx context.Context, p *machine.Proc, id int, argv []string) int {
+	w.awaitSystem(ctx, id)
+	m := w.inside(id)
+	if m == nil || !has(ctx, m, argv[0]) {
+		return pvetool.Die(p, 127, "lxc-attach: %d: ../src/lxc/attach.c: lxc_attach_run_command: 1841 No such file or directory - Failed to exec \"%s\"", id, argv[0])
+	}
+	return p.Attach(ctx, m, argv)
+}
+
+// lxcAttach is the program to which pct exec hands over.
+func (h *Host) lxcAttach(ctx context.Context, p *machine.Proc) int {
+	args := p.Args()
+	if len(args) < 5 || args[0] != "-n" || args[2] != "--clear-env" || args[3] != "--" {
+		return p.Fail(1, "anything but -n ID --clear-env -- COMMAND is not simulated")
+	}
+	id, err := parseID(args[1])
+	if i := h.instanceOf(id); err != nil || i == nil || i.k != ct {
+		return p.Fail(1, "%s: Failed to get init pid", args[1])
+	}
+	return h.w.attach(ctx, p, id, args[4:])
+}
+
+// setUpRoot gives the system of a new container root's password and keys, in the forms that pct create writes.
+func (c *call) setUpRoot() error {
+	m := c.w.systemOf(c.id)
+	if m == nil || c.w.Host(m.Name()) != nil {
+		return nil
+	}
+	var errs []error
+	if password := c.o.Values["password"]; password != "" {
+		if !passwordHash.MatchString(password) {
+			salt := fmt.Sprintf("%08d", c.id%1e8)
+			password = "$6$" + salt + "$" + string(crypt.KeySHACrypt(sha512.New, []byte(password), []byte(salt), 5000))
+		}
+		shadow, err := m.FS.ReadFile("/etc/shadow")
+		errs = append(errs, err, m.FS.WriteFile("/etc/shadow", rootPassword.ReplaceAllLiteral(shadow, []byte("root:"+password)), 0o640))
+	}
+	if keys := strings.TrimSpace(c.o.Values["ssh-public-keys"]); keys != "" {
+		const file = "/root/.ssh/authorized_keys"
+		old, _ := m.FS.ReadFile(file) // an image need not have it
+		errs = append(errs, m.FS.WriteFile(file, append(old, "# --- BEGIN PVE ---\n"+keys+"\n# --- END PVE ---\n"...), 0o600))
+	}
+	return errors.Join(errs...)
+}
+
+var rootPassword = regexp.MustCompile(`(?m)^root:[^:]*`)
 
 // agentExecute is qm guest exec: it succeeds when the agent has run the program, and prints how that ended.
 func agentExecute(ctx context.Context, c *call, conf *Config) int {

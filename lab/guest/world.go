@@ -134,6 +134,7 @@ func (w *World) Install(node *cluster.Node) (*Host, error) {
 	}
 	h.m.ProcFile("/net/unix", h.unixSockets)
 	h.m.ProcessImages(h.initImage)
+	h.m.Register("lxc-attach", h.lxcAttach)
 	h.m.Register("lxc-info", h.lxcInfo)
 	h.m.Register("lxc-stop", h.lxcStop)
 	h.m.Register("socat", h.socat)

@@ -34,6 +34,8 @@ type NodeOptions struct {
 	// such thin pools, in the form of Groups. nil knows none.
 	DiskPools  func() map[string][]string
 	DiskGroups func() []string
+	// Compression returns what one of DiskPools was created with. It may be nil.
+	Compression func(pool string) string
 	// Fault adds a fault of the node's files and returns what takes it away.
 	Fault func(vfs.Fault) (undo func() error)
 	// OnNode adds a path below /nodes/{node} that the named node answers. With nil, this node answers for all.
@@ -54,8 +56,9 @@ type Node struct {
 	fault  func(vfs.Fault) (undo func() error) // of NodeOptions
 	onNode func(pvetool.Route)
 
-	diskPools  func() map[string][]string
-	diskGroups func() []string
+	diskPools   func() map[string][]string
+	compression func(pool string) string
+	diskGroups  func() []string
 
 	// Guarded by World.mu.
 	mounts   map[string]*export      // by mount point
@@ -101,8 +104,8 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
-		guestLocks: map[int]string{},
-		onNode:     o.OnNode, size: o.Size, sizes: o.Sizes, zfsFiles: map[string]*vfs.Mem{},
+		guestLocks: map[int]string{}, compression: o.Compression,
+		onNode: o.OnNode, size: o.Size, sizes: o.Sizes, zfsFiles: map[string]*vfs.Mem{},
 	}
 	w.mu.Lock()
 	w.nodes[node.Name()] = n

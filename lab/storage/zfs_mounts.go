@@ -29,6 +29,9 @@ func (n *Node) withZFS(do func(c *zfsCall)) {
 		c.all[name] = maps.Clone(n.zfsSets[name])
 		if c.all[name] == nil {
 			c.all[name] = map[string]string{}
+			if n.compression != nil && n.compression(name) != "" && n.compression(name) != "on" {
+				c.all[name]["compression"] = n.compression(name)
+			}
 			_ = c.mount(name) // then it shows as not mounted
 		}
 		c.noticeUnmount(name)

@@ -39,7 +39,7 @@ type args struct {
 	Key     string                   `hcl:"key,optional" doc:"The name of the API parameter for the object's ID, which is the last part of \"path\". If set, pxrun creates the object through the parent path." example:"\"zone\""`
 	Values  map[string]parameter     `hcl:"values,optional" doc:"API parameters to set."`
 	Create  map[string]parameter     `hcl:"create,optional" doc:"Parameters sent only at creation."`
-	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters. Changes are detected only if the API returns them."`
+	Secrets map[string]secret.String `hcl:"secrets,optional" doc:"Secret parameters."`
 	Always  []string                 `hcl:"always,optional" doc:"Parameters that the API requires in every update."`
 	Remove  []string                 `hcl:"remove,optional" doc:"Parameters to unset."`
 
@@ -199,6 +199,9 @@ func kindOf(a args) reconcile.Kind[args] {
 		known = append(known, syncJobFields...)
 		a.Key = "" // its collection has no POST
 	}
+	if _, hasPassword := a.Secrets["password"]; hasPassword && path.Dir(a.Path) == "/storage" {
+		known = append(known, "username,always") // a CIFS storage takes a password only with its user
+	}
 	for _, field := range a.Always {
 		known = append(known, field+",always")
 	}
@@ -207,7 +210,7 @@ func kindOf(a args) reconcile.Kind[args] {
 			Name: name, Noun: "object", Path: a.Path,
 			List: func(ctx context.Context, s *reconcile.Session) (object.Objects, error) { return read(ctx, s, a) },
 		},
-		Known: known, CreateAtItem: true, Lost: lostWith(a.Path), Claim: claimed, Check: checkStep,
+		Known: known, CreateAtItem: true, Lost: lostWith(a.Path), Claim: claimed, After: recordStep,
 		Wants: func(a args, o object.Object) []object.Object {
 			o.Key = a.Path
 			for field, p := range a.Values {
@@ -220,11 +223,14 @@ func kindOf(a args) reconcile.Kind[args] {
 			}
 			return []object.Object{o}
 		},
-		Holds: func(_ context.Context, _ *reconcile.Session, step reconcile.Step, field string, v []secret.String) (bool, error) {
-			if field == "encryption-key" && holdsKey(step.Have[field], v[0]) {
-				return true, nil
+		Check: func(ctx context.Context, s *reconcile.Session, a args, step reconcile.Step) error {
+			if err := checkStep(ctx, s, a, step); err != nil {
+				return err
 			}
-			return step.Have[field] == "" || step.Have[field] == v[0].Reveal(), nil
+			return reviewCreation(ctx, s, a, step)
+		},
+		Holds: func(ctx context.Context, s *reconcile.Session, step reconcile.Step, field string, _ []secret.String) (bool, error) {
+			return holdsSecret(ctx, s, a, step, field)
 		},
 		Describe: func(a args, step reconcile.Step, c *module.Change) {
 			forecast.Add(c, forecast.Path{API: a.Path})

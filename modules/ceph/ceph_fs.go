@@ -68,6 +68,7 @@ func cephFS() module.Module {
 		if err != nil {
 			return nil, err
 		}
+		w.reportUnwantedStorage(t, name, args.Storage)
 		return w.done(t, w.filesystem(name, args.fsSettings))
 	}))
 }

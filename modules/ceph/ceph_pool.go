@@ -165,6 +165,7 @@ func cephPool() module.Module {
 			return w.done(t, changes)
 		}
 		changes := w.pool(name, args.poolSettings)
+		w.reportUnwantedStorage(t, name, args.Storage)
 		w.warnOfOverlap()
 		return w.done(t, changes)
 	}))

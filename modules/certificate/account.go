@@ -2,14 +2,17 @@ package certificate
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
+	"github.com/pxrun/pxrun/modules/internal/applied"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
 )
@@ -48,7 +51,17 @@ var accounts = reconcile.NewPlanner(reconcile.Kind[registration]{
 		}
 		return diffs
 	},
-	Check: func(_ context.Context, s *reconcile.Session, a registration, step reconcile.Step) error {
+	After: func(ctx context.Context, s *reconcile.Session, a registration, step reconcile.Step, _ json.RawMessage) error {
+		switch name := accountRecord(step.Want.Key); step.Action {
+		case module.Create:
+			return applied.Created(name, a.registeredWith(nil)...).Write(ctx, s.Target, s.Node)
+		case module.Delete:
+			return applied.For(name).Remove(ctx, s.Target, s.Node)
+		default:
+			return nil
+		}
+	},
+	Check: func(ctx context.Context, s *reconcile.Session, a registration, step reconcile.Step) error {
 		switch {
 		case step.Have != nil && step.Have["location"] == "":
 			return s.Refuse("the account registration has not finished", "a registered account",
@@ -56,10 +69,31 @@ var accounts = reconcile.NewPlanner(reconcile.Kind[registration]{
 		case step.Action == module.Create && (a.Directory == "" || len(a.Contact) == 0):
 			return s.Refuse("the account does not exist", "an ACME directory URL and an email address, to register the account",
 				"set the arguments \"directory\" and \"contact\", or correct the account name")
+		case step.Have == nil || step.Want.Absent || step.Action == module.Create:
+			return nil
 		}
-		return nil
+		r, err := applied.Read(ctx, s.Target, s.Node, accountRecord(step.Want.Key))
+		if err == nil {
+			r.Review(s.Target, "ACME account "+step.Want.Key, "", a.registeredWith(step.Have)...).WriteAfterRun(s.Target, s.Node)
+		}
+		return err
 	},
 })
+
+func accountRecord(name string) string { return "acme-" + name }
+
+// registeredWith are the arguments that only the registration sends. have is the account as it is, or nil.
+func (a accountArgs) registeredWith(have object.Values) []applied.Argument {
+	const fix = `restore the old value, or register another account by changing "account"`
+	return []applied.Argument{
+		{Name: "eab_key_id", Value: a.EABKeyID, Fix: fix},
+		{Name: "eab_key", Value: a.EABKey.Reveal(), Secret: true, Fix: fix},
+		{ // if the CA stores contacts, Diff compares them
+			Name: "contact", Value: strings.Join(lists.SortedSet(a.Contact), ","), InEffect: have["contact"] != "",
+			Fix: "the CA stores no contacts, so remove the argument",
+		},
+	}
+}
 
 func listAccounts(ctx context.Context, s *reconcile.Session) (object.Objects, error) {
 	var names []struct{ Name string }

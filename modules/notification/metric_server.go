@@ -148,7 +148,7 @@ func wantedMetricServer(a metricArgs, o object.Object) []object.Object {
 
 func metricServerHolds(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, v []secret.String) (bool, error) {
 	if name == "token" {
-		return s.FileHolds(ctx, "/etc/pve/priv/metricserver/"+step.Want.Key+".pw", v[0])
+		return s.FileHolds(ctx, MetricTokenFile(step.Want.Key), v[0])
 	}
 	var have, want map[string]string // the API returns the headers, as JSON in base64
 	readable := json.Unmarshal([]byte(decode(step.Have[name])), &have) == nil
@@ -174,3 +174,6 @@ func checkMetricServer(ctx context.Context, s *reconcile.Session, a metricArgs, 
 	}
 	return nil
 }
+
+// MetricTokenFile is where Proxmox VE keeps the token of a metric server.
+func MetricTokenFile(name string) string { return "/etc/pve/priv/metricserver/" + name + ".pw" }

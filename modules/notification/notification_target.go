@@ -136,7 +136,12 @@ have=$(timeout 10 sed -n "/^[a-z]*: *$1 *\$/,/^[[:space:]]*\$/s/^[[:space:]]\{1,
 [ "$(printf '%s\n' "$have" | sort)" = "$want" ]`
 
 func holdsSecret(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, values []secret.String) (bool, error) {
-	c := transport.Command{Script: compareSecret, Argv: []string{step.Want.Key, name}}
+	return HoldsSecret(ctx, s, step.Want.Key, name, values)
+}
+
+// HoldsSecret reports whether a secret of a notification target has these values. The stored values stay on the node.
+func HoldsSecret(ctx context.Context, s *reconcile.Session, target, name string, values []secret.String) (bool, error) {
+	c := transport.Command{Script: compareSecret, Argv: []string{target, name}}
 	for _, value := range values {
 		c.Stdin = append(c.Stdin, value.Reveal()+"\n"...)
 	}

@@ -66,6 +66,8 @@ func (a containerArgs) declared(task string) (l *lifecycle, err error) {
 	}
 	_, wrong := l.addDownload("", ostemplate, "vztmpl", a.Image, a.Download)
 	l.want, err = a.Want()
+	l.initial = []initialVolume{{image: a.Image, checksum: a.Checksum}}
+	l.root = rootCredentials{secret: a.Password, lines: l.want.RootKeys(), hasKeys: a.SSHKeys != nil}
 	return l, errors.Join(wrong, err)
 }
 

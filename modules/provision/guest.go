@@ -57,6 +57,10 @@ type lifecycle struct {
 	// downloads are the images that the task fetches, by slot.
 	downloads map[string]*download
 	kept      []keptImage
+	// initial, cloudInitStorage and root are arguments that the config does not show.
+	initial          []initialVolume
+	cloudInitStorage string
+	root             rootCredentials
 	// restore is nil unless it comes from a backup.
 	restore *restoring
 	// onLocked, if set, is called before a start waits for a lock.

@@ -110,6 +110,9 @@ func (l *lifecycle) create(ctx context.Context, t module.Target, node string, c 
 			return err
 		}
 	}
+	if err := l.recordCreation(ctx, t, node); err != nil {
+		return err
+	}
 	err := l.callCreation(ctx, t, node, c)
 	if api.Says(err, sourceLocked) {
 		if err = l.awaitSource(ctx, t); err == nil {

@@ -78,6 +78,9 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 		return nil, err
 	}
 	changes, err := p.decide()
+	if err == nil {
+		changes, err = p.compareCreation(changes)
+	}
 	for i := range changes {
 		changes[i].Predicted = cmp.Or(p.coming, p.forecast)
 		if _, creates := forecast.Carried[guest.Guest](changes[i]); !creates && p.survey != nil {

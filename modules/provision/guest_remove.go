@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
+	"github.com/pxrun/pxrun/modules/internal/applied"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -74,6 +75,9 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 		Apply: p.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if now.String() != g.String() { // it may have waited for its turn
 				return fmt.Errorf("%s has become %s: plan again", g, now)
+			}
+			if err := applied.For(recordName(g.ID)).Remove(ctx, t, now.Node); err != nil {
+				return err
 			}
 			c := guestCall(http.MethodDelete, now.Guest, url.Values{"purge": {"1"}})
 			c.Timeout = copyWait

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/applied"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -36,7 +37,7 @@ func guestProbes(t module.Target) []module.Probe {
 		return nil
 	}
 	module.Note(t, listed)
-	probes := []module.Probe{{Host: t.Cluster().Nodes[0], Command: guest.WholeProbe()}}
+	probes := []module.Probe{{Host: t.Cluster().Nodes[0], Command: guest.WholeProbe()}, {Host: t.Cluster().Nodes[0], Command: applied.Probe()}}
 	return append(probes, members.ProbesOn(t.Cluster().Nodes, guest.NodeProbe())...)
 }
 

@@ -75,7 +75,13 @@ func (a vmArgs) declared(task string) (l *lifecycle, err error) {
 	}
 	var errs []error
 	a.Disks, a.CDROMs = slices.Clone(a.Disks), slices.Clone(a.CDROMs)
+	if a.CloudInit != nil {
+		l.cloudInitStorage = a.CloudInit.Storage
+	}
 	for i, d := range a.Disks {
+		if d.Ensure != "absent" && d.Ensure != "detached" && d.Image+d.Format != "" {
+			l.initial = append(l.initial, initialVolume{slot: d.Slot, image: d.Image, checksum: d.Checksum, format: d.Format})
+		}
 		a.Disks[i].Image, err = l.addDownload(fmt.Sprintf("disk[%d].", i), d.Slot, "import", d.Image, d.Download)
 		errs = append(errs, err)
 	}

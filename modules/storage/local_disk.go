@@ -161,6 +161,8 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 	}
 	if a.Type == zfsPool && !v.exists {
 		err = checkPoolMount(ctx, t, a)
+	} else if a.Type == zfsPool {
+		err = v.reviewCreation(ctx, t)
 	}
 	if r, refused := errors.AsType[*module.Refusal](err); refused {
 		r.Host = v.host

@@ -58,7 +58,7 @@ func (v *verdict) changes() []module.Change {
 	what := "thin pool " + a.Pool
 	if a.Type == zfsPool {
 		what = fmt.Sprintf("ZFS pool %s (%s)", a.Pool, a.RAID)
-		shown["ashift"], shown["compression"] = cmp.Or(a.Ashift, 12), cmp.Or(a.Compression, "on")
+		shown["ashift"], shown["compression"] = cmp.Or(a.Ashift, defaultAshift), cmp.Or(a.Compression, defaultCompression)
 	}
 	c := module.Change{
 		ID: v.host + "/pool/" + a.Pool, Host: v.host, Action: module.Create, Summary: "create " + what, After: shown,
@@ -125,8 +125,9 @@ func (v *verdict) create(ctx context.Context, t module.Target) error {
 	case v.unfinished:
 		return changedMeanwhile(a.gate(), "the volume group no longer exists", "vgs")
 	case a.Type == zfsPool:
+		v.recordCreation(ctx, t)
 		c.Argv = append(c.Argv, disks+"zfs", "--name", a.Pool, "--raidlevel", a.RAID,
-			"--ashift", strconv.Itoa(cmp.Or(a.Ashift, 12)), "--compression", cmp.Or(a.Compression, "on"), "--devices")
+			"--ashift", strconv.Itoa(cmp.Or(a.Ashift, defaultAshift)), "--compression", cmp.Or(a.Compression, defaultCompression), "--devices")
 	default:
 		c.Argv = append(c.Argv, disks+"lvmthin", "--name", a.Pool, "--device")
 	}

@@ -145,6 +145,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		r.Host, r.Gate, r.Look = host, "change the account "+a.Name, "id "+a.Name
 		return nil, r
 	}
+	a.reportOrdinaryID(t, s)
 	sudo, err := a.planSudo(ctx, t, s)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/modules/internal/applied"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -98,6 +100,17 @@ func (a accountArgs) refuseIdentity(s accountState) *module.Refusal {
 		return &module.Refusal{Saw: s.home + " belongs to another user, and the account would get that user's SSH keys", Fix: "choose another home directory"}
 	}
 	return nil
+}
+
+// reportOrdinaryID reports system = true for an account that exists with the ID of a person. useradd alone reads that argument.
+func (a accountArgs) reportOrdinaryID(t module.Target, s accountState) {
+	if a.System && a.UID == nil && a.Ensure != "absent" && s.exists && s.uid >= firstUserID && s.uid <= lastUserID {
+		finding.Report(t, finding.Finding{
+			Subject: "account " + a.Name, Host: t.Host().Name, State: finding.Overruled, Code: applied.NotInEffect,
+			Text: fmt.Sprintf("system = true of the account %s is not in effect, because the account exists with the ID %d", a.Name, s.uid),
+			Fix:  "remove the argument, or set uid to a free ID below 1000",
+		})
+	}
 }
 
 func (a accountArgs) refusal(t module.Target, saw, fix string) *module.Refusal {

@@ -6,6 +6,8 @@ package ability
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // LateChecker is a target that runs checks after all tasks are planned.
@@ -52,4 +54,18 @@ type Resumed interface {
 type Adviser interface {
 	// KeepRestrictions gives the commands in a text the run's limit and holds.
 	KeepRestrictions(text string) string
+}
+
+// BaselineKeeper is a target that lets a plan update pxrun's own records about objects that need no change.
+type BaselineKeeper interface {
+	// KeepBaseline has a command run on a host at the end of an apply. It replaces an earlier command of the same name.
+	// The command counts as no change, and never runs if the plan is not applied.
+	KeepBaseline(name, host string, write transport.Command)
+}
+
+// KeepBaseline hands a command to a target, if that keeps baselines.
+func KeepBaseline(target any, name, host string, write transport.Command) {
+	if keeper, ok := target.(BaselineKeeper); ok {
+		keeper.KeepBaseline(name, host, write)
+	}
 }

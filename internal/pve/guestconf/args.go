@@ -56,8 +56,8 @@ type Container struct {
 	Features      map[string]config.Scalar   `hcl:"features,optional" pve:"features,props" doc:"Features to set. New unprivileged containers get nesting." example:"{ nesting = true, keyctl = true }"`
 	Nameservers   []string                   `hcl:"nameservers,optional" pve:"nameserver" doc:"DNS servers (default: the node's)."`
 	SearchDomains []string                   `hcl:"search_domains,optional" pve:"searchdomain" doc:"The DNS search domains."`
-	Password      secret.String              `hcl:"password,optional" doc:"Root's password, only at creation from an image."`
-	SSHKeys       []string                   `hcl:"ssh_keys,optional" doc:"Root's public keys, only at creation from an image."`
+	Password      secret.String              `hcl:"password,optional" doc:"Root's password, or its crypt hash."`
+	SSHKeys       []string                   `hcl:"ssh_keys,optional" doc:"Root's public keys. Keys that were added in the container stay."`
 	LXC           map[string]config.Repeated `hcl:"lxc,optional" doc:"Raw LXC keys, with or without the prefix \"lxc.\". An empty list removes a key." example:"{ \"lxc.apparmor.profile\" = \"unconfined\" }"`
 	RootFS        *RootFS                    `hcl:"rootfs,block" doc:"Root file system (default at creation: 8G)."`
 	Mounts        []Mount                    `hcl:"mount,block" doc:"A mount point."`
