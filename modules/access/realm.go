@@ -36,8 +36,8 @@ type realmArgs struct {
 	Server   string                   `hcl:"server,optional" pve:"server1" doc:"LDAP, AD: the server's name or address."`
 	Fallback *string                  `hcl:"fallback_server,optional" pve:"server2" doc:"LDAP, AD: a second server."`
 	Port     *int                     `hcl:"port,optional" pve:"port" min:"1" max:"65535" doc:"LDAP, AD: the port."`
-	Mode     string                   `hcl:"mode,optional" pve:"mode,unset=ldap" oneof:"ldap ldaps ldap+starttls" doc:"LDAP, AD: the protocol."`
-	Verify   *bool                    `hcl:"verify,optional" pve:"verify,unset=0" doc:"LDAP, AD: whether to verify the server's certificate."`
+	Mode     string                   `hcl:"mode,optional" pve:"mode,unset=ldap" oneof:"ldap ldaps ldap+starttls" doc:"LDAP, AD: the protocol (default at creation: ldaps, or ldap+starttls for the ports 389 and 3268)."`
+	Verify   *bool                    `hcl:"verify,optional" pve:"verify,unset=0" doc:"LDAP, AD: whether to verify the server's certificate (default at creation with TLS: true)."`
 	Domain   string                   `hcl:"domain,optional" pve:"domain" doc:"AD: the domain."`
 	BaseDN   string                   `hcl:"base_dn,optional" pve:"base_dn" doc:"LDAP, AD: the base DN for user searches."`
 	UserAttr string                   `hcl:"user_attr,optional" pve:"user_attr" doc:"LDAP, AD: the attribute with the user's name."`
@@ -100,7 +100,8 @@ func realm() module.Module {
 	return reconcile.Define(spec, reconcile.Kind[realmArgs]{
 		Natural:    reconcile.KeyOf("directory", "server1", "base_dn", "domain", "issuer-url", "client-id"),
 		Collection: realms, ReadOnly: []string{"plugin"}, Lost: "its secret",
-		Known: realmOptions, Diff: diffRealm, Omit: omitSecure,
+		Known: realmOptions, Diff: diffRealm, Omit: omitSecure, Import: importProtection,
+		Describe: describeProtection, Calls: callsWithProtection,
 		Stores:    map[string]func(string) transport.Command{"password": lacksBindPassword},
 		Protected: func(id string, _ object.Values) bool { return id == "pam" || id == "pve" },
 		Holds: func(ctx context.Context, s *reconcile.Session, step reconcile.Step, name string, v []secret.String) (bool, error) {
