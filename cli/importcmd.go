@@ -33,6 +33,7 @@ type importOptions struct {
 	force    bool
 	ansible  bool
 	guests   bool
+	freeText bool
 	clusters []string
 	// keepAddress writes the first node with the address that was typed, under which its host key is known.
 	keepAddress bool
@@ -53,7 +54,8 @@ func newImportCommand(a *app) *cobra.Command {
 
 The site contains the nodes, and a runbook with their configuration: datacenter options, storages, Ceph, HA, backup and
 replication jobs, users and permissions, firewall, networks, certificates and notifications. --guests adds the VMs and
-containers. Passwords, keys, SDN and packages are not imported. See docs/guides/import.md.
+containers. Passwords, keys, SDN and packages are not imported. Notes, comments, command lines and webhook URLs may
+contain passwords, so they are imported only with --free-text. See docs/guides/import.md.
 
 Before pxrun writes the site, it creates a plan to test the imported tasks. If a task would fail or change something,
 pxrun comments out that task. Everything that is not imported is listed on standard error.
@@ -83,9 +85,10 @@ func (o *importOptions) flags(cmd *cobra.Command) {
 	f.BoolVar(&o.ansible, "ansible", false, "import an Ansible inventory file or folder instead of a cluster")
 	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
 	f.BoolVar(&o.guests, "guests", false, "also write a task for each VM and container")
+	f.BoolVar(&o.freeText, "free-text", false, "also write notes, comments, command lines and webhook URLs, which may contain passwords")
 	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")
 	f.StringVar(&o.hostKeys, "host-keys", "strict", "strict: require known host keys; accept_new: trust a new host's key")
-	for _, name := range []string{"identity", "host-keys", "lab", "guests"} {
+	for _, name := range []string{"identity", "host-keys", "lab", "guests", "free-text"} {
 		cmd.MarkFlagsMutuallyExclusive("ansible", name)
 	}
 }
@@ -175,6 +178,7 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 			return result, err
 		}
 	}
+	found.WithFreeText = o.freeText
 	text, more, err := siteimport.Write(ctx, found, login, a.importPlanner(o, net))
 	if err == nil && o.whileConnected != nil {
 		err = o.whileConnected(net, text)

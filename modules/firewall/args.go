@@ -27,6 +27,7 @@ type args struct {
 	Options      map[string]config.Scalar `hcl:"options,optional" doc:"Other Proxmox VE options." example:"{ log_level_in = \"info\" }"`
 	AllowClosed  []string                 `hcl:"allow_closed,optional" doc:"Required flows that may be blocked." example:"[\"controller_web\"]"`
 	AllowFencing bool                     `hcl:"allow_fencing,optional" doc:"Allow blocking corosync, although HA may reset nodes."`
+	KeepComments bool                     `hcl:"keep_comments,optional" json:",omitzero" doc:"Keep the existing comment of each item that has none in the task."`
 	Aliases      []aliasBlock             `hcl:"alias,block" doc:"A named address or network. Not valid with \"node\"."`
 	Sets         []setBlock               `hcl:"ip_set,block" doc:"An IP set, used as +NAME. Not valid with \"node\"."`
 	Groups       []groupBlock             `hcl:"group,block" doc:"A security group (cluster only)."`

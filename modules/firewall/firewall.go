@@ -146,6 +146,9 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		return nil, err
 	}
 	have, want := w.texts.file(w.at).Normal().String(), w.wanted(t)
+	if a.KeepComments {
+		want = want.WithCommentsOf(w.texts.file(w.at).Normal())
+	}
 	if err := w.checkNames(t, want); err != nil {
 		return nil, err
 	}

@@ -76,14 +76,14 @@ type pciBlock struct {
 	ID          string         `hcl:"id,optional" doc:"VENDOR:DEVICE, as lspci -n shows it (default: detected)."`
 	SubsystemID string         `hcl:"subsystem_id,optional" doc:"The subsystem's VENDOR:DEVICE (default: detected)."`
 	IOMMUGroup  *int           `hcl:"iommu_group,optional" min:"0" doc:"The IOMMU group (default: read from the node)."`
-	Comment     string         `hcl:"comment,optional" doc:"A description, without commas."`
+	Comment     *string        `hcl:"comment,optional" doc:"A description, without commas (default: unchanged)."`
 }
 
 type usbBlock struct {
 	Node    inventory.Refs `hcl:"node" doc:"One or more nodes." example:"cluster.lab.pve1"`
 	ID      string         `hcl:"id,optional" doc:"VENDOR:PRODUCT, as lsusb shows it (default: read from the port)."`
 	Path    string         `hcl:"path,optional" doc:"The USB port, as BUS-PORT (default: any port)." example:"\"1-2.4\""`
-	Comment string         `hcl:"comment,optional" doc:"A description, without commas."`
+	Comment *string        `hcl:"comment,optional" doc:"A description, without commas (default: unchanged)."`
 }
 
 type dirBlock struct {
@@ -103,16 +103,24 @@ var withoutDomain = lazy.Compile(`(^|;)([a-f0-9]{2}:)`)
 func (b pciBlock) entry() (inventory.Refs, entry) {
 	e := entry{
 		"path": withoutDomain.ReplaceAllString(strings.ToLower(b.Path), "${1}0000:$2"),
-		"id":   strings.ToLower(b.ID), "subsystem-id": strings.ToLower(b.SubsystemID), "description": b.Comment,
+		"id":   strings.ToLower(b.ID), "subsystem-id": strings.ToLower(b.SubsystemID),
 	}
 	if b.IOMMUGroup != nil {
 		e["iommugroup"] = strconv.Itoa(*b.IOMMUGroup)
 	}
-	return b.Node, e
+	return b.Node, e.withComment(b.Comment)
 }
 
 func (b usbBlock) entry() (inventory.Refs, entry) {
-	return b.Node, entry{"path": b.Path, "id": strings.ToLower(b.ID), "description": b.Comment}
+	return b.Node, entry{"path": b.Path, "id": strings.ToLower(b.ID)}.withComment(b.Comment)
+}
+
+// withComment adds a declared comment. An empty one stays in the entry until complete, and removes the stored comment.
+func (e entry) withComment(comment *string) entry {
+	if comment != nil {
+		e["description"] = *comment
+	}
+	return e
 }
 
 func (b dirBlock) entry() (inventory.Refs, entry) { return b.Node, entry{"path": b.Path} }
@@ -121,7 +129,7 @@ func (b dirBlock) entry() (inventory.Refs, entry) { return b.Node, entry{"path":
 func (a Args[E]) entries() (all []entry) {
 	for _, b := range a.Map {
 		nodes, e := b.entry()
-		maps.DeleteFunc(e, func(_, value string) bool { return value == "" })
+		maps.DeleteFunc(e, func(name, value string) bool { return value == "" && name != "description" })
 		for _, node := range nodes {
 			e["node"] = node
 			all = append(all, maps.Clone(e))

@@ -110,6 +110,12 @@ func complete(e, was entry, found []entry) (whole entry, saw, fix string) {
 		whole = maps.Clone(was)
 		maps.Copy(whole, e)
 	}
+	if _, declared := e["description"]; !declared {
+		whole["description"] = was["description"]
+	}
+	if whole["description"] == "" {
+		delete(whole, "description")
+	}
 	return whole, saw, fix
 }
 

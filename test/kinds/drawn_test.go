@@ -199,7 +199,7 @@ func (s *drawnSite) settled(r round) error {
 		return &broken{"drift finds no difference when the plan is empty", out}
 	}
 	file := filepath.Join(s.home, "imported.hcl")
-	err := s.holds("the cluster can be imported", 0, "import", "root@192.0.2.11", "--guests", "--force", "-o", file, "--identity", s.key())
+	err := s.holds("the cluster can be imported", 0, "import", "root@192.0.2.11", "--guests", "--free-text", "--force", "-o", file, "--identity", s.key())
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func TestScenarioAnExampleLivesFromFreshNodesToItsFirstUpgrade(t *testing.T) {
 func (s *site) importsToNoChanges(address string) {
 	s.t.Helper()
 	file := filepath.Join(s.home, "imported.hcl")
-	for _, flags := range [][]string{nil, {"--guests"}} {
+	for _, flags := range [][]string{nil, {"--guests"}, {"--guests", "--free-text"}} {
 		s.expect(0, append([]string{"import", "root@" + address, "--force", "-o", file}, flags...)...)
 		text, err := os.ReadFile(file)
 		require.NoError(s.t, err)

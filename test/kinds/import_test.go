@@ -33,7 +33,7 @@ func TestALargeImportIsSplitByTopic(t *testing.T) {
 		})
 		defer s.close()
 		imported := func(want int, more ...string) string {
-			return s.expect(want, append([]string{"import", "root@192.0.2.11", "--identity", s.key()}, more...)...)
+			return s.expect(want, append([]string{"import", "root@192.0.2.11", "--free-text", "--identity", s.key()}, more...)...)
 		}
 		folder, beside := filepath.Join(s.dir, "new", "folder"), t.TempDir()
 		imported(0, "-o", folder+"/")

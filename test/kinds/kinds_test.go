@@ -244,7 +244,7 @@ func (s *story) holdLock() (released func()) {
 // imported imports the cluster. Nothing may be left out because its plan is not empty.
 func (s *story) imported(step string) {
 	file := filepath.Join(s.home, "imported.hcl")
-	args := []string{"import", s.named("root@192.0.2.11"), "--guests", "--force", "-o", file}
+	args := []string{"import", s.named("root@192.0.2.11"), "--guests", "--free-text", "--force", "-o", file}
 	if s.real == nil {
 		args = append(args, "--identity", s.key())
 	}

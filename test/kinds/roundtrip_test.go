@@ -117,7 +117,7 @@ func (c *clicker) importSite(withGuests bool) {
 	require.NoError(c.t, os.WriteFile(c.key(), c.lab.ClientKey(), 0o600))
 	c.trust(c.machines()...)
 	file := filepath.Join(c.dir, "site.hcl")
-	c.expect(0, "import", "root@192.0.2.11", "--identity", c.key(), "-o", file, fmt.Sprint("--guests=", withGuests))
+	c.expect(0, "import", "root@192.0.2.11", "--free-text", "--identity", c.key(), "-o", file, fmt.Sprint("--guests=", withGuests))
 	text, err := os.ReadFile(file)
 	require.NoError(c.t, err)
 	const task = `task "storage" "pbs" {`

@@ -77,6 +77,9 @@ func clean(value string) string {
 	return strings.Join(parts, ",")
 }
 
+// HasCredentials reports whether an address or a list of mount options seems to hold a secret, or to lead to one.
+func HasCredentials(value string) bool { return clean(value) != value }
+
 // keep reduces a file of /etc/pve to what its list allows.
 func keep(name string, text []byte) string {
 	keys, known := allowed[name]

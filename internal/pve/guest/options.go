@@ -177,6 +177,16 @@ func ConfigsCommand(also string) string {
 		` -e "s/^([a-z][a-z0-9_.-]*) *[:=].*/\\1: ` + withheld + `/p"; :'`
 }
 
+// commandLines matches the options that are otherwise harmless, but take a command, an environment or encoded text.
+var commandLines = lazy.Compile(`^(description|entrypoint|env|smbios1|lxc\.(environment(\..*)?|init\.cmd|hook\..*|net\.\d+\.script\..*))$`)
+
+// IsFreeText reports whether the value of a known option may hide a password.
+func IsFreeText(kind Kind, key string) bool {
+	table := knownOptions[kind]
+	row := table.find(key)
+	return row >= 0 && key != "lxc.hook.version" && (table.rows[row].opaque || commandLines.MatchString(key))
+}
+
 // withheld stands for the value of an option that is not passed on.
 const withheld = "?"
 

@@ -15,6 +15,9 @@ import (
 // datacenter writes the options of datacenter.cfg.
 func (w *writer) datacenter() {
 	options := pve.ParseDatacenter(w.Options)
+	if w.withholds("datacenter", "description", cty.StringVal(options["description"])) {
+		delete(options, "description")
+	}
 	if len(options) == 0 {
 		return
 	}

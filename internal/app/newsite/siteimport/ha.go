@@ -30,7 +30,7 @@ func (w *writer) highAvailability() {
 			w.note("HA resource %s is not imported: %s", r.SID, why)
 			continue
 		}
-		k := likeness{r.State, r.Comment, r.MaxRestart, r.MaxRelocate, r.Failback, r.NoRebalance}
+		k := likeness{r.State, w.imported("ha_resource", "comment", r.Comment), r.MaxRestart, r.MaxRelocate, r.Failback, r.NoRebalance}
 		if alike[k] == nil {
 			order = append(order, k)
 		}
@@ -89,9 +89,7 @@ func (w *writer) group(name string, nodes ha.Nodes, members []string, restricted
 	setList(b, "resources", members)
 	setBool(b, "restricted", restricted)
 	setBool(b, "failback", failback)
-	if comment != "" {
-		set(b, "comment", comment)
-	}
+	w.setText(b, "ha_group", "comment", comment)
 }
 
 func setNodes(b *hclwrite.Body, nodes ha.Nodes) {
@@ -134,9 +132,7 @@ func (w *writer) rule(r ha.Rule) {
 	if r.Disabled {
 		setBool(b, "disabled", true)
 	}
-	if r.Comment != "" {
-		set(b, "comment", r.Comment)
-	}
+	w.setText(b, "ha_rule", "comment", r.Comment)
 }
 
 // namesRemovedNode notes a rule or group that no task can express, because one of its nodes has left the cluster.

@@ -113,7 +113,7 @@ func (w *writer) objectTasks(chosen func(module string) bool) (tasks []*objectTa
 			for _, note := range d.Notes {
 				w.note("%s", note)
 			}
-			if d.Args == nil {
+			if d.Args = w.taskWithoutFreeText(l.Module, d.Args); d.Args == nil {
 				continue
 			}
 			t, node := &objectTask{module: l.Module, Declared: d, perHost: l.PerHost}, l.Node

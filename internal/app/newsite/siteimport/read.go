@@ -41,6 +41,8 @@ type Found struct {
 	Rest frame.Answers
 	// Objects are what the modules have listed.
 	Objects []existing.Listing
+	// WithFreeText makes Write import notes, comments, command lines and the like, which may contain passwords.
+	WithFreeText bool
 
 	reached []existing.Node
 	aliased []string // the nodes that were reached by their names

@@ -1,6 +1,7 @@
 package siteimport
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +41,7 @@ func (w *writer) storage(s config.Section) {
 		switch {
 		case slices.Contains([]string{"password", "keyring", "encryption-key", "master-pubkey"}, key):
 			w.note("%s of storage %s is not imported: keys and passwords stay unchanged on the cluster", key, s.ID)
+		case w.withholds("storage", cmp.Or(attributes[key], key), cty.StringVal(value)):
 		case attributes[key] != "":
 			set(b, attributes[key], value)
 		case slices.Contains(plain, key):
@@ -90,9 +92,7 @@ func (w *writer) replication() {
 		if rate, err := strconv.ParseFloat(j.Rate, 64); err == nil {
 			b.SetAttributeValue("rate", cty.NumberFloatVal(rate))
 		}
-		if j.Comment != "" {
-			set(b, "comment", j.Comment)
-		}
+		w.setText(b, "replication", "comment", j.Comment)
 		if j.Disabled {
 			setBool(b, "disable", true)
 		}

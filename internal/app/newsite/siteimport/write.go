@@ -54,6 +54,8 @@ type writer struct {
 	noted   map[string]bool
 	env     []string       // NAME=VALUE for the secrets that the site declares
 	tasks   map[string]int // how often each label was wanted
+	// withheld has the modules by the names of the free text that was left out.
+	withheld map[string][]string
 }
 
 // Write makes one HCL file of what was found, and checks it with try. The notes name all that is left out.
@@ -78,6 +80,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.replication()
 	w.objects(false)
 	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
+	w.noteFreeText()
 	w.rest()
 	return text, w.notes, err
 }
