@@ -284,7 +284,7 @@ func hostWrite() Func {
 			{Name: "content", Type: typeText + "|" + typeSecret, Doc: "the new content"},
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 				{Name: "mode", Type: typeText, Optional: true, Doc: "the permissions in octal, such as \"0600\"; by default, " +
-					"a file keeps its mode, and a new file with a secret gets 0600"},
+					"a file keeps its mode, and a new file with a secret gets 0600. Required to put a secret into a file that every user can read"},
 			}},
 		},
 		Errors:  "the host cannot be reached; the file cannot be written; the script is not allowed to write the file",

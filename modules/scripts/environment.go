@@ -55,7 +55,7 @@ func environment(t module.Target, a access) lua.Environment {
 		allowRequests(&env, t, a.posts)
 	}
 	for _, h := range t.Site().Hosts {
-		env.Hosts = append(env.Hosts, host(h, func(ctx context.Context, name string) (transport.Conn, error) {
+		remote := host(h, func(ctx context.Context, name string) (transport.Conn, error) {
 			conn, err := connect(ctx, name)
 			if err != nil {
 				return nil, err
@@ -67,7 +67,11 @@ func environment(t module.Target, a access) lua.Environment {
 				conn = stoppingConn{conn, a.stop}
 			}
 			return transport.Trace(name, func(c transport.Traced) { secrets.Recognize(string(c.Result.Stdout)) })(conn), nil
-		}))
+		})
+		if a.changes {
+			remote = secretKeeper{remote, t}
+		}
+		env.Hosts = append(env.Hosts, remote)
 	}
 	if t.Cluster() != nil {
 		c := clusterOf(t)

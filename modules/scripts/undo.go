@@ -245,6 +245,7 @@ func (b Body) PayUndo(ctx context.Context, t module.Target, o undo.Origin) error
 }
 
 func callUndo(ctx context.Context, t module.Target, script *lua.Script, call lua.Call, o undo.Origin) error {
+	ctx = context.WithValue(ctx, undoingKey{}, true)
 	named := textsIn(call.Globals)
 	for _, v := range t.Site().Vars {
 		named = append(named, textsIn(value(secret.Spread(v)))...)

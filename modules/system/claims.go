@@ -53,6 +53,9 @@ func (a fileArgs) claim(t module.Target, path string, want content) {
 // replace or remove.
 func (a lineArgs) claim(t module.Target, path string) {
 	o, line := pathOf(t, path), a.Line.Reveal()
+	if !a.Mode.isSymbolic() {
+		o.Arguments(a, "mode")
+	}
 	if a.Replace.Given() {
 		a.claimReplacement(o, isConditional(t))
 		return

@@ -127,7 +127,7 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 		Facts: []any{a.name(), a.workplace().withUser(map[string]any{"run": a.Run, "argv": a.Argv, "env": a.Env, "dir": a.Dir})}, // name may be cut short
 		Shown: a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return a.perform(ctx, t, a.workplace().asUser(a.command()), a.name(), a.Detach, a.OKExit)
+			return a.perform(ctx, t, a.workplace().asUser(a.command()), a.Stdin.Sensitive(), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
 }
@@ -254,7 +254,7 @@ func (a commandArgs) command() transport.Command {
 }
 
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
-func (cs conditions) perform(ctx context.Context, t module.Target, c transport.Command, name string, detach bool, ok []int) error {
+func (cs conditions) perform(ctx context.Context, t module.Target, c transport.Command, secretInput bool, name string, detach bool, ok []int) error {
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
 	if keeper, ok := t.(traits.OutputKeeper); cs.useOutput() || (ok && keeper.OutputsUsed()) {
 		c.Keep = transport.AnswerLimit
@@ -263,7 +263,7 @@ func (cs conditions) perform(ctx context.Context, t module.Target, c transport.C
 	var err error
 	if detach {
 		c.Timeout = 0
-		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: "command-" + fingerprint(c), Command: c, Timeout: limit(ctx, detachedLimit)})
+		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: jobName(t, c, secretInput), Command: c, Timeout: limit(ctx, detachedLimit)})
 	} else {
 		c.Sheltered = true
 		c.OKExit = cs.possibleSuccesses(ok)
@@ -308,6 +308,15 @@ func failed(r transport.Result, name string) error {
 		return fmt.Errorf("%s: exit 0 is not listed in ok_exit", name)
 	}
 	return &transport.ExitError{Command: name, Exit: r.Exit, Stdout: string(r.Stdout), Stderr: string(r.Stderr)}
+}
+
+// jobName names a detached command. Every user of the host can see a digest of the name in the job's unit, and could
+// test guesses of a secret input against it. So the task's place in the runbook stands in for such an input.
+func jobName(t module.Target, c transport.Command, secretInput bool) string {
+	if secretInput || isSensitiveTask(t) && len(c.Stdin) > 0 {
+		c.Stdin = []byte(module.SituationOf(t).Step)
+	}
+	return "command-" + fingerprint(c)
 }
 
 // fingerprint names the same work with the same name.

@@ -22,6 +22,6 @@ func (l *lastCommand) Run(_ context.Context, c transport.Command) (transport.Res
 func TestAWrapperScriptIsSheltered(t *testing.T) {
 	conn := &lastCommand{}
 	command := transport.Command{Script: "/root/patch.sh"}
-	require.NoError(t, conditions{}.perform(t.Context(), testkit.NewTarget(t, "a", conn), command, "patch", false, []int{0}))
+	require.NoError(t, conditions{}.perform(t.Context(), testkit.NewTarget(t, "a", conn), command, false, "patch", false, []int{0}))
 	require.True(t, conn.sent.Sheltered)
 }

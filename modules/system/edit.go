@@ -32,6 +32,12 @@ type edit struct {
 	validate string // a shell command that judges the new text in the file $1
 	// before and after run around the write. restore takes before back if that or the write fails.
 	before, after, restore transport.Command
+	// confidential says that the edit itself adds a secret, and keepsReaders that the task does not say whether others may read it.
+	confidential, keepsReaders bool
+	// existed says that the plan has found the file.
+	existed bool
+	// statedMode is the mode as the task has it.
+	statedMode fileMode
 }
 
 // plan returns the change, if the file needs one.
@@ -59,6 +65,9 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
 		Slots: slotOf(host, have.path, have.shared), Intent: intent, Apply: e.apply, Predicted: coming, Impact: impactOfFile(e.path),
 	}
+	if e.statedMode != "" {
+		c.Summary, c.Facts = c.Summary+", with the mode "+string(e.statedMode), append(c.Facts, string(e.statedMode))
+	}
 	forecast.Add(&c, &intent)
 	forecast.Add(&c, forecast.Path{File: e.path, Real: have.path, Exact: true})
 	if e.own && text == "" {
@@ -69,6 +78,8 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	}
 	return []module.Change{c}, nil
 }
+
+func (e edit) mayExpose() bool { return e.confidential && e.keepsReaders }
 
 // settled makes the edit, and proves that making it again changes nothing.
 func (e edit) settled(text string) (string, error) {
@@ -108,6 +119,11 @@ func (e edit) apply(ctx context.Context, t module.Target) error {
 	text, err := e.change(have.text)
 	if err != nil || text == have.text {
 		return module.Untouched(err)
+	}
+	if e.mayExpose() && have.exists && !e.existed { // a parallel task has created the file
+		if _, err := refuseExposure(ctx, t, have.path, have.shared); err != nil {
+			return module.Untouched(err)
+		}
 	}
 	if err := e.check(ctx, t, text); err != nil {
 		return module.Untouched(err)
@@ -156,7 +172,9 @@ func (e edit) write(ctx context.Context, t module.Target, have textFile, text st
 			return err
 		}
 	}
-	return fileWork{replace: !have.exists}.put(ctx, t, file, textContent([]byte(text), e.secret))
+	written := textContent([]byte(text), e.secret)
+	written.undeclaredSecret = e.confidential
+	return fileWork{replace: !have.exists}.put(ctx, t, file, written)
 }
 
 // as makes a script run as the edit's user.

@@ -209,6 +209,10 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if have, err = a.foresee(ctx, t, have, want); err != nil {
 		return nil, err
 	}
+	if have.sum != want.sum {
+		want = want.classified(t)
+	}
+	keepsReaders := !a.Mode.decidesOnOthers()
 	a.Mode = a.modeFor(have, want)
 	todo, cleared, err := a.decide(ctx, t, have, want)
 	if err != nil {
@@ -229,10 +233,12 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if err := needWritable(t, todo.summary(a), have.path); err != nil && appears == "" {
 		return nil, err
 	}
-	if want.secret && a.Mode == "" && !todo.replace && have.mode&0o004 != 0 {
-		t.Warn(t.Host().Name,
-			fmt.Sprintf("%s will contain a secret and has mode %s, so every user of the host can read it. Set mode = \"0600\", or mode = %[2]q to accept that",
-				a.Path, safefile.FormatMode(have.mode)))
+	if todo.content && !todo.replace && want.isConfidential() && keepsReaders {
+		doubt, err := refuseExposure(ctx, t, have.path, have.shared)
+		if err != nil {
+			return nil, err
+		}
+		coming = cmp.Or(coming, doubt)
 	}
 	before, after, err := todo.shown(ctx, t, have, a, want)
 	if err != nil {

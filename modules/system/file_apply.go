@@ -23,7 +23,7 @@ var placeCopy string
 // findPlace prints where the copy of $1 belongs, if not beside it in the directory $2.
 var findPlace = "# find the place of a backup\n" + placeCopy + `real=$2; place_copy "$1"; printf '%s\n' "$copy"`
 
-// backupScript keeps $2 as the copy of $1, and prints where if that is not beside it.
+// backupScript keeps $2 as the copy of $1, and prints where if that is not beside it. $3 may change the copy's mode.
 var backupScript = safefile.Script("keep a copy of a file", placeCopy+`mounted "${1%/*}" || exit
 [ -f "$2" ] || exit 0
 place_copy "$1"
@@ -31,7 +31,7 @@ if [ -n "$copy" ]; then
 	mounted "${copy%/*}" && mkdir -p "${away%/pxrun/files}" && (umask 077 && mkdir -p "${copy%/*}") || exit
 	echo "$copy"
 fi
-replace "${copy:-$beside}" '' '' '' "$2" <"$2" || exit
+replace "${copy:-$beside}" '' "${3-}" '' "$2" <"$2" || exit
 touch -r "$2" -- "${copy:-$beside}" 2>/dev/null
 [ -z "$copy" ] || { rm -f -- "$beside" && settle "${beside%/*}"; }`)
 
@@ -102,7 +102,7 @@ func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, shar
 		}
 	}
 	if w.keepsCopy(a) {
-		if err := a.keepCopy(ctx, t, a.Path); err != nil {
+		if err := a.keepCopy(ctx, t, a.Path, want.isConfidential()); err != nil {
 			return module.Untouched(err)
 		}
 	}
@@ -147,13 +147,18 @@ func (a fileArgs) moveCopy(ctx context.Context, t module.Target, have state) ([]
 		ID: host + "/" + old, Host: host, Action: module.Update,
 		Intent:  forecast.Several{edit{}, forecast.Path{File: old, Real: have.path + ".pxrun~"}, outcome{state: state{kind: "absent"}}},
 		Summary: fmt.Sprintf("move the backup %s to %s, where it has no effect", old, path.Dir(r.Out())),
-		Apply:   func(ctx context.Context, t module.Target) error { return a.keepCopy(ctx, t, old) },
+		Apply:   func(ctx context.Context, t module.Target) error { return a.keepCopy(ctx, t, old, false) },
 	}}, nil
 }
 
-// keepCopy keeps a file as the copy of the path, and says where if that is not beside it.
-func (a fileArgs) keepCopy(ctx context.Context, t module.Target, from string) error {
-	r, err := run(ctx, t, transport.Command{Script: backupScript, Argv: []string{a.Path, from}, Mutates: true})
+// keepCopy keeps a file as the copy of the path, and says where if that is not beside it. The old version of a
+// confidential content may hold the same secret, so other users cannot read its copy.
+func (a fileArgs) keepCopy(ctx context.Context, t module.Target, from string, confidential bool) error {
+	argv := []string{a.Path, from}
+	if confidential {
+		argv = append(argv, "o-rwx")
+	}
+	r, err := run(ctx, t, transport.Command{Script: backupScript, Argv: argv, Mutates: true})
 	if err != nil {
 		return fmt.Errorf("%s: %w", a.Path, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/modules/internal/exposure"
 )
 
 // fileWork is what has to be done to one path.
@@ -172,6 +173,10 @@ func (w fileWork) shown(ctx context.Context, t module.Target, have state, a file
 	if !want.secret && want.coming == "" {
 		before, after = old.visible(before, after, have.kind == "file", text)
 	}
+	isPrivate := old.private != "" || have.mode&exposure.OthersRead == 0
+	if sum := digest(have.size, have.sum); isPrivate && shownContent(before) == sum { // a short secret could be guessed from its digest
+		before = withContent(secret.Actual(before), func(string) string { return secret.Masked })
+	}
 	return before, after, nil
 }
 
@@ -263,8 +268,8 @@ func (w fileWork) wanted(have state, a fileArgs, want content) map[string]any {
 
 // newMode is the mode that is set: the one that was written, and for a new secret one that only the owner can read.
 func (a fileArgs) newMode(w fileWork, want content) fs.FileMode {
-	if a.Mode == "" && w.replace && want.secret && !onPmxcfs(a.Path) {
-		return 0o600
+	if a.Mode == "" && w.replace && want.isConfidential() && !onPmxcfs(a.Path) {
+		return newSecretMode
 	}
 	return a.Mode.bits()
 }

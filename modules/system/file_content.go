@@ -23,6 +23,8 @@ type content struct {
 	local  string
 	remote string // a file on the host
 	coming string // why the content is not known yet
+	// undeclaredSecret is set for a private key, and for all that a sensitive task writes.
+	undeclaredSecret bool
 }
 
 // content works out digest and size. A file that is being written while it is read is noticed when it is sent.

@@ -92,11 +92,15 @@ func leftBy(c forecast.Change, s state) state {
 	if c.Action == module.Delete {
 		return state{kind: "absent"}
 	}
+	e, _ := forecast.Value[edit](c)
 	switch s.kind {
 	case "absent":
-		return state{kind: "file", rewritten: true}
+		if e.confidential {
+			e.mode = cmp.Or(e.mode, newSecretMode)
+		}
+		return state{kind: "file", mode: e.mode, rewritten: true}
 	case "file":
-		s.sum, s.rewritten = "", true
+		s.sum, s.mode, s.rewritten = "", cmp.Or(e.mode, s.mode), true
 	}
 	return s // an edit follows a link
 }

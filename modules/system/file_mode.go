@@ -136,7 +136,7 @@ func (a fileArgs) modeFor(have state, want content) fileMode {
 		}
 	case a.State == "directory":
 		start = 0o755
-	case want.secret:
+	case want.isConfidential():
 		start = 0o600
 	}
 	return fileMode(fmt.Sprintf("%04o", a.Mode.applyTo(start, a.State == "directory")))

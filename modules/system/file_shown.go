@@ -42,8 +42,7 @@ mkdir -p "$mark" || { [ "$mark" != "$own" ] && mkdir -p "$own" && echo own; }`
 // mark precedes the writing of a secret. A file that all may read is not written without it, if its content is known to
 // be secret. A closed file gets the mark too, since it may be opened later.
 func (c content) mark(ctx context.Context, t module.Target, file string, mode fs.FileMode) error {
-	task, knows := t.(secret.Task)
-	sensitive := knows && task.Sensitive() && c.given
+	sensitive := isSensitiveTask(t) && c.given
 	if hidden := c.secret || sensitive; !hidden || privateToPVE.MatchString(file) {
 		return nil
 	}
@@ -153,6 +152,16 @@ func (o oldFile) visible(before, after any, exists bool, text []byte) (shownBefo
 		before = withContent(before, func(string) string { return was })
 	}
 	return before, withContent(after, func(string) string { return is })
+}
+
+// shownContent is the content that the Before or After of a file shows.
+func shownContent(value any) string {
+	shown := secret.Shown(value)
+	if fields, several := shown.(map[string]any); several {
+		shown = fields["content"]
+	}
+	content, _ := shown.(string)
+	return content
 }
 
 // withContent shows the Before or After of a file with another content.

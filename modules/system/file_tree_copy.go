@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
@@ -231,19 +230,26 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 		return nil, fmt.Errorf("%s is in /etc/pve, which supports no links, modes or owners", a.Path)
 	}
 	planned := e.have.afterPlanned(t, a.Path)
-	if e.executable && !inCluster && planned.kind != "file" {
-		a.Mode = cmp.Or(a.Mode, "0755")
-		planned = state{kind: "file", mode: 0o755}
+	if planned.sum != e.want.sum {
+		e.want = e.want.classified(t)
 	}
-	a.Mode = a.modeFor(planned, e.want)
+	if e.executable && !inCluster && planned.kind != "file" {
+		planned = state{kind: "file", mode: 0o755}
+		if e.want.isConfidential() {
+			planned.mode = 0o700
+		}
+		a.Mode = cmp.Or(a.modeFor(planned, e.want), octalMode(planned.mode))
+	}
+	if !e.want.isConfidential() { // else planPath must see what the task has stated
+		a.Mode = a.modeFor(planned, e.want)
+	}
 	a.Parents = true // an earlier change of this task makes the directory
 	changes, err := a.planPath(ctx, t, logins, e.have, e.want)
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
 	quotePath(&changes[0], a.Path)
-	task, knows := t.(secret.Task)
-	guarded := inCluster || (knows && task.Sensitive()) || logins.Concerns(a.touches(e.have))
+	guarded := inCluster || isSensitiveTask(t) || e.want.isConfidential() || logins.Concerns(a.touches(e.have))
 	needsCopy := e.have.kind == "file" && overwrittenFile{path: a.Path, shared: e.have.shared}.needsResumeCopy(t)
 	if step, plain := e.step(a); plain && !guarded && !needsCopy {
 		changes[0].Apply = batcher.add(step)

@@ -32,6 +32,7 @@ type lineArgs struct {
 	After     string      `hcl:"insert_after,optional" json:",omitzero" doc:"Insert after the last line that matches this regular expression."`
 	Ensure    string      `hcl:"ensure,optional" doc:"Whether the text should exist." default:"present" oneof:"present absent"`
 	Create    bool        `hcl:"create,optional" doc:"Create the file if it is missing." default:"false"`
+	Mode      fileMode    `hcl:"mode,optional" json:",omitzero" doc:"Octal or symbolic permissions (default: unchanged; 0600 for new secrets)." example:"0644"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content before it is written; %s is a temporary copy." example:"sshd -t -f %s"`
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that may break: pxrun's own, those between nodes, or only those for live migration."`
@@ -53,6 +54,7 @@ func (a lineArgs) Validate() error {
 		}
 	}
 	errs.add(a.Validator != "" && !strings.Contains(a.Validator, "%s"), "validate", "must contain %s as a placeholder for the file to check")
+	errs.add(a.Mode != "" && onPmxcfs(a.Path), "mode", "/etc/pve sets modes itself: omit this argument")
 	if a.Replace.Given() {
 		a.validateReplace(&errs)
 		return errors.Join(errs...)
@@ -111,7 +113,17 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
+	if err := a.addPermissions(ctx, t, &e, have); err != nil {
+		return nil, err
+	}
 	changes, err := e.plan(t, have)
+	if len(changes) > 0 && e.mayExpose() {
+		doubt, err := refuseExposure(ctx, t, have.path, have.shared)
+		if err != nil {
+			return nil, err
+		}
+		coming = cmp.Or(coming, doubt)
+	}
 	if errors.As(err, new(textRefusal)) {
 		if doubt := mayAlter(t, have.path, have.shared); doubt != "" {
 			coming, err = doubt, nil
@@ -133,6 +145,9 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 	}
 	if err != nil {
 		return nil, err
+	}
+	if len(changes) == 0 && a.Mode != "" {
+		return a.planMode(ctx, t, logins, have.path)
 	}
 	if len(changes) > 0 {
 		old := textContent([]byte(have.text), false)

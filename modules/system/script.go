@@ -91,7 +91,7 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 		Facts: []any{a.name(), a.workplace().withUser(map[string]any{"args": a.Args, "interpreter": public.Interpreter, "env": a.Env, "dir": a.Dir})},
 		Shown: public.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return a.perform(ctx, t, a.workplace().asUser(a.command(text)), a.name(), a.Detach, a.OKExit)
+			return a.perform(ctx, t, a.workplace().asUser(a.command(text)), a.Content.Sensitive(), a.name(), a.Detach, a.OKExit)
 		},
 	}}, nil
 }

@@ -197,7 +197,7 @@ func TestScenarioASensitiveFailureAndAReadableSecretAreExplained(t *testing.T) {
 runbook "r" {
   hosts = ["pve1"]
   task "file" "open" {
-    path    = "/root/open"
+    path    = "/etc/open"
     content = sensitive("hunter2!")
   }
   task "command" "fail" {
@@ -205,8 +205,9 @@ runbook "r" {
     sensitive = true
   }
 }`)
-		h.w.must("pve1", "echo only-the-host-knows >/root/token; touch /root/open; chmod 644 /root/open")
-		require.Contains(t, h.do(done, "plan", "r"), "/root/open will contain a secret and has mode 0644")
+		h.w.must("pve1", "echo only-the-host-knows >/root/token; touch /etc/open; chmod 644 /etc/open")
+		require.Contains(t, h.do(refused, "plan", "r"), "public_secret:pve1:/etc/open")
+		h.w.must("pve1", "chmod 600 /etc/open")
 		require.Contains(t, h.do(partly, "apply", "r", "--auto-approve", "-vv"), "exit 3; the output is hidden")
 		h.requireHidden("only-the-host-knows")
 	})

@@ -11,6 +11,7 @@ var upgradeChecks = []Entry{
 	{Name: "votes", Forms: []string{"votes:NODE"}}, // no quorum without the node
 	{Name: "corosync_restart", Forms: []string{"corosync_restart:NODE"}, Accept: ByFullName, OutageRisk: everyProblem},
 	{Name: "essential", Forms: []string{"essential:NODE:NAME"}, Accept: ByFullName, OutageRisk: everyProblem},
+	{Name: "public_secret", Forms: []string{"public_secret:NODE:PATH"}, Accept: ByPattern},
 	{Name: "ceph_stop", Forms: []string{"ceph_stop:NODE"}}, // Ceph cannot tolerate the loss of the node
 	{Name: "ceph_recovery", Forms: []string{"ceph_recovery"}, Transient: true},
 	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}}, // the firewall blocks Ceph
