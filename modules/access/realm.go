@@ -36,7 +36,7 @@ type realmArgs struct {
 	Server   string                   `hcl:"server,optional" pve:"server1" doc:"LDAP, AD: the server's name or address."`
 	Fallback *string                  `hcl:"fallback_server,optional" pve:"server2" doc:"LDAP, AD: a second server."`
 	Port     *int                     `hcl:"port,optional" pve:"port" min:"1" max:"65535" doc:"LDAP, AD: the port."`
-	Mode     string                   `hcl:"mode,optional" pve:"mode,unset=ldap" oneof:"ldap ldaps ldap+starttls" doc:"LDAP, AD: the protocol (default at creation: ldaps, or ldap+starttls for the ports 389 and 3268)."`
+	Mode     string                   `hcl:"mode,optional" pve:"mode,unset=ldap" oneof:"ldap ldaps ldap+starttls" doc:"LDAP, AD: the protocol (default at creation: TLS that suits the port)."`
 	Verify   *bool                    `hcl:"verify,optional" pve:"verify,unset=0" doc:"LDAP, AD: whether to verify the server's certificate (default at creation with TLS: true)."`
 	Domain   string                   `hcl:"domain,optional" pve:"domain" doc:"AD: the domain."`
 	BaseDN   string                   `hcl:"base_dn,optional" pve:"base_dn" doc:"LDAP, AD: the base DN for user searches."`
