@@ -135,7 +135,7 @@ func guestChanges() []Func {
 			},
 		},
 		{
-			Name: "snapshot", Doc: "Takes a snapshot, unless a snapshot with this name exists. " +
+			Name: "snapshot", Doc: "Takes a snapshot. If a snapshot with this name exists, the call fails, unless this run took that snapshot. " +
 				"If the guest's storage does not support snapshots, the call fails, even with `--check`. Use `can_snapshot` to check first.",
 			Params: []Param{name, optionsParam(
 				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "the snapshot's description"},

@@ -7,7 +7,7 @@ local guests = cluster():guests({tag = tag, template = false})
 if #guests == 0 then fail("no guest has the tag " .. tag) end
 
 -- The result of a step is recorded, so a resumed run uses the same snapshot name.
-local name = step("name", function() return "update-" .. time.format(time.now(), "20060102-1504") end)
+local name = step("name", function() return "update-" .. time.format(time.now(), "20060102-150405") end)
 for _, g in ipairs(guests) do
   g:snapshot(name, {description = "before an update"})
   local ours = list.filter(g:snapshots(), function(s) return s.name:match("^update%-%d+%-%d+$") end)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -32,6 +33,9 @@ type cluster struct {
 	preview *preview
 	target  module.Target                                                                                     // nil outside a run
 	task    func(ctx context.Context, module string, args map[string]lua.Value) (map[string]lua.Value, error) // nil outside runbooks
+
+	chooseStandInID sync.Once
+	standInID       string // see runID
 }
 
 func (c *cluster) Name() string { return c.wanted.Name }

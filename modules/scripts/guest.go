@@ -113,8 +113,9 @@ func (g *scriptGuest) Snapshots(ctx context.Context) ([]lua.Value, error) {
 	d, err := g.read(ctx)
 	all := make([]lua.Value, len(d.History))
 	for i, s := range d.History {
+		description, _ := cutRunLine(s.Description)
 		all[i] = map[string]lua.Value{
-			"name": s.Name, "time": s.Time, "description": s.Description, "parent": s.Parent, "memory": s.Memory, "complete": s.State == "",
+			"name": s.Name, "time": s.Time, "description": description, "parent": s.Parent, "memory": s.Memory, "complete": s.State == "",
 		}
 	}
 	return all, err

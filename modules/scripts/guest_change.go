@@ -34,6 +34,17 @@ type guestTask struct {
 	grace  time.Duration // the time that the guest itself may take
 	// possible, if set, is asked once before a change is planned.
 	possible func(ctx context.Context, d guest.Detail) error
+	// refuseUnchanged, if set, judges a guest in which the operation finds nothing to do.
+	refuseUnchanged func(d guest.Detail) error
+}
+
+// decide returns the task's step, or nil if the guest is already as wanted.
+func (task guestTask) decide(d guest.Detail) (*guest.Step, error) {
+	step, err := task.Decide(d)
+	if step == nil && err == nil && task.refuseUnchanged != nil {
+		return nil, task.refuseUnchanged(d)
+	}
+	return step, err
 }
 
 func (g *scriptGuest) Start(ctx context.Context) (bool, error) {
@@ -47,11 +58,6 @@ func (g *scriptGuest) Shutdown(ctx context.Context, timeout time.Duration, force
 
 func (g *scriptGuest) Set(ctx context.Context, options map[string]string) (bool, error) {
 	return g.change(ctx, guestTask{Operation: guest.Set(options), name: "set", action: module.Update})
-}
-
-func (g *scriptGuest) Snapshot(ctx context.Context, name, description string, memory bool) (bool, error) {
-	op := guest.TakeSnapshot{Name: name, Description: description, Memory: memory, Time: time.Now().Unix()}
-	return g.change(ctx, guestTask{Operation: op, name: "snapshot", action: module.Create, possible: g.refuseSnapshot})
 }
 
 var _ lua.SnapshotChecker = (*scriptGuest)(nil)
@@ -95,7 +101,7 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 	if err != nil {
 		return false, err
 	}
-	switch step, err := task.Decide(d); {
+	switch step, err := task.decide(d); {
 	case err != nil: // the task reports it
 	case step == nil:
 		g.warnOfOldSnapshot(d, task)
@@ -115,7 +121,7 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 	return changed, err
 }
 
-// warnOfOldSnapshot tells that a snapshot is not taken because its name exists. A rollback would lose all that is newer.
+// warnOfOldSnapshot reports that no snapshot is taken, because this run has already taken it or the old one is accepted.
 func (g *scriptGuest) warnOfOldSnapshot(d guest.Detail, task guestTask) {
 	wanted, _ := task.Operation.(guest.TakeSnapshot)
 	if old, found := d.Snapshot(wanted.Name); found && g.c.target != nil {
@@ -136,7 +142,7 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 	if err != nil {
 		return nil, err
 	}
-	step, err := task.Decide(d)
+	step, err := task.decide(d)
 	if step == nil || err != nil {
 		return nil, err
 	}

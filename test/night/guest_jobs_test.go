@@ -18,7 +18,9 @@ func TestAChangeOfAGuestWaitsForTheJobOfAKilledRun(t *testing.T) {
 				ann.ask("pve1", "pct snapshot 200 old")
 				ann.start("apply", "job", "--auto-approve")
 				n.until(func() bool { return strings.Contains(n.file("pve1", "/etc/pve/lxc/200.conf"), "lock: snapshot") })
-				ann.kill().must("plan", "job")
+				ann.kill()
+				n.laptop("bob").must("resume", "--auto-approve")
+				require.Equal(t, call == `snapshot("new")`, strings.Contains(n.file("pve1", "/etc/pve/lxc/200.conf"), "[new]"))
 			})
 		})
 	}
@@ -62,16 +64,5 @@ g.host:write("/root/seen", text)`)
 		bob.ask("pve1", "pct start 200 || true")
 		bob.must("resume", "--auto-approve")
 		require.Regexp(t, `pve1\s*inside`, n.file("pve1", "/root/seen"))
-	})
-}
-
-func TestAScriptIsWarnedOfAnOldSnapshotWithItsName(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.guestsToPatch()
-		n.script("job", `cluster():guest(200):snapshot("old")`)
-		ann := n.laptop("ann")
-		require.NotContains(t, ann.must("apply", "job", "--auto-approve", "--json"), `"type":"warning"`)
-		n.pass(3 * time.Minute)
-		require.Regexp(t, `"type":"warning".* 3m`, ann.must("apply", "job", "--auto-approve", "--json"))
 	})
 }

@@ -34,7 +34,7 @@ test("snapshots rotate, and unrelated snapshots are kept", function()
   local g = cluster():guest(100)
   for _, name in ipairs {"manual", "update-1-1", "update-1-2"} do g:snapshot(name) end
   as_planned("snapshots", "tag=prod", "keep=2")
-  expect.matches(table.concat(list.map(g:snapshots(), "name"), " "), [[^manual update-1-2 update-\d{8}-\d{4}$]])
+  expect.matches(table.concat(list.map(g:snapshots(), "name"), " "), [[^manual update-1-2 update-\d{8}-\d{6}$]])
   expect.equal(cluster():guest(101):snapshots(), {})
 end)
 
