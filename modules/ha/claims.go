@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -94,7 +95,15 @@ func (w *world) heldStates(ctx context.Context, t module.Target, args haResource
 			return nil, err
 		}
 	}
-	return all, nil
+	if args.State != "started" || args.Ensure == "absent" {
+		return all, nil
+	}
+	notStarted := lists.Filter(args.Resources, func(sid string) bool { r, managed := w.Resource(sid); return managed && r.State != "started" })
+	waiting, err := w.awaitingData(ctx, t, "the HA state", notStarted)
+	for _, sid := range waiting {
+		all[sid] = true
+	}
+	return all, err
 }
 
 // notLost are the resources without the guests that an open recovery has yet to bring back. If the change
@@ -102,6 +111,14 @@ func (w *world) heldStates(ctx context.Context, t module.Target, args haResource
 func (w *world) notLost(
 	ctx context.Context, t module.Target, change string, sids []string, starts bool,
 ) (others []string, err error) {
+	if starts {
+		unmanaged := lists.Filter(sids, func(sid string) bool { _, managed := w.Resource(sid); return !managed })
+		waiting, err := w.awaitingData(ctx, t, change, unmanaged)
+		if err != nil {
+			return nil, err
+		}
+		sids = lists.Without(sids, waiting...)
+	}
 	for _, sid := range sids {
 		lost := false
 		if _, there := w.Guest(sid); !there {

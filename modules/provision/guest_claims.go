@@ -7,7 +7,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/claim"
-	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -95,13 +94,10 @@ func (p *planning) leaveHeld(g guest.Guest) error {
 	return nil
 }
 
-// leaveToRecovery takes out of the task what the recovery of its guest does last: the start, and the options of its mark.
-func (p *planning) leaveToRecovery(g guest.Guest) {
+// leaveMarked takes out of the task what is done last for a restored guest: the start, and the options of its mark.
+func (p *planning) leaveMarked() {
 	p.State = ""
 	for _, key := range []string{"onboot", "protection", "description"} {
 		p.want, _ = p.want.Without(key)
-	}
-	if p.comparing {
-		p.report(g, finding.Pending, "the recovery of "+g.String()+" is not finished", "pxrun apply recover")
 	}
 }

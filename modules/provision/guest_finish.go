@@ -275,7 +275,7 @@ func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.E
 	case l.State == stateStopped:
 		err = l.switchTo(ctx, t, now.Detail, stateStopped)
 	case !now.Template:
-		now.Unfinished = false // only the mark is left
+		now.Unfinished, now.MissingData = false, "" // only the mark is left
 		err = l.switchTo(ctx, t, now.Detail, stateRunning)
 	}
 	if err != nil {
@@ -326,6 +326,11 @@ func (l *lifecycle) configure(ctx context.Context, t module.Target, now observed
 		edit.Delete = lists.Without(edit.Delete, "description")
 	}
 	last := lastEdit(now, description)
+	for _, option := range []string{"onboot", "protection"} {
+		if _, declared := l.want.Without(option); declared != "" && !config.Bool(declared) { // The task may be newer than the mark.
+			last.Del(option)
+		}
+	}
 	if config.Bool(edit.Set["onboot"]) {
 		last.Set("onboot", "1")
 		delete(edit.Set, "onboot")

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/unread"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -145,11 +146,15 @@ func (p *planning) decide() ([]module.Change, error) {
 	if restored {
 		p.asRestored()
 	}
-	if mark.recovery {
-		p.leaveToRecovery(g)
+	keepsMark := mark.recovery || p.awaitsData(g, mark)
+	if keepsMark {
+		p.leaveMarked()
+	}
+	if mark.recovery && p.comparing {
+		p.report(g, finding.Pending, "the recovery of "+g.String()+" is not finished", "pxrun apply recover")
 	}
 	p.leaveEjected(g, have)
-	changes, err := p.planUpdate(g, have, marked && !mark.recovery)
+	changes, err := p.planUpdate(g, have, marked && !keepsMark)
 	if err == nil && marked && !restored {
 		err = p.checkWhole(g, have)
 	}

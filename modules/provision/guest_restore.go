@@ -51,6 +51,8 @@ type restoration struct {
 	edit     guestconf.Edit // what its task declares otherwise
 	after    guestconf.Config
 	original original
+	// lacks lists the slots of the volumes that are not in the backup.
+	lacks string
 	// stuck is why it could not start on its node; "" if it could.
 	stuck string
 }
@@ -139,7 +141,14 @@ func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 	}
 	downloads, err := p.planDownloads(r.guest.Node, &r.edit, false)
 	node, _ := p.nodeOf(r.guest)
-	return append(downloads, p.restoreChange(r, p.startsNew(), begun != nil), p.finishing(r.guest, p.env(node), r.edit, true)), err
+	mark := r.mark(false, p.startsNew())
+	restore, next := p.restoreChange(r, p.startsNew(), begun != nil), p.finishing(r.guest, p.env(node), r.edit, true)
+	if p.awaitsData(r.guest, mark) {
+		stopped := r.guest
+		stopped.Status, stopped.MissingData = stateStopped, mark.lacks
+		restore.Intent, next = stopped, p.onlyConfiguring(next, stopped, p.env(node))
+	}
+	return append(downloads, restore, next), err
 }
 
 // lacks says that a guest has no backup to take.
@@ -165,6 +174,8 @@ func (p *planning) foreseeRestore(c *catalog, b storage.Backup, begun bool) (*re
 		return nil, err
 	}
 	r := &restoration{Restoration: guestconf.Restore(p.kind, p.ID, text, p.want, p.redirect()), backup: b}
+	archived, _ := guestconf.Archived(p.kind, text)
+	r.lacks = slotsWithoutBackup(archived.Guest(p.ID, ""))
 	p.asRestored()
 	if err := p.judgeRestore(r); err != nil {
 		return nil, err
@@ -343,18 +354,31 @@ func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Chan
 	return c
 }
 
-// heldBack are the options of the guest until it is finished: no boot starts it, and what a failure leaves can be
-// removed. The mark keeps their real values.
-func (r *restoration) heldBack(recovery, starts bool) map[string]string {
+// mark is the mark that the guest has until it is finished.
+func (r *restoration) mark(recovery, starts bool) restoreMark {
+	older, _ := restoreMarkOf(r.Config, r.guest.ID) // A backup job may have saved the guest while it was waiting for its data.
 	mark := restoreMark{
 		backup:     r.backup.Volume,
 		recovery:   recovery,
 		start:      starts,
-		onboot:     config.Bool(r.after.Next["onboot"]),
-		protection: config.Bool(r.after.Next["protection"]),
+		onboot:     config.Bool(r.after.Next["onboot"]) || older.onboot,
+		protection: config.Bool(r.after.Next["protection"]) || older.protection,
+	}
+	if !recovery {
+		mark.lacks = cmp.Or(r.lacks, older.lacks)
+	}
+	return mark
+}
+
+// heldBack are the options of the guest until it is finished: no boot starts it, and what a failure leaves can be
+// removed. The mark keeps their real values.
+func (r *restoration) heldBack(recovery, starts bool) map[string]string {
+	description, marked := cutMark(r.after, r.guest.ID)
+	if !marked {
+		description = r.after.Next["description"]
 	}
 	return map[string]string{
-		"description": withMark(r.after.Next["description"], r.guest.ID) + mark.String(),
+		"description": withMark(description, r.guest.ID) + r.mark(recovery, starts).String(),
 		"onboot":      "0",
 		"protection":  "0",
 	}

@@ -32,9 +32,11 @@ const restoreWait = 72 * time.Hour
 type restoreMark struct {
 	backup                              string
 	recovery, start, onboot, protection bool
+	// lacks lists the slots whose data is not in the backup. A recovery keeps them in its record instead.
+	lacks string
 }
 
-var restoreMarkForm = lazy.Compile(`^ It comes from (.+) \(([a-z ]*)\)\.`)
+var restoreMarkForm = lazy.Compile(`^ It comes from (.+) \(([a-z ]*)\)\.(?:` + guest.MissingDataForm + `)?`)
 
 func (m *restoreMark) words() map[string]*bool {
 	return map[string]*bool{"recovery": &m.recovery, "start": &m.start, "onboot": &m.onboot, "protection": &m.protection}
@@ -43,7 +45,11 @@ func (m *restoreMark) words() map[string]*bool {
 func (m restoreMark) String() string {
 	words := m.words()
 	maps.DeleteFunc(words, func(_ string, set *bool) bool { return !*set })
-	return fmt.Sprintf(" It comes from %s (%s).", m.backup, strings.Join(slices.Sorted(maps.Keys(words)), " "))
+	text := fmt.Sprintf(" It comes from %s (%s).", m.backup, strings.Join(slices.Sorted(maps.Keys(words)), " "))
+	if m.lacks != "" {
+		text += guest.MissingDataNote(m.lacks)
+	}
+	return text
 }
 
 func restoreMarkOf(c guestconf.Config, id int) (m restoreMark, restored bool) {
@@ -52,7 +58,7 @@ func restoreMarkOf(c guestconf.Config, id int) (m restoreMark, restored bool) {
 	if found == nil {
 		return m, false
 	}
-	m.backup = found[1]
+	m.backup, m.lacks = found[1], found[3]
 	for word, set := range m.words() {
 		*set = slices.Contains(strings.Fields(found[2]), word)
 	}

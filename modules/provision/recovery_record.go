@@ -60,20 +60,14 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	record.Sources = map[int]held.Source{}
 	maps.Copy(record.Sources, known)
 	for _, one := range chosen {
-		var lacks []string
-		for _, v := range one.archived.Volumes {
-			if v.NotBackedUp {
-				lacks = append(lacks, v.Key)
-			}
-		}
 		record.Sources[one.ID] = held.Source{
-			Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired, Lacks: strings.Join(lacks, ", "),
+			Backup: one.backup.Volume, Time: one.backup.Time.Unix(), Retired: one.retired, Lacks: slotsWithoutBackup(one.archived),
 		}
 	}
 	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
-	edits, err := r.guards(record.Storages, lists.Map(record.Guests, strconv.Itoa)) // a new guest may take a lost ID
-	if r.approvedOther(edits) {                                                     // an older version has saved the plan, and guarded less
-		edits, err = r.guards(record.Storages, lists.Map(chosen, func(one *candidate) string { return strconv.Itoa(one.ID) }))
+	edits, err := r.guards(record, lists.Map(record.Guests, strconv.Itoa)) // a new guest may take a lost ID
+	if r.approvedOther(edits) {                                            // an older version has saved the plan, and guarded less
+		edits, err = r.guards(record, lists.Map(chosen, func(one *candidate) string { return strconv.Itoa(one.ID) }))
 		edits = slices.DeleteFunc(edits, func(e guard) bool { return e.precaution && r.approvedOther([]guard{e}) })
 	}
 	if err != nil || (len(edits)+len(more) == 0 && !newSources) {
@@ -82,8 +76,8 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	shown := map[string]string{}
 	for _, e := range edits {
 		shown[e.Path+" "+e.Option] = e.Value
-		if !slices.ContainsFunc(record.Back, func(b held.Setting) bool { return b.Path == e.Path && b.Option == e.Option }) {
-			record.Back = append(record.Back, held.Setting{Path: e.Path, Option: e.Option, Value: e.was})
+		if !slices.ContainsFunc(record.Back, func(b held.Setting) bool { return b.Path == e.back.Path && b.Option == e.back.Option }) {
+			record.Back = append(record.Back, e.back)
 		}
 	}
 	asks, storages := len(more) > 0 && !r.OldIsOff, strings.Join(record.Storages, ", ")
@@ -130,10 +124,10 @@ func confirm(ctx context.Context, t module.Target, host, question string) error 
 	return module.ErrUnattended
 }
 
-// guard is a setting that keeps the cluster away from the old backups, with the value that it replaces.
+// guard is a setting that keeps the cluster away from the old backups, with the setting that reverts it.
 type guard struct {
 	held.Setting
-	was string
+	back held.Setting
 	// precaution is a guard against an indirect way to the backups. Older versions have none of these in their plans.
 	precaution bool
 }
@@ -159,10 +153,11 @@ func (p *plain) UnmarshalJSON(text []byte) error {
 }
 
 // guards are the settings that are still needed, for the storages with the backups and the guests that come back.
-func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
+func (r *recovery) guards(record held.Recovery, ids []string) (all []guard, err error) {
+	storages := record.Storages
 	set := func(path, option, was, value string, precaution bool) {
 		if was != value {
-			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, was, precaution})
+			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, held.Setting{Path: path, Option: option, Value: was}, precaution})
 		}
 	}
 	recovered := func(id string) bool { return slices.Contains(ids, id) }
@@ -176,15 +171,24 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 	for _, job := range jobs {
 		path, named, left := api.Join("/cluster/backup", string(job["id"])), string(job["vmid"]), string(job["exclude"])
 		others := slices.DeleteFunc(config.SplitList(named), recovered)
-		inPool := func(id string) bool { n, _ := strconv.Atoi(id); return r.pools[n] == string(job["pool"]) }
+		pool := poolToReplace(job, record.Back)
+		if pool != "" {
+			others = lists.AppendNew(others, slices.DeleteFunc(r.existingMembers(pool), recovered)...)
+		}
+		inPool := func(id string) bool { n, _ := strconv.Atoi(id); return r.pools[n] == pool }
 		elsewhere := !slices.Contains(storages, cmp.Or(string(job["storage"]), "local")) // it may be the same datastore
 		switch {
-		case job["enabled"] == "0":
-		case job["pool"] != "" && slices.ContainsFunc(ids, inPool), named != "" && len(others) == 0:
+		case job["enabled"] == "0", job["pool"] != "" && !slices.ContainsFunc(ids, inPool):
+		case (pool != "" || named != "") && len(others) == 0:
 			set(path, "enabled", "1", "0", elsewhere)
+		case pool != "": // Proxmox VE ignores exclusions from a pool, so the job lists the other members instead.
+			if !slices.Equal(others, config.SplitList(named)) {
+				list := held.Setting{Path: path, Option: "vmid", Value: strings.Join(others, ",")}
+				all = append(all, guard{Setting: list, back: held.Setting{Path: path, Option: "pool", Value: pool}})
+			}
 		case named != "" && len(others) < len(config.SplitList(named)):
 			set(path, "vmid", named, strings.Join(others, ","), elsewhere)
-		case job["all"] == "1", left != "" && named == "" && job["pool"] == "":
+		case job["all"] == "1", left != "" && named == "":
 			more := lists.Without(ids, config.SplitList(left)...)
 			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","), elsewhere || job["all"] != "1")
 		}
@@ -201,6 +205,25 @@ func (r *recovery) guards(storages, ids []string) (all []guard, err error) {
 	return all, err
 }
 
+// poolToReplace is the pool that a backup job selects, or that it selected before the recovery gave it a list of guests.
+func poolToReplace(job map[string]plain, back []held.Setting) string {
+	if job["vmid"] == "" {
+		return string(job["pool"])
+	}
+	path := api.Join("/cluster/backup", string(job["id"]))
+	return lists.First(back, func(s held.Setting) bool { return s.Path == path && s.Option == "pool" }).Value
+}
+
+// existingMembers are the IDs of a pool's guests that exist. A backup job fails for any other ID in its list.
+func (r *recovery) existingMembers(pool string) (ids []string) {
+	for _, g := range r.guests.Guests {
+		if r.pools[g.ID] == pool {
+			ids = append(ids, strconv.Itoa(g.ID))
+		}
+	}
+	return ids
+}
+
 // put makes a setting. An empty value removes the option.
 func put(ctx context.Context, t module.Target, node string, s held.Setting) error {
 	if id, ok := strings.CutPrefix(s.Path, "/storage/"); ok {
@@ -215,6 +238,9 @@ func put(ctx context.Context, t module.Target, node string, s held.Setting) erro
 	if s.Value == "" {
 		params = url.Values{"delete": {s.Option}}
 	}
+	if s.Option == "pool" {
+		params.Set("delete", "vmid")
+	}
 	return members.Call(ctx, t, node, api.Call{Method: http.MethodPut, Path: s.Path, Params: params}, nil)
 }
 
@@ -223,11 +249,12 @@ func put(ctx context.Context, t module.Target, node string, s held.Setting) erro
 func takenBack(record *held.Recovery, jobs []map[string]plain) (back []held.Setting) {
 	own := func(id string) bool { n, _ := strconv.Atoi(id); return slices.Contains(record.Guests, n) }
 	for _, s := range record.Back {
+		job := lists.First(jobs, func(job map[string]plain) bool { return api.Join("/cluster/backup", string(job["id"])) == s.Path })
+		if s.Option == "pool" && job["vmid"] == "" { // the list that replaced the pool is gone
+			continue
+		}
 		if s.Option == "vmid" || s.Option == "exclude" {
-			job, found := lists.Find(jobs, func(job map[string]plain) bool {
-				return api.Join("/cluster/backup", string(job["id"])) == s.Path
-			})
-			if !found || job[s.Option] == "" { // the job is gone, or chooses its guests in another way now
+			if job[s.Option] == "" { // the job is gone, or chooses its guests in another way now
 				continue
 			}
 			ids := config.SplitList(string(job[s.Option]))

@@ -223,7 +223,11 @@ func TestARecoveryAsksWhetherTheOriginalsAreOff(t *testing.T) {
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp, canned.After(creation, web()))
 }
 
+// poolOfNightly is in the record of a recovery that has replaced the job's pool with a list.
+const poolOfNightly = `{"path":"/cluster/backup/nightly","option":"pool","value":"shop"}`
+
 func TestARecoveryGuardsTheBackupsFirst(t *testing.T) {
+	inShop := canned.All(canned.Guest(300, "pve1", "name: db"), canned.Declared(vmModule(), "db", "id = 300\npool = \"shop\""))
 	canned.Table{
 		"pruning": {
 			Does: `"value":"keep-last=1".*pvesm set pbs --prune-backups keep-all=1.*` + creation,
@@ -240,6 +244,17 @@ func TestARecoveryGuardsTheBackupsFirst(t *testing.T) {
 		"a job for its pool": {
 			Given: canned.All(nightly(`"pool":"shop"`), declaredWeb(`pool = "shop"`)),
 			Does:  `nightly.*--enabled.0`,
+		},
+		"a job for its pool with another guest": {
+			Given: canned.All(nightly(`"pool":"shop"`), declaredWeb(`pool = "shop"`), inShop),
+			Does:  `"option":"pool","value":"shop".*nightly.*--vmid.300\s`,
+			Never: "--enabled",
+		},
+		"no job for another pool": {Given: canned.All(nightly(`"pool":"shop"`), inShop), Never: "nightly"},
+		"a guest that has joined the pool since": {
+			Given: canned.All(web(), openRecovery(poolOfNightly), nightly(`"vmid":100`), inShop),
+			Does:  `nightly.*--vmid.100,300\s`,
+			Never: `"option":"vmid"`,
 		},
 		"a job to another storage": {Given: nightly(`"vmid":200,"storage":"alias"`), Does: `nightly.*--enabled.0`},
 		"a job that only excludes": {Given: nightly(`"exclude":"101"`), Does: `--exclude.101,200\s`},
@@ -374,6 +389,18 @@ func TestTheEndOfARecovery(t *testing.T) {
 		"people have changed the kind of job": {
 			Given: canned.All(was("vmid", "100,200"), nightly(`"all":1`)),
 			Never: "nightly",
+		},
+		"a job gets its pool again": {
+			Given: canned.All(openRecovery(poolOfNightly), nightly(`"vmid":100`)),
+			Does:  `nightly.*--delete.vmid.*--pool.shop`,
+		},
+		"people have given the pool's job another selection": {
+			Given: canned.All(openRecovery(poolOfNightly), nightly(`"all":1`)),
+			Never: "nightly",
+		},
+		"a pool's job was disabled": {
+			Given: canned.All(was("enabled", "1"), nightly(`"pool":"shop","enabled":0`)),
+			Does:  `nightly.*--enabled.1`,
 		},
 		"the job is gone": {
 			Given: canned.All(was("enabled", "1"), canned.Fails(`--enabled`, "no such job")),

@@ -156,14 +156,12 @@ func (r *recovery) misfit(g guest.Guest, from held.Source) checks.Diagnosis {
 	return checks.Diagnosis{Saw: why, Fix: destroyAdvice(g) + ", then run the recovery again", Override: keep}
 }
 
-// lacksData withholds a guest whose backup lacks a volume, until a person starts it. A service that finds its folder
-// empty may initialize it, and pass the empty state on to its peers.
+// lacksData is missingData for a recovery, whose arguments can start all guests.
 func (r *recovery) lacksData(g guest.Guest, from held.Source) (w checks.Diagnosis) {
-	mayStart := r.Start == "all" || module.SituationOf(r.t).Rehearsal // A rehearsal goes on, so that it can list all losses.
-	if _, now := r.nodeOf(g); from.Lacks != "" && !mayStart && !now.Running() {
-		w.Saw = "its backup does not contain the data of " + from.Lacks
-		w.Fix = fmt.Sprintf("if the guest needs that data, restore it from another source. Then start the guest on %s (%s start %d)",
-			g.Node, g.Kind.Tool(), g.ID)
+	if r.Start == "all" || module.SituationOf(r.t).Rehearsal { // A rehearsal goes on, so that it can list all losses.
+		return w
+	}
+	if w = r.missingData(g, from.Lacks); w.Saw != "" {
 		w.Override = permit.Set("start", "all").Then(", to start the guests without that data")
 	}
 	return w

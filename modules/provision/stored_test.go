@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/testkit/storedkit"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -86,6 +87,14 @@ func TestStoredRecovery(t *testing.T) {
 	mark, restored := restoreMarkOf(config, 100)
 	require.True(t, restored)
 	require.Equal(t, restoreMark{backup: backup, recovery: true, start: true, onboot: true, protection: true}, mark)
+
+	const waiting = "pxrun has not finished creating guest 100. It comes from " + backup + " (start). Its backup lacks mp0, mp1."
+	config.Next = map[string]string{"description": "Ask Ann.\n\n" + waiting}
+	mark, _ = restoreMarkOf(config, 100)
+	require.Equal(t, restoreMark{backup: backup, start: true, lacks: "mp0, mp1"}, mark)
+	description, _ := cutMark(config, 100)
+	require.Equal(t, "Ask Ann.", description)
+	require.Equal(t, "mp0, mp1", guest.Parse(guest.CT, 100, "pve1", "#"+waiting+"\nhostname: db\n").MissingData)
 }
 
 func TestStoredTermsOfARecovery(t *testing.T) {

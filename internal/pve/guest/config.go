@@ -16,13 +16,20 @@ import (
 var (
 	netKey    = lazy.Compile(`^net\d+$`)
 	deviceKey = lazy.Compile(`^(usb|hostpci|serial|parallel|virtiofs)\d+$`)
+
+	missingDataNote = lazy.Compile(`^.*` + MissingDataForm)
 )
 
 // Parse reads a guest's config. Pending changes count only where a move applies them or takes their volumes along.
 func Parse(kind Kind, id int, node, text string) Guest {
 	g := Guest{ID: id, Kind: kind, Node: node}
 	current, _, _ := strings.Cut(text, "\n[")
-	g.Unfinished = strings.Contains(current, Mark(id))
+	var afterMark string
+	if _, afterMark, g.Unfinished = strings.Cut(current, Mark(id)); g.Unfinished {
+		if found := missingDataNote.FindStringSubmatch(afterMark); found != nil {
+			g.MissingData = found[1]
+		}
+	}
 	c := sectionsOf(text)
 	g.plain(c.current)
 	if kind == CT {

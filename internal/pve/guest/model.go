@@ -58,6 +58,8 @@ type Guest struct {
 	Startup  Startup
 	// Unfinished says that its notes have the Mark.
 	Unfinished bool
+	// MissingData lists the slots that the backup of an Unfinished guest lacks. The guest waits for a person to start it.
+	MissingData string `json:",omitempty"`
 	// Memory is the configured maximum in bytes, Cores all virtual processors.
 	Memory int64
 	Cores  int
@@ -95,6 +97,12 @@ type Guest struct {
 // Mark is the line in a guest's description that says that pxrun is creating it. The call that creates the guest writes it,
 // and the last call removes it. With the ID in it, a clone does not inherit its meaning.
 func Mark(id int) string { return fmt.Sprintf("pxrun has not finished creating guest %d.", id) }
+
+// MissingDataNote ends the line of the Mark if the guest was restored without the data of some slots.
+func MissingDataNote(slots string) string { return " Its backup lacks " + slots + "." }
+
+// MissingDataForm matches a MissingDataNote, and captures the slots.
+const MissingDataForm = ` Its backup lacks ([a-z0-9, ]+)\.`
 
 // FinishFirst says how to go on with a guest that is Unfinished.
 const FinishFirst = "first apply the task that creates the guest. If the guest is already complete, remove pxrun's line from its notes instead"

@@ -90,6 +90,10 @@ func (Start) Decide(d Detail) (*Step, error) {
 		step.Summary += " through the HA manager"
 		step.Argv, step.HAState = []string{"ha-manager", "set", d.SID(), "--state", "started"}, "started"
 	}
+	if d.MissingData != "" && !d.Running() {
+		return step, fmt.Errorf("%s was restored without the data of %s: if it may run, start it yourself on %s (%s start %d), and apply its task again",
+			d, d.MissingData, d.Node, d.Kind.Tool(), d.ID)
+	}
 	if d.Unfinished && !d.Running() {
 		return step, fmt.Errorf("the creation of %s is not finished: %s", d, FinishFirst)
 	}
