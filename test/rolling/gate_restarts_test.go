@@ -106,7 +106,7 @@ func restartRows() map[string]restartRow {
 		"a script that reboots":    {shape: containers, restarts: 3, tasks: inScript, script: `for id = 201, 203 do cluster():guest(id):reboot() end`},
 		"a script that migrates":   {shape: containers, restarts: 1, tasks: inScript, script: `cluster():guest(201):migrate("pve2", {restart = true})`},
 		"a script that rolls back": {
-			shape: onPool, restarts: 1, tasks: inScript, script: `local g = cluster():guest(201) g:snapshot("old") g:rollback("old", {start = true})`,
+			shape: onPool, restarts: 1, tasks: inScript, script: `local g = cluster():guest(201) g:delete_snapshot("old") g:snapshot("old") g:rollback("old", {start = true})`,
 		},
 	}
 }
