@@ -96,7 +96,8 @@ func (a *attempt) reportPass(ctx context.Context, kind passKind) {
 	case kind == laterPass && !a.followsRefresh:
 		e.tell(ctx, step, a.changes[0].Host, event.Note{Text: "the cluster has changed, so the task was planned again", Result: true})
 	case kind == secondDrain && a.canaryTest == nil:
-		e.tell(ctx, step, a.subject, event.Note{Text: "guests have started on the node or moved to it: draining it again", Result: true})
+		why := cmp.Or(a.redrainReason, "guests have started on the node or moved to it")
+		e.tell(ctx, step, a.subject, event.Note{Text: why + ": draining it again", Result: true})
 	case kind == firstPass && len(a.changes) > 0 && !a.approvedPlan().showsCertainChanges():
 		e.tell(ctx, step, a.subject, event.StepPlanned{Changes: a.n.shown(a.changes, e.cfg.Secrets)})
 	}

@@ -26,12 +26,14 @@ type packagePins struct {
 	mu sync.Mutex
 	event.Packages
 	inPlace []expect.InPlace
+	stays   []expect.Stays
 }
 
 // proposedPackages holds the versions that a plan shows, until the approval pins them. packagePins.mu guards it.
 type proposedPackages struct {
 	sets     map[event.TaskHost][]module.Version
 	inPlace  []expect.InPlace
+	stays    []expect.Stays
 	approved bool
 }
 
@@ -43,6 +45,7 @@ func (e *Engine) initPackagePins(ctx context.Context) {
 	if e.cfg.Past != nil {
 		e.packages.Packages = e.cfg.Past.Packages
 		e.packages.inPlace = slices.Clone(e.cfg.Past.InPlace)
+		e.packages.stays = e.cfg.Past.Stays
 	}
 	if e.cfg.Tested != nil && e.packages.Tested == nil {
 		e.packages.Tested = e.cfg.Tested
@@ -56,6 +59,7 @@ func (e *Engine) approvePackages(ctx context.Context, b *book) {
 	defer e.packages.mu.Unlock()
 	e.pinVersions(ctx, b.proposed.sets)
 	e.recordInPlace(ctx, b.proposed.inPlace...)
+	e.recordStays(ctx, b.proposed.stays...)
 	b.proposed = proposedPackages{approved: true}
 }
 

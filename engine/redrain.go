@@ -33,7 +33,9 @@ func (s assignment) attemptWithRedrain(ctx context.Context, item *Item, o *outco
 		}
 		drain := s
 		drain.n = drainTask
-		changed, drainErr := drain.newAttempt(nil, o).redrain(ctx)
+		again := drain.newAttempt(nil, o)
+		again.redrainReason = refusal.Why
+		changed, drainErr := again.redrain(ctx)
 		if drainErr != nil {
 			return errors.Join(err, drainTask.rewriteAdvice(drainErr))
 		}

@@ -102,6 +102,7 @@ type History struct {
 	Terms    Terms
 	Rollback rollbacks.History
 	InPlace  []expect.InPlace // the nodes that the run must not drain
+	Stays    []expect.Stays   // the containers that stay on their nodes, for each drain task
 	// Addresses are those to which changes may have moved hosts, by host name.
 	Addresses map[string]string
 	// KeyLogins are the hosts whose latest login needed only a key.
@@ -183,6 +184,8 @@ func (f *Folding) Add(e Event) {
 	switch b := e.Body.(type) {
 	case expect.InPlace:
 		h.InPlace = append(h.InPlace, b)
+	case expect.Stays:
+		h.Stays = b.Replace(h.Stays)
 	case RunStarted:
 		if h.Started.IsZero() {
 			h.Started = e.Time

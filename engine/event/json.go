@@ -32,7 +32,7 @@ var kinds = []Body{
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, rollbacks.Installing{}, rollbacks.Report{},
-	rollbacks.Restoring{}, expect.InPlace{}, watch.Alert{}, guestpatch.Row{},
+	rollbacks.Restoring{}, expect.InPlace{}, expect.Stays{}, watch.Alert{}, guestpatch.Row{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

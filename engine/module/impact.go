@@ -50,6 +50,8 @@ type Stop struct {
 	Guest string // "vm 104 (web)"
 	// For is about how long; 0 is unknown.
 	For time.Duration
+	// If is the condition of a stop that is approved, but not expected: "HA becomes active on its node".
+	If string
 }
 
 // Switch sets On or Off if something is switched.

@@ -22,6 +22,7 @@ import (
 //	Reboot, MayReboot  why the node will need a reboot afterwards, or may need one
 //	Ends, MayEnd       the node's present reasons for a reboot that the installation removes, or may remove
 //	Drain              why the guests must leave even without a reboot
+//	Fencing            those reasons in Drain that hold only where HA may reset the node
 //	Foreign            the packages that are not known to come from Debian or Proxmox, which also require a drain
 //	Ceph               whether Ceph's daemons need a restart
 //	Unsure             whether the installation may include packages that are not known yet
@@ -110,6 +111,7 @@ func sumOfDemands(changes forecast.Earlier) (sum packages.Demand) {
 		sum.Reboot = lists.AppendNew(sum.Reboot, d.Reboot...)
 		sum.MayReboot = lists.AppendNew(sum.MayReboot, d.MayReboot...)
 		sum.Drain = lists.AppendNew(sum.Drain, d.Drain...)
+		sum.Fencing = lists.AppendNew(sum.Fencing, d.Fencing...)
 		sum.Foreign = lists.AppendNew(sum.Foreign, d.Foreign...)
 		sum.Ends = append(sum.Ends, d.Ends...)
 		sum.MayEnd = append(sum.MayEnd, d.MayEnd...)

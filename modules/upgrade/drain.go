@@ -291,11 +291,14 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	}
 	e.deferring = s.DeferStops
 	if b != nil {
-		s.Favor, e.inTrial = b.Favor, b.InTrial
+		s.Favor, e.inTrial, s.Stays = b.Favor, b.InTrial, decidedStays(t, node)
+		h, _ := blockwatch.RollOf(t).Find(node)
+		s.Nodes[0].Work.KeepsGuests = args.keepsGuests(h, e.old, t.Run(), w.HA)
 	}
 	for _, name := range later {
 		h, _ := blockwatch.RollOf(t).Find(name)
 		work := rolling.Work{InPlace: args.workFor(t, h, w.ledgers[name]).InPlace}
+		work.KeepsGuests = args.keepsGuests(h, w.ledgers[name], t.Run(), w.HA)
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
 	}
 	var err error
@@ -308,6 +311,10 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 		return nil, unread
 	}
 	plans := rolling.Targets(s, node, away)
+	if withdrawUnstartable(ctx, t, s.Stays, slowToMigrate(plans)) {
+		recordStays(t, s.Stays)
+		plans = rolling.Targets(s, node, away)
+	}
 	if s.Unstartable = w.findUnstartable(ctx, t, rolling.OfferedStops(rolling.BlocksOf(plans))); len(s.Unstartable) > 0 {
 		plans = rolling.Targets(s, node, away)
 	}

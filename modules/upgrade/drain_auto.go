@@ -33,10 +33,6 @@ func workInAutoMode(host module.RollHost, drainRecord *ledger, kept bool) rollin
 	work := workOf(host)
 	changes := forecast.Work(host)  // what the rolling block's other tasks plan on the node
 	demand := sumOfDemands(changes) // what their packages require
-	hasUnknownEffect := changes.Some(func(c forecast.Change) bool {
-		_, declaresDemand := forecast.Value[packages.Demand](c)
-		return !declaresDemand && !c.Does(forecast.Upgrades|forecast.Reboots|forecast.Downloads)
-	})
 	hasNoWork := host.Idle != ""
 	planIsUnknown := !changes.Any() || host.Unknown != ""
 	switch {
@@ -54,7 +50,7 @@ func workInAutoMode(host module.RollHost, drainRecord *ledger, kept bool) rollin
 		work.Drain = humanize.Few(demand.Drain, 2)
 	case len(demand.Foreign) > 0:
 		work.Drain, work.Why = "unknown origin of "+humanize.Few(demand.Foreign, 2), ""
-	case hasUnknownEffect || planIsUnknown:
+	case hasUnknownEffect(changes) || planIsUnknown:
 		work.Drain = "the effect of the tasks is unknown"
 
 	// Without one, the guests stay once all packages are known and a reboot is ruled out.
@@ -64,6 +60,14 @@ func workInAutoMode(host module.RollHost, drainRecord *ledger, kept bool) rollin
 		work.InPlace = true
 	}
 	return work
+}
+
+// hasUnknownEffect reports whether a change does not say what it needs of the node.
+func hasUnknownEffect(changes forecast.Earlier) bool {
+	return changes.Some(func(c forecast.Change) bool {
+		_, declaresDemand := forecast.Value[packages.Demand](c)
+		return !declaresDemand && !c.Does(forecast.Upgrades|forecast.Reboots|forecast.Downloads)
+	})
 }
 
 // workFor returns the planned work on a node, taking the drain mode into account.
@@ -147,6 +151,7 @@ func (w *world) describeAutoSavings(s rolling.Situation, r module.Roll, usual ro
 		if work.MayStay {
 			verb = "may avoid"
 		}
+		s.Nodes[i].Work.KeepsGuests = drainArgs{Mode: drainAuto}.keepsGuests(h, w.ledgers[n.Name], "", w.HA)
 		if work.InPlace || work.MayStay {
 			s.Nodes[i].Work.InPlace, s.Nodes[i].Work.Reboot = true, rolling.No
 			avoidedDrains++

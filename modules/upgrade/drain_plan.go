@@ -197,6 +197,8 @@ func (e emptying) recordOf(g guest.Guest, p rolling.Plan, formerState string) le
 		return was // an older version of pxrun asked for that, and release must start it
 	case stoppingByHA(g):
 		d.Fate, d.To, d.ByHA = rolling.Moves, p.To, true
+	case p.KeepsRunning:
+		d.Fate, d.InPlace = rolling.Stays, true
 	case p.Deferred && was.Fate == rolling.StopsIt: // it may be shutting down
 		d.Fate, d.AtReboot = rolling.StopsIt, p.Policy
 	case p.Deferred:

@@ -153,12 +153,13 @@ func (d drainer) simulateBlock(
 	if s.Only != nil { // a trial would move guests that need not move
 		s.Soak = nil
 	}
-	p = rolling.Prove(s)
+	p = proveWithStays(ctx, t, &s, r.Planning)
 	args := blockArgsOf(r.Hosts)
 	doubtful := append(rolling.OfferedStops(p.Blocks), args.guestsAllowedToStayDown(t, p)...)
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
+	recordStays(t, p.Stays)
 	p.Blocks = rolling.OfferAuto(s, p.Blocks)
 	if r.Planning && !rollbacks.Tolerates(t).CostlyPolicies {
 		p.ReviewPolicies(s)
@@ -278,7 +279,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		}
 	}
 	s := d.situation(t, w, args.fallback, "", r.Away)
-	s.Settings = args.settings(w, left)
+	s.Settings, s.Stays = args.settings(w, left), decidedStays(t, left...)
 	for _, gate := range module.GatesOf(t) {
 		if gate.HasBefore {
 			s.Withdrawn = lists.AppendNew(s.Withdrawn, gate.Tag)
@@ -326,6 +327,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		// A node that has closed a gate is rolled back first, so that the gate can pass before the others.
 		n.Canary = n.Canary || !rollbacks.OfOwnRun(t) && sitegate.QuestionOf(ctx, t, h.Name).Repairs
 		n.Work = args.forHost(h.Name).workFor(t, h, w.ledgers[h.Name])
+		n.Work.KeepsGuests = args.forHost(h.Name).keepsGuests(h, w.ledgers[h.Name], t.Run(), w.HA)
 		n.Work.OldVMs = args.forHost(h.Name).OnlyOld
 		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)
 		if n.Work.InPlace {

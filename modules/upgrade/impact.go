@@ -46,6 +46,11 @@ func impactOf(p rolling.Proof, nodes []rolling.Node) module.Impact {
 		}
 	}
 	impact.Stops = sumDowntimes(plans, unknownDowntime)
+	for _, g := range plans {
+		if g.KeepsRunning {
+			impact.Stops = append(impact.Stops, module.Stop{Guest: g.Guest, If: "HA becomes active on its node"})
+		}
+	}
 	impact.Warnings = append(impact.Warnings, warningsFromNotes(plans)...)
 	return impact
 }

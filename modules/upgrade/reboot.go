@@ -212,7 +212,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		return nil, withHost(host, err)
 	}
 	next.expected = predictRebootNeed(s.Boot, args.Mode, forecast.Of(t).On(host))
-	if next.restart && next.isUnapproved(t, args) {
+	if next.restart && (next.isUnapproved(t, args) || runsKeptGuests(ctx, t)) {
 		next.warnOfSkippedReboot(t)
 		return nil, nil
 	}

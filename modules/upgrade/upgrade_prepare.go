@@ -152,6 +152,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, hea
 	}
 	// NoCeph: the gates neither read nor judge Ceph, because the installation leaves its daemons running.
 	o := gateOptions{Gate: heading, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
+	keepsGuests := false
 	if t.Block() != nil { // in a rolling block
 		// Read this node's drain record. Meanwhile, inBlock adds to o the other nodes that this run has taken out of service.
 		var readingOthers conc.WaitGroup
@@ -167,14 +168,17 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, hea
 			selected = append(selected, gates.Guests)
 			o.Empty = true
 			// The gates accept what the drain has accepted: remaining guests, a loss of quorum and a stopped QDevice (Arbiter).
-			o.Stay = drainRecord.Staying()
+			o.Stay, keepsGuests = drainRecord.Staying(), drainRecord.KeepsGuests()
 			o.QuorumLoss = drainRecord.QuorumLoss
 			o.Outage.Arbiter = drainRecord.StoppedArbiter()
 		}
 	}
 	o.Only = selected
 	_, o.StopsQDevice = state.Upgrade.Find(qdevice) // an upgrade of that package interrupts the QDevice's vote
-	return evaluateInstallGates(ctx, t, heading, o)
+	if err := evaluateInstallGates(ctx, t, heading, o); err != nil || !keepsGuests {
+		return err
+	}
+	return requireUnarmed(ctx, t, heading, state.Demand(state.Upgrade))
 }
 
 func upgradeMayRestartCorosync(s packages.State) bool {

@@ -38,6 +38,9 @@ type shape struct {
 	speed   float64 // of the lab's time outside of a bubble; 0 is that of real time
 	events  bool    // the first run writes events instead of text
 	more    string  // blocks of the site's file
+
+	bootTime time.Duration // of the nodes; 0 is the lab's default
+	master   string        // the node of the HA manager; "" leaves that to chance
 }
 
 func (s shape) pollPause() time.Duration {
@@ -119,6 +122,7 @@ func (s shape) spec(seed uint64) lab.Spec {
 		h := lab.HostSpec{
 			Name: nodeName(i), Address: fmt.Sprintf("192.0.2.%d", 10+i), PVE: s.pve, Subscription: subscription, Updates: []string{"release"},
 			Links: []string{fmt.Sprintf("10.0.1.%d", i), fmt.Sprintf("10.0.2.%d", i), fmt.Sprintf("10.0.3.%d", i)}, MemoryMiB: 32 << 10,
+			BootTime: s.bootTime,
 		}
 		if s.major() || s.updates != nil {
 			h.Updates = s.updates
@@ -153,7 +157,7 @@ func (s shape) spec(seed uint64) lab.Spec {
 func (s shape) formed() lab.Formed {
 	f := lab.Formed{
 		Corosync: s.corosync(), Files: map[string]string{"storage.cfg": s.storages()}, HA: map[string]string{},
-		Guests: map[string][]guest.Spec{}, Lists: map[string]time.Duration{},
+		Guests: map[string][]guest.Spec{}, Lists: map[string]time.Duration{}, Master: s.master,
 	}
 	if s.lone {
 		f.Corosync = ""

@@ -18,16 +18,17 @@ const shutdownAdvice = `To do: remove the cause, such as a CD, a snapshot or a d
 	`as in tagged = { critical = "migrate" }. The upgrade is then refused while the guest cannot migrate live.`
 
 // addGuestFates records which guests a rolling block would shut down or move. A container that restarts on another node moves.
+// So does one that only stays because that is shorter: it has no cause to remove.
 func addGuestFates(answer *readiness.Readiness, proof rolling.Proof) {
 	for _, step := range proof.Steps() {
 		if answer.Shutdowns == nil {
 			answer.Shutdowns, answer.Migrating = map[int]string{}, map[int]bool{}
 		}
 		for _, g := range step.Guests {
-			if g.Fate == rolling.StopsIt {
+			if g.Fate == rolling.StopsIt && !g.SlowToMigrate {
 				answer.Shutdowns[g.ID] = g.Guest + " until its node is back\nCause: " + g.Why
 			}
-			answer.Migrating[g.ID] = g.Fate == rolling.Moves
+			answer.Migrating[g.ID] = g.Fate == rolling.Moves || g.SlowToMigrate
 		}
 	}
 }

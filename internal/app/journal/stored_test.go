@@ -14,7 +14,7 @@ const storedID = "01JD8X3V5E7QK2M9T4B6N0PRWZ"
 
 // The files are named after the release that stores events so. They are never rewritten.
 func TestStoredEvents(t *testing.T) {
-	for _, release := range []string{"c28e260", "60c9fba9", "rollback", "restoring", "in-place", "node-states", "conditional", "incident", "receipt"} {
+	for _, release := range []string{"c28e260", "60c9fba9", "rollback", "restoring", "in-place", "container-stays", "node-states", "conditional", "incident", "receipt"} {
 		text, err := os.ReadFile("testdata/stored/" + release + ".jsonl")
 		require.NoError(t, err)
 		s := &Store{Dir: storedkit.Folder(t, storedkit.Files{

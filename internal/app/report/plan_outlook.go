@@ -36,6 +36,7 @@ type outlook struct {
 	excludes        []string // what the time leaves out
 	untimed         []string // tasks
 	stops           map[string]time.Duration
+	possibleStops   folded[string]   // guests, by the condition of their stop
 	units           folded[unitStop] // with their hosts
 	everyUnit       bool             // no list of units is shortened
 	outages         []string
@@ -89,6 +90,10 @@ func (o *outlook) add(i module.Impact) {
 	o.moves += i.Moves
 	o.excludes, o.outages = lists.AppendNew(o.excludes, i.Excludes...), lists.AppendNew(o.outages, i.Outages...)
 	for _, s := range i.Stops {
+		if s.If != "" {
+			o.possibleStops.add(s.If, s.Guest)
+			continue
+		}
 		o.stops[s.Guest] = max(o.stops[s.Guest], cmp.Or(s.For, unknownTime))
 	}
 }
@@ -308,12 +313,16 @@ func (o outlook) stopping(most int) []string {
 	switch {
 	case len(guests) > 0:
 		lines = append(lines, strings.TrimSuffix(text.String(), "; "))
+	case len(o.possibleStops.keys) > 0:
 	case o.placed && len(outages) == 0 && len(o.disruptive) > 0:
 		return []string{"No guest stops. " + services}
 	case o.placed:
 		lines = append(lines, "No guest stops.")
 	case len(o.disruptive)+len(outages) == 0:
 		lines = append(lines, "no known interruptions")
+	}
+	for _, condition := range o.possibleStops.keys {
+		lines = append(lines, "A guest stops only if "+condition+": "+hostList(o.possibleStops.on[condition], most))
 	}
 	lines = append(lines, outages...)
 	switch {

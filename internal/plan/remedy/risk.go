@@ -13,7 +13,7 @@ import (
 
 // choiceRisks are by module.Choice.Kind.
 var choiceRisks = map[string]string{
-	"auto":                 "Disks are copied, and containers restart. Guests that cannot leave stay down during a node's maintenance, or block its removal.",
+	"auto":                 "Disks are copied, and containers restart. Guests that cannot leave quickly may stay down with their node, or block its removal.",
 	"restart_container":    "The containers are down while they are stopped, migrated and started again. Set the argument containers to cover new ones.",
 	"migrate_with_disks":   "Copying the disks takes time, loads the network and needs space on the target.",
 	"shutdown":             "The guests stay down until their node is back.",

@@ -7,6 +7,8 @@ type NeedsDrainError struct {
 	// EmptyAgain means that the host has since become empty without a new drain. The task then starts again, because
 	// everything that it has read is outdated.
 	EmptyAgain bool
+	// Why is the reason for the second drain, unless guests have arrived.
+	Why string
 }
 
 func (e *NeedsDrainError) Error() string { return e.Cause.Error() }

@@ -2,6 +2,7 @@ package drainrecord
 
 import (
 	"encoding/json"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -11,7 +12,8 @@ import (
 type Guest struct {
 	SID   string // vm:100
 	Guest string
-	// Fate and ByHA mean the same as in rolling.Plan. InPlace marks a guest that stays because its node is not drained.
+	// Fate and ByHA mean the same as in rolling.Plan. InPlace marks a guest that keeps running, because its node
+	// is not drained, or because the update does not endanger the guest.
 	Fate    rolling.Fate
 	ByHA    bool
 	InPlace bool
@@ -26,6 +28,9 @@ type Guest struct {
 
 // MovesWithoutHA reports whether pxrun itself migrates the guest.
 func (g Guest) MovesWithoutHA() bool { return g.Fate == rolling.Moves && !g.ByHA }
+
+// IsContainer reports whether the guest is a container.
+func (g Guest) IsContainer() bool { return strings.HasPrefix(g.SID, "ct:") }
 
 // StaysOnDrainedNode reports whether a drain has left the guest running.
 func (g Guest) StaysOnDrainedNode() bool { return g.Fate == rolling.Stays && !g.InPlace }

@@ -144,6 +144,11 @@ func (r *Record) StoppedArbiter() string {
 	}).Guest
 }
 
+// KeepsGuests reports whether the node is drained, except for guests that the update does not endanger.
+func (r *Record) KeepsGuests() bool {
+	return r != nil && !r.InPlace && slices.ContainsFunc(r.Guests, func(g Guest) bool { return g.InPlace })
+}
+
 // Staying are the guests that drain was told to leave on the node.
 func (r *Record) Staying() []string {
 	var out []string

@@ -17,6 +17,8 @@ type Demand struct {
 	Reboot, MayReboot []string
 	// Drain says why guests must leave even without a reboot.
 	Drain []string
+	// Fencing are the reasons in Drain that endanger guests only because HA may reset the node.
+	Fencing []string
 	// Foreign are the packages of unknown origin.
 	Foreign []string
 	// Ceph says that its daemons need a restart.
@@ -26,6 +28,9 @@ type Demand struct {
 	// Ends and MayEnd are codes of the node's present reasons for a reboot, which the installation itself removes.
 	Ends, MayEnd []string
 }
+
+// DrainWithoutFencing are the reasons for a drain that also hold on a node whose watchdog is not armed.
+func (d Demand) DrainWithoutFencing() []string { return lists.Without(d.Drain, d.Fencing...) }
 
 // Exposure is what an installation can disturb on a node.
 type Exposure struct {
@@ -93,11 +98,11 @@ func (s State) Demand(sim Simulation) (d Demand) {
 			d.Drain = lists.AppendNew(d.Drain, r.why)
 		case needsDrainInCluster:
 			if !s.Exposure.standalone() {
-				d.Drain = lists.AppendNew(d.Drain, r.why)
+				d.Drain, d.Fencing = lists.AppendNew(d.Drain, r.why), lists.AppendNew(d.Fencing, r.why)
 			}
 		case needsDrainWithHA:
 			if s.Exposure.HA {
-				d.Drain = lists.AppendNew(d.Drain, r.why)
+				d.Drain, d.Fencing = lists.AppendNew(d.Drain, r.why), lists.AppendNew(d.Fencing, r.why)
 			}
 		case needsDrainWithNftables:
 			if s.Exposure.nftables {

@@ -34,7 +34,7 @@ func TestDemand(t *testing.T) {
 		"mapped":        {sim: up("libsqlite3-0", "libxml2"), want: Demand{Reboot: one("libsqlite3-0")}},
 		"ceph":          {sim: up("ceph-osd"), want: Demand{Ceph: true}},
 		"switch":        {sim: up("openvswitch-switch"), want: Demand{Drain: one("Open vSwitch restarts")}},
-		"pmxcfs":        {sim: up("pve-cluster"), want: Demand{Drain: one("pmxcfs restarts while HA is in use"), MayEnd: renews}},
+		"pmxcfs":        {sim: up("pve-cluster"), want: Demand{Drain: one("pmxcfs restarts while HA is in use"), Fencing: one("pmxcfs restarts while HA is in use"), MayEnd: renews}},
 		"pmxcfs, no HA": {sim: up("pve-cluster"), more: "no-ha", want: Demand{MayEnd: renews}},
 		"ifupdown2":     {sim: up("ifupdown2")},
 		"ifupdown2 is new": {
@@ -43,7 +43,7 @@ func TestDemand(t *testing.T) {
 		},
 		"corosync": {
 			sim:  up("corosync", "libknet1t64"),
-			want: Demand{Drain: one("corosync restarts"), MayReboot: one("libknet1t64"), MayEnd: renews},
+			want: Demand{Drain: one("corosync restarts"), Fencing: one("corosync restarts"), MayReboot: one("libknet1t64"), MayEnd: renews},
 		},
 		"removals": {
 			sim:  Simulation{Removes: []Change{{Name: "dnsmasq", From: "1"}, {Name: "libold1", From: "1"}}},

@@ -47,7 +47,6 @@ func (p *Proof) choosePolicies(s Situation) {
 			b.Override = b.stay
 		} else if times, isSlow := slow[b.id]; isSlow {
 			b.Saw, b.Want = times.String(), "permission to stop the container"
-			b.slowToMove = true
 			b.Override = permit.Join(", or ", b.stay, policyFor([]int{b.id}, RestartContainer, t.sim.named))
 		}
 		if failure, fails := s.Unstartable[b.id]; fails && b.offeredMove() != MigrateWithDisks {
@@ -134,6 +133,9 @@ func (d downtimes) String() string {
 	return fmt.Sprintf("the container is down for %s if it migrates, and for %s if it stays on its node", about(d.restart), about(d.shutdown))
 }
 
+// shortestShutdown is less than any estimate for a guest that is shut down with its node.
+const shortestShutdown = verifySeconds + usualStart
+
 // slowRestarts are the containers whose migrations, including those back, take more than factor times as long as a shutdown.
 func (t moveTrial) slowRestarts(factor float64) map[int]downtimes {
 	slow := map[int]downtimes{}
@@ -143,7 +145,7 @@ func (t moveTrial) slowRestarts(factor float64) map[int]downtimes {
 			continue
 		}
 		for k, g := range step.Guests {
-			if g.Fate != Moves || g.Again || total[g.ID] < factor*(verifySeconds+usualStart) { // no shutdown is shorter
+			if g.Fate != Moves || g.Again || total[g.ID] < factor*shortestShutdown {
 				continue
 			}
 			times := downtimes{restart: total[g.ID], shutdown: t.sim.downtimeIfStopped(step, k)}

@@ -13,7 +13,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
 
-// The policy Auto migrates a guest in any way that works. It shuts the guest down only if a configuration holds the guest on its node.
+// The policy Auto migrates a guest in any way that works. It shuts the guest down only if a configuration holds the guest on its node,
+// or if that at least halves the downtime of a container (stay.go).
 
 // configured are the obstacles that last until somebody changes the configuration of the guest, a storage or a node.
 var configured = []guest.Code{
@@ -83,8 +84,8 @@ func OfferAuto(s Situation, blocks []Block) []Block {
 	if len(kinds) == 0 {
 		return blocks
 	}
-	tried := s.withPolicies(func(p Policies) Policies { return p.withAuto(kinds) })
-	before, after := lists.Map(bestPlaced(s).Blocks, Block.subject), lists.Map(bestPlaced(tried).Blocks, Block.subject)
+	_, tried := chooseStays(s.withPolicies(func(p Policies) Policies { return p.withAuto(kinds) }), bestPlaced)
+	before, after := lists.Map(bestPlaced(s).Blocks, Block.subject), lists.Map(tried.Blocks, Block.subject)
 	if len(lists.Without(after, before...)) > 0 {
 		return blocks
 	}
@@ -103,9 +104,9 @@ func (b Block) overrides() permit.Permission { return permit.Join(", or ", b.aut
 func (b Block) subject() string { return cmp.Or(b.Guest, b.Name()) }
 
 // kindsFor are the kinds of a block's guests that have a default policy other than Auto. It leaves out a guest that would not start
-// again, and a container whose shutdown is shorter than its migration.
+// again.
 func (s Situation) kindsFor(b Block) (kinds []guest.Kind) {
-	if b.Gate == ServerGate || b.slowToMove {
+	if b.Gate == ServerGate {
 		return nil
 	}
 	for _, id := range append([]int{b.id}, b.stops...) {

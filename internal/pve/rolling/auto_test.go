@@ -194,9 +194,10 @@ func TestAutoIsOfferedOnlyWhereItHelps(t *testing.T) {
 		guest(104, "pve1", gib, device, tagged("critical")).
 		guest(105, "pve1", gib, container, local).managed(105).
 		guest(106, "pve1", gib, container, local) // its shutdown is shorter than its migration
-	w.s.Policies.Tags = map[string]Policy{"critical": Migrate}
+	w.s.Policies.Tags, w.s.Stays = map[string]Policy{"critical": Migrate}, map[int]bool{}
 	assert.Equal(t, map[string][]string{
 		"guest:vm100": {"policy"}, "guest:ct101": {"containers"}, "guest:vm102": {"policy"}, "guest:ct105": {"containers"},
+		"guest:ct106": {"containers"},
 	}, autoOffers(w.s))
 
 	w.s.Unstartable = map[int]checks.Diagnosis{102: {Saw: "its ISO image is gone"}}

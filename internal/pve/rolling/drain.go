@@ -23,6 +23,7 @@ type leaving struct {
 	before    earlier // it moved
 	fixed     bool    // what keeps it where it is does so wherever it would go
 	moves     bool    // it is to move
+	stays     bool    // Situation.Stays has it stay
 	ha        bool
 	named     map[int]Policy // of all guests that have one by their ID
 	permanent bool           // Policies.Permanent
@@ -71,6 +72,8 @@ func (m *sim) drainAlike(nodes []int) []leaving {
 	m.byUs(all, taken)
 	m.byManager(all)
 	m.byUs(all, func(l *leaving) bool { return !taken(l) })
+	m.stopStaying(all)
+	m.keepRunning(all)
 	m.noteSimultaneousStops(all)
 	return all
 }
@@ -133,6 +136,8 @@ func (m *sim) sort(i int) leaving {
 	case r.policy == Leave && l.ha:
 		// In maintenance, the HA manager moves what it can: only what cannot move stays.
 		l.moves, l.policy, l.otherwise = true, Migrate, Leave
+	case m.s.Stays[r.ID] && m.mayStay(r):
+		l.stays = true
 	default:
 		l.moves = true
 		switch r.policy {
@@ -252,6 +257,7 @@ func (m *sim) give(l *leaving, to int, move guest.Move, why string) {
 		l.plan.Notes = append(l.plan.Notes, n.Saw)
 	}
 	m.move(l.i, to)
+	m.places[to].armed = m.places[to].armed || r.ByHA()
 	r.moved = to != r.home
 }
 

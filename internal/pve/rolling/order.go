@@ -80,6 +80,9 @@ func (m *sim) before(a, b *place, through int64) bool {
 	if turnA.free() && turnB.free() && a.ahead != b.ahead {
 		return a.ahead < b.ahead
 	}
+	if turnA.free() && turnB.free() && a.keepsGuests() != b.keepsGuests() {
+		return a.keepsGuests() // before the HA guests of the others arm it
+	}
 	if turnA != turnB {
 		return turnA < turnB
 	}
@@ -124,6 +127,8 @@ func (m *sim) because(p *place, through int64) string {
 		return "the node is not drained"
 	case len(p.here) == 0:
 		return "it has no guests"
+	case p.keepsGuests():
+		return "HA is not active on it, so no guest has to stop"
 	case m.spill(p, through) == 0 && through > 0:
 		return "its guests fit on upgraded nodes"
 	}

@@ -24,6 +24,8 @@ type Proof struct {
 	// Trials prove the first node with guests. Favor is set if that needs other targets than the usual ones.
 	Trials []CanaryTest      `json:"trials,omitempty"`
 	Favor  map[string]string `json:"-"`
+	// Stays is Situation.Stays with the decisions of this simulation.
+	Stays map[int]bool `json:"-"`
 	// displaced counts the guests that do not return to their node.
 	displaced int
 	// thrifty is that of the Situation.
@@ -142,6 +144,10 @@ type Plan struct {
 	Downtime float64 `json:"downtime_seconds,omitempty"`
 	// Deferred says that it runs on while packages are installed, and that Policy applies only if its node restarts.
 	Deferred bool `json:"deferred,omitempty"`
+	// SlowToMigrate says that the container could migrate, and stays because that at least halves its downtime.
+	SlowToMigrate bool `json:"slow_to_migrate,omitempty"`
+	// KeepsRunning says that the guest is stopped or restarted only if HA becomes active on its node before the installation.
+	KeepsRunning bool `json:"keeps_running,omitempty"`
 	// StaysDown says that the guest stops and is known not to start again. Downtime is then 0.
 	StaysDown bool `json:"stays_down,omitempty"`
 	// Locked is the lock that holds it now, and that is waited for.
@@ -161,6 +167,9 @@ func (p Policy) Options() guest.Options {
 
 // Options are what the guest's move may do.
 func (p Plan) Options() guest.Options { return p.Policy.Options() }
+
+// restarts reports whether the guest is a container that migrates.
+func (p Plan) restarts() bool { return p.Fate == Moves && p.Way == guest.Restart }
 
 // Gate names what a block is about.
 type Gate string
@@ -213,8 +222,6 @@ type Block struct {
 	drive string
 	// temporary says that the block may end when all nodes are in service and have the same versions.
 	temporary bool
-	// slowToMove says that a shutdown of the container is shorter than its migration.
-	slowToMove bool
 	// unreadTarget says that a node that could not be read might take the guest.
 	unreadTarget bool
 }

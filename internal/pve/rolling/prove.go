@@ -12,13 +12,21 @@ import (
 
 // Prove simulates the whole run.
 func Prove(s Situation) Proof {
+	s, p := chooseStays(s, bestOrdered)
+	p.Stays = s.Stays
+	if len(s.Away) == 0 {
+		p.choosePolicies(s)
+	}
+	return p
+}
+
+// bestOrdered is bestPlaced with the best order of the nodes. The order is not changed while nodes are away.
+func bestOrdered(s Situation) Proof {
 	usual := bestPlaced(s)
 	if len(s.Away) > 0 {
 		return usual
 	}
-	p := arrange(s, economize(s, usual))
-	p.choosePolicies(s)
-	return p
+	return arrange(s, economize(s, usual))
 }
 
 // spreadOrPack spreads guests over the nodes; if one finds no room then, in any step, they are packed from the

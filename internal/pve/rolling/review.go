@@ -23,7 +23,11 @@ func (p *Proof) ReviewPolicies(s Situation) {
 	present := moveTrial{sim: newSim(&s), proof: *p}
 	found := p.needlessStops(s, present.sim)
 	for id, times := range present.slowRestarts(reviewFactor) {
-		saw := present.sim.resident(id).String() + ": " + times.String()
+		r := present.sim.resident(id)
+		if r.policy == Auto && !r.ByHA() { // Auto had a reason not to let it stay
+			continue
+		}
+		saw := r.String() + ": " + times.String()
 		found[id] = guestpolicy.NeedlessDowntime(id, saw, setPolicyAdvice(id, Shutdown))
 	}
 	for _, id := range slices.Sorted(maps.Keys(found)) {
@@ -46,7 +50,7 @@ func (p *Proof) needlessStops(s Situation, m *sim) map[int]pve.Finding {
 	s.ejected = map[int]bool{}
 	for id := range stopping {
 		r := m.resident(id)
-		if m.stopsForAServer(r, stopping) {
+		if s.Stays[id] && r.policy == Auto || m.stopsForAServer(r, stopping) {
 			continue
 		}
 		policy, media := m.policyToMove(r)

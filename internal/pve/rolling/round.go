@@ -97,24 +97,29 @@ func (m *sim) choose(left []int, alone bool) set {
 // undo brings the guests of a set back.
 func (m *sim) undo(s set) {
 	for k := len(s.guests) - 1; k >= 0; k-- {
-		l := &s.guests[k]
-		if l.to < 0 {
-			continue
-		}
-		if space := m.places[l.to].space; space != nil {
-			for _, v := range l.move.New {
-				if _, known := space[v.Storage]; known {
-					space[v.Storage] += v.Size
-				}
-			}
-		}
-		m.move(l.i, l.before.at)
-		r := &m.guests[l.i]
-		r.home, r.moved, r.Jobs = l.before.home, l.before.moved, l.before.jobs
+		m.undoMove(&s.guests[k])
 	}
 	for _, at := range s.nodes {
 		m.places[at].out = false
 	}
+}
+
+// undoMove brings a guest back, if it has moved.
+func (m *sim) undoMove(l *leaving) {
+	if l.to < 0 {
+		return
+	}
+	if space := m.places[l.to].space; space != nil {
+		for _, v := range l.move.New {
+			if _, known := space[v.Storage]; known {
+				space[v.Storage] += v.Size
+			}
+		}
+	}
+	m.move(l.i, l.before.at)
+	r := &m.guests[l.i]
+	r.home, r.moved, r.Jobs = l.before.home, l.before.moved, l.before.jobs
+	l.to = -1
 }
 
 // gather finds nodes that may go at once as far as their number, votes, Ceph and the sum of memory say.

@@ -15,7 +15,7 @@ func (p Plan) Interruption(reboots bool) infra.Fate {
 		return p.advisedInterruption()
 	case p.Fate == StopsIt:
 		return infra.Stops
-	case p.Fate == Moves && p.Way == guest.Restart:
+	case p.restarts():
 		return infra.Restarts
 	case p.Fate == Stays && reboots:
 		return infra.WithNode

@@ -58,6 +58,7 @@ type place struct {
 	first                 int64 // what was free at the beginning
 	upgraded              bool
 	drained               bool // out of service by an earlier drain
+	armed                 bool // an HA guest has come to it during the run
 	hardware              int  // nodes of one number can run the same
 	// ahead is how many older versions nodes run that are yet to be upgraded: machines that run here cannot go there before.
 	ahead    int

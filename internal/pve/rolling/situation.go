@@ -89,6 +89,9 @@ type Situation struct {
 	Favor map[string]string
 	// Unstartable are the guests, by ID, that are known not to start again. No policy that stops them is offered.
 	Unstartable map[int]checks.Diagnosis
+	// Stays says, by ID, whether a container with the policy Auto stays on its node. Prove decides about those that are missing.
+	// If Stays is nil, all containers migrate.
+	Stays map[int]bool
 	// ejected are the VMs whose CD drives the simulation treats as empty.
 	ejected map[int]bool
 	// lead are the nodes that go first where the order is free, and leadWhy the reason.
@@ -130,6 +133,8 @@ type Work struct {
 	Why string
 	// InPlace says that the node keeps its guests. MayStay says that this is decided when its packages are known.
 	InPlace, MayStay bool
+	// KeepsGuests says that the drain is only needed against HA's watchdog, which is not armed on the node.
+	KeepsGuests bool
 	// Drain is why guests leave although the node may not reboot; "" if nobody has asked.
 	Drain string
 	// Ceph says that its daemons there get a new version.

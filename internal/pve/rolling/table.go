@@ -254,6 +254,9 @@ func (p Plan) what() string {
 	case StopsIt:
 		return "is shut down, and started afterwards"
 	case Stays:
+		if p.KeepsRunning {
+			return "keeps running"
+		}
 		return "stays"
 	case Moves:
 		out = "migrates live"

@@ -210,7 +210,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck, rollbacks.Installing, rollbacks.Restoring, expect.InPlace, replay.Batch:
+	case module.PackageSet, module.VersionCheck, rollbacks.Installing, rollbacks.Restoring, expect.InPlace, expect.Stays, replay.Batch:
 		m.soon()
 	}
 	return nil

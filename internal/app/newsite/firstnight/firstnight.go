@@ -31,7 +31,7 @@ const (
 )
 
 var effects = map[string]string{
-	auto:                 "each guest takes the way with the least downtime, and is shut down only if it cannot leave its node",
+	auto:                 "each guest takes the way with the least downtime, and is shut down only if it cannot leave its node, or if that is much shorter",
 	byID:                 "choose a policy for each of today's guests; a new guest of this kind blocks the upgrade",
 	"restart_container":  "restarts on another node, and restarts again when it migrates back",
 	"migrate_with_disks": "keeps running while its disks are copied to another node and back",

@@ -31,6 +31,7 @@ remove_old_kernels = true
 const autoSettings = `
 # Each guest takes the way with the least downtime, also a guest that is created later: a VM migrates live, and a container
 # restarts on another node. A guest that a device, a snapshot or a CD holds on its node is shut down until the node is back.
+# So is a container whose disks take much longer to copy.
 %spolicy = "auto"
 containers = "auto"
 
