@@ -210,6 +210,7 @@ func (s *Series) Do(ctx context.Context, steps []Step, look Look) (TaskResult, e
 	r, result := s.e.newRun(b, stop, s.state), TaskResult{}
 	if err == nil {
 		result, err = s.perform(going, r, p, found, look)
+		r.writeBaselines(s.work)
 	}
 	if err != nil && b.resumesByJournal() {
 		r.checkFinishedWork(s.work)

@@ -64,7 +64,9 @@ func holdsSecret(ctx context.Context, s *reconcile.Session, a args, step reconci
 
 // reviewCreation reports the edits of "create", and records the baseline of an object that has none.
 func reviewCreation(ctx context.Context, s *reconcile.Session, a args, step reconcile.Step) error {
-	if step.Have == nil || step.Want.Absent || step.Action == module.Create || len(a.Create)+len(a.Secrets) == 0 {
+	isHidden := func(field string) bool { return step.Have[field] == "" }
+	needsRecord := len(a.Create) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(a.Secrets)), isHidden)
+	if step.Have == nil || step.Want.Absent || step.Action == module.Create || !needsRecord {
 		return nil
 	}
 	r, err := applied.Read(ctx, s.Target, s.Node, recordName(a))
