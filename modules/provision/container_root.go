@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -88,6 +89,8 @@ func inContainer(id int, args ...string) transport.Command {
 	}
 }
 
+var errNoShell = errors.New("/bin/sh cannot read root's files")
+
 func readRoot(ctx context.Context, t module.Target, d guest.Detail) (guestconf.Root, error) {
 	switch {
 	case d.Template:
@@ -99,7 +102,7 @@ func readRoot(ctx context.Context, t module.Target, d guest.Detail) (guestconf.R
 	}
 	r, err := members.Try(ctx, t, d.Node, inContainer(d.ID, "read"))
 	if err != nil || r.Exit != 0 { // the output may hold the hash, and any text that the container chooses
-		return guestconf.Root{}, fmt.Errorf("/bin/sh cannot read root's files in %s", d)
+		return guestconf.Root{}, fmt.Errorf("%w in %s", errNoShell, d)
 	}
 	hash, keys, _ := strings.Cut(string(r.Stdout), "\n")
 	return guestconf.Root{Hash: hash, Keys: keys}, nil
@@ -163,9 +166,9 @@ func (p *planning) planRoot(g guest.Guest, r applied.Record, changes []module.Ch
 	case !d.Running() && p.starting(changes) != nil:
 		changes = append(changes, p.settingRoot(g.Node, due, nil))
 	case unread != nil:
-		p.reportRoot(d, r, due, unread.Error())
+		p.reportRoot(d, r, due, unread)
 	case p.wasStopped().Load() != 0:
-		p.reportRoot(d, r, due, "the container was not running when the plan was made")
+		p.reportRoot(d, r, due, errors.New("the container was not running when the plan was made"))
 	default: // before a shutdown
 		_, revoked := root.CompareKeys(p.root.lines, r.Value(rootKeys))
 		changes = slices.Insert(changes, 0, p.settingRoot(g.Node, due, revoked))
@@ -213,10 +216,12 @@ func (p *planning) assumeApplied(g guest.Guest, root guestconf.Root, read bool, 
 	return r.With(a)
 }
 
-func (p *planning) reportRoot(d guest.Detail, r applied.Record, due []applied.Argument, why string) {
+func (p *planning) reportRoot(d guest.Detail, r applied.Record, due []applied.Argument, why error) {
 	for _, a := range due {
-		fix := "apply again when the container runs"
+		fix := "apply again"
 		switch {
+		case errors.Is(why, errNoShell):
+			fix = "set it in the container yourself"
 		case d.Template:
 			fix = recreateGuest
 		case !d.Running():
@@ -227,7 +232,7 @@ func (p *planning) reportRoot(d guest.Detail, r applied.Record, due []applied.Ar
 		}
 		finding.Report(p.t, finding.Finding{
 			Subject: a.Name + " of " + d.String(), State: finding.Pending, Code: applied.NotInEffect,
-			Text: fmt.Sprintf("the argument %s of %s is not in effect: %s", a.Name, d, why), Fix: fix,
+			Text: fmt.Sprintf("the argument %s of %s is not in effect: %v", a.Name, d, why), Fix: fix,
 		})
 	}
 }
