@@ -26,7 +26,7 @@ var exemptLists = map[string]string{
 		upgrade_check.hold`,
 	"is passed on or evaluated, and is no state": `api_object.always assert.that command.argv command.ok_exit restore_drill.command
 		script.args script.interpreter script.ok_exit`,
-	"applies only at creation": `api_object.create container.ssh_keys`,
+	"has a row in edits_creation_test.go": `api_object.create container.ssh_keys`,
 	"takes one host": `ceph_flag.node ceph_init.disk.node ceph_osd.disk.node cluster_create.node failover_drill.fence.via
 		failover_drill.node fence_device.via node_join.via qdevice.arbiter restore_drill.node`,
 	"is object.Common's, which notification_target.remove tries": `mapping_dir.remove mapping_pci.remove mapping_usb.remove
