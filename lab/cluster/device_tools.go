@@ -51,6 +51,7 @@ func (n *Node) deviceState() string {
 // ArbiterPackage is the Debian package corosync-qnetd for a machine: installed, it makes the machine an arbiter.
 func (w *World) ArbiterPackage(m *machine.Machine) machine.Package {
 	a := &Arbiter{w: w, m: m}
+	m.AddClients(a.connections)
 	m.OnPower(func(up bool) {
 		if !up {
 			a.setRunning(false)
@@ -116,6 +117,15 @@ func (a *Arbiter) tool(_ context.Context, p *machine.Proc) int {
 	}
 	p.Printf("QNetd address:\t\t\t*:5403\nTLS:\t\t\t\tSupported (client certificate required)\nConnected clients:\t\t%d\nConnected clusters:\t\t%d\n", len(clients), len(clusters))
 	return 0
+}
+
+func (a *Arbiter) connections() (all []machine.Client) {
+	a.w.mu.Lock()
+	defer a.w.mu.Unlock()
+	for _, n := range a.clients() {
+		all = append(all, machine.Client{Port: qnetdPort, From: n.ip})
+	}
+	return all
 }
 
 // clients are the nodes whose daemons are connected here. The caller holds the lock.

@@ -22,6 +22,8 @@ type Machine struct {
 	// FS is the machine's file system.
 	FS *vfs.Tree
 
+	connections sync.Map // a set of the functions that AddClients was given
+
 	disk    *vfs.Mem // the root file system
 	dev     *vfs.Mem
 	proc    *procFS

@@ -103,6 +103,10 @@ func runNc(ctx context.Context, p *Proc) int {
 func runSs(_ context.Context, p *Proc) int {
 	m := p.Machine
 	header := !strings.Contains(strings.Join(p.Args(), ""), "H")
+	if !header && slices.Contains(p.Args(), "established") {
+		p.printConnections()
+		return 0
+	}
 	if header {
 		p.Println("State  Recv-Q Send-Q Local Address:Port Peer Address:Port Process")
 	}

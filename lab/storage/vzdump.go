@@ -181,6 +181,9 @@ const backupDuration = 5 * time.Second
 
 func (n *Node) backUpOne(ctx context.Context, v *vfs.View, s pvetool.Section, g guestConfig, values map[string]string) error {
 	begin := n.n.Machine().Now()
+	if s.Type == "pbs" {
+		defer n.w.beginBackupTask(s, g)()
+	}
 	read := func() error { return n.n.Phase(ctx, "backup:run", backupDuration) }
 	if err := n.holdGuest(ctx, g.id, values["mode"], read); err != nil {
 		return err

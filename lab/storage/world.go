@@ -63,7 +63,8 @@ type export struct {
 	hung    bool
 	missing bool
 	full    bool
-	backups []Backup // of pbs
+	backups []Backup      // of pbs
+	tasks   []*serverTask // of pbs
 }
 
 func (e *export) size() int64 { return int64(cmp.Or(e.SizeGiB, 1024)) << 30 }
@@ -118,6 +119,7 @@ func (w *World) SetCeph(c Ceph) {
 // Serve makes a machine a server of exports.
 func (w *World) Serve(ctx context.Context, m *machine.Machine, exports []Export) error {
 	kinds := map[string]bool{}
+	m.AddClients(func() []machine.Client { return w.connectionsTo(m) })
 	for _, e := range exports {
 		if err := e.Validate(); err != nil {
 			return err
@@ -146,6 +148,9 @@ func (w *World) Serve(ctx context.Context, m *machine.Machine, exports []Export)
 			continue
 		}
 		kinds[e.Kind] = true
+		if e.Kind == "pbs" {
+			m.Register("/usr/sbin/proxmox-backup-manager", w.backupManager)
+		}
 		m.AddUnit(machine.Unit{Name: units[e.Kind], Description: e.Kind + " server", Enabled: true, Ports: []int{Kinds[e.Kind]}})
 		if err := m.StartUnit(ctx, units[e.Kind]); err != nil {
 			return err

@@ -160,6 +160,9 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 			Apply: p.withGuest(makeTemplate),
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
+		if err := p.refuseDependents(d.Guest); err != nil {
+			return nil, err
+		}
 		restart := p.restarting(d.Guest, env, edit.Empty())
 		if err := sitegate.GuardRestart(p.ctx, p.t, &restart, &restart, gated); err != nil {
 			return nil, err
@@ -420,6 +423,9 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 	now, err := observe(ctx, t, l.ID)
 	if err == nil && now.Running() && (!resumed || restarted(now) != nil) {
 		if err := l.mayRestart(ctx, t, now); err != nil {
+			return err
+		}
+		if err := awaitDependents(ctx, t, now.Guest); err != nil {
 			return err
 		}
 		watch = watchStart(ctx, t, now.Guest)

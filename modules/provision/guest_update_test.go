@@ -175,6 +175,10 @@ func TestNoDiskIsLostByAChange(t *testing.T) {
 
 func TestNoGuestIsRestartedThatCouldNotStart(t *testing.T) {
 	broken := canned.Fails(`vm_commandline`, "no such machine type")
+	nasClient := canned.All(
+		canned.Read("storages", "nfs: tank\n\tserver web.lan\n"), canned.Says(`locate the servers`, "own - 192.0.2.11\nserver web.lan -\n"),
+		canned.Guest(201, "pve1", "scsi0: tank:201/vm-201-disk-0.raw"), canned.Running(201),
+	)
 	canned.Table{
 		"it can": {Given: canned.After(`reboot`, web("cores: 2")), Does: "status/reboot"},
 		"its node cannot build the command": {
@@ -195,6 +199,15 @@ func TestNoGuestIsRestartedThatCouldNotStart(t *testing.T) {
 		"an earlier restart still runs": {
 			Given: canned.All(working, canned.Guest(200, "pve1", "name: web", "", "[PENDING]", "cores: 2")),
 			Fails: "still running",
+			Never: "reboot",
+		},
+		"it serves the storage of a running guest": {
+			Given:   nasClient,
+			Refused: "infrastructure:vm200:clients",
+		},
+		"it gets a client after the plan": {
+			Then:  nasClient,
+			Fails: "clients are running",
 			Never: "reboot",
 		},
 		"it does not come back": {

@@ -71,7 +71,13 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		if err := g.refuseRestart(ctx, task, d); err != nil {
 			return nil, err
 		}
+		if err := g.refuseDependents(ctx, task, d); err != nil {
+			return nil, err
+		}
 		c := &guestChange{Change: task.change(d, step), apply: func(ctx context.Context, a actor) error {
+			if err := g.awaitDependents(ctx, a, task, d); err != nil {
+				return err
+			}
 			err := g.applyRestart(ctx, a, task, d, step)
 			done = err == nil
 			return err

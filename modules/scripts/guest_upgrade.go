@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/patch"
@@ -76,6 +77,9 @@ type guestUpgrade struct {
 	attempt  patch.Attempt
 	// isCommitted says that the snapshot and the installation follow, whatever the time.
 	isCommitted bool
+	// mustStayUp is why the guest is neither rebooted nor rolled back, or "". readings are shared by the guests of one plan.
+	mustStayUp string
+	readings   *gates.Readings
 }
 
 // bind gives the guest the operations that Lua has. They ask no gate, because the guest's change already has the gate's turn.
@@ -95,6 +99,7 @@ func planGuestUpgrade(ctx context.Context, t module.Target, args guestUpgradeArg
 		if u.row.Result == guestpatch.NotAttempted {
 			u.row.Detail = watch.HeldBack(t)
 		}
+		u.warnOfDependents()
 		if module.Performing(t) {
 			t.Record(u.Node, u.row)
 		} else if u.row.Result == guestpatch.Skipped {
@@ -121,8 +126,9 @@ func selectGuests(ctx context.Context, t module.Target, args guestUpgradeArgs) (
 	if err == nil && guests == nil {
 		err = fmt.Errorf(`no guest is selected: give the IDs of guests, or tags that guests have (the tags are %q)`, args.Tags)
 	}
+	readings := gates.NewReadings()
 	for _, g := range guests {
-		u := &guestUpgrade{Guest: g, args: args, row: guestpatch.Row{Guest: g.String(), Result: guestpatch.Skipped}}
+		u := &guestUpgrade{Guest: g, args: args, readings: readings, row: guestpatch.Row{Guest: g.String(), Result: guestpatch.Skipped}}
 		u.bind(t)
 		all = append(all, u)
 	}
@@ -142,6 +148,9 @@ func (u *guestUpgrade) examine(ctx context.Context) error {
 			fmt.Sprintf("resume that run; or repair the guest, and then run on %s: %s delsnapshot %d %s", u.Node, u.Kind.Tool(), u.ID, name))
 	}
 	err := u.readState(ctx)
+	if err == nil || u.isResumed() {
+		u.examineDependents(ctx)
+	}
 	skip, isSkipped := errors.AsType[patch.Unavailable](err)
 	switch {
 	case u.isResumed(): // An interrupted reboot or rollback may have stopped the guest.
@@ -156,6 +165,11 @@ func (u *guestUpgrade) examine(ctx context.Context) error {
 		return nil
 	}
 	u.row.Result = guestpatch.NotAttempted
+	if !module.Performing(u.t) {
+		if err := u.refuseVoteLoss(ctx, u.readings); err != nil {
+			return err
+		}
+	}
 	if u.canSnapshot, err = u.ops.CanSnapshot(ctx); err != nil || u.canSnapshot {
 		return err
 	}
@@ -178,10 +192,14 @@ func (u *guestUpgrade) isResumed() bool { return slices.Contains(u.Snapshots, u.
 func (u *guestUpgrade) mayRollBack() bool {
 	run, _ := u.t.(ability.Resumed)
 	resumes := run != nil && run.HasEarlierChange(func(string) bool { return true })
-	return u.canSnapshot && u.args.RollbackWithin > 0 && !u.state.Begun && !resumes
+	return u.canSnapshot && u.args.RollbackWithin > 0 && !u.state.Begun && !resumes && u.mustStayUp == ""
 }
 
-func (u *guestUpgrade) needsReboot() bool { return u.state.NeedsReboot && u.args.Reboot == "needed" }
+func (u *guestUpgrade) mayReboot() bool { return u.args.Reboot == "needed" && u.mustStayUp == "" }
+
+func (u *guestUpgrade) needsReboot() bool { return u.state.NeedsReboot && u.mayReboot() }
+
+func (u *guestUpgrade) changeID() string { return u.SID() + "/upgrade" }
 
 func (u *guestUpgrade) hasWork() bool { return u.state.NeedsInstallation() || u.needsReboot() }
 
@@ -217,7 +235,7 @@ func planRefresh(all []*guestUpgrade) []module.Change {
 func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 	updates := cmp.Or(humanize.Few(u.state.Updates, 8), "no known updates")
 	c = module.Change{
-		ID: u.SID() + "/upgrade", Host: u.Node, Summary: fmt.Sprintf("upgrade %s: %s", u, updates), Facts: []any{u.String(), u.canSnapshot},
+		ID: u.changeID(), Host: u.Node, Summary: fmt.Sprintf("upgrade %s: %s", u, updates), Facts: []any{u.String(), u.canSnapshot},
 		Action: module.Update, Risk: module.RiskDisruptive, Recurs: true, Apply: u.apply, Invalidates: u.isOutOfTime,
 	}
 	if u.state.AwaitsRefresh {
@@ -227,7 +245,7 @@ func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 	if u.mayRollBack() {
 		c.Final = fmt.Sprintf("only if its upgrade fails: %s is rolled back, and loses up to %s of its writes", u, humanize.Span(u.args.RollbackWithin))
 	}
-	if c.Final != "" || u.args.Reboot == "needed" {
+	if c.Final != "" || u.mayReboot() {
 		c.Impact.Stops = []module.Stop{{Guest: u.String()}}
 		c.Impact.Warnings = []string{`a guest stops only for a rollback, or for a reboot with reboot = "needed"`}
 	}

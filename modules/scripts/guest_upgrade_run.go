@@ -1,15 +1,19 @@
 package scripts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/guestpatch"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/patch"
 )
 
@@ -46,7 +50,7 @@ func (u *guestUpgrade) upgrade(ctx context.Context) error {
 	}
 	err := wait.InOrder(ctx, u.install, u.verify)
 	if err == nil && u.needsReboot() {
-		err = wait.InOrder(ctx, u.awaitIdle, u.askGates, u.reboot, u.verify)
+		err = u.rebootIfAllowed(ctx)
 	}
 	if err != nil {
 		return u.handleFailure(ctx, err)
@@ -68,7 +72,11 @@ func (u *guestUpgrade) prepare(ctx context.Context) error {
 		return wait.InOrder(ctx, u.refreshLists, u.awaitState)
 	}
 	// An earlier process may have left its snapshot before the installation, or after the verification or the rollback.
-	return wait.InOrder(ctx, u.deleteSnapshot, u.runCheck, u.refreshLists, u.download, u.awaitState, u.askGates)
+	return wait.InOrder(ctx, u.deleteSnapshot, u.runCheck, u.refreshLists, u.download, u.awaitState, u.askGates, u.checkVote)
+}
+
+func (u *guestUpgrade) checkVote(ctx context.Context) error {
+	return u.refuseVoteLoss(transport.Afresh(ctx), nil)
 }
 
 // handleFailure rolls the guest back if the rule allows that. It returns the failure, with what has become of the guest.
@@ -79,7 +87,11 @@ func (u *guestUpgrade) handleFailure(ctx context.Context, failure error) error {
 	if err := u.awaitIdle(ctx); err != nil { // The snapshot ages during this wait.
 		return errors.Join(failure, err)
 	}
-	if obstacle := u.attempt.RollbackObstacle(failure, module.WallTime(u.t), u.args.RollbackWithin); obstacle != "" {
+	obstacle, err := u.rollbackObstacle(ctx, failure)
+	if err != nil {
+		return errors.Join(failure, err)
+	}
+	if obstacle != "" {
 		return fmt.Errorf("%w\n  not rolled back, because %s%s", failure, obstacle, u.adviseRepair(ctx))
 	}
 	if _, err := u.ops.Rollback(ctx, u.snapshot(), new(true), false); err != nil {
@@ -90,11 +102,40 @@ func (u *guestUpgrade) handleFailure(ctx context.Context, failure error) error {
 	return errors.Join(failure, wait.InOrder(ctx, u.awaitState, u.cleanUp))
 }
 
+// rollbackObstacle says why the guest must not be rolled back, or returns "". It waits for backups only while a rollback is possible.
+func (u *guestUpgrade) rollbackObstacle(ctx context.Context, failure error) (string, error) {
+	byRule := func() string { return u.attempt.RollbackObstacle(failure, module.WallTime(u.t), u.args.RollbackWithin) }
+	var limit time.Duration
+	if byRule() == "" {
+		limit = u.args.RollbackWithin - module.WallTime(u.t).Sub(time.Unix(u.attempt.SnapshotAt, 0))
+	}
+	err := u.awaitDependents(ctx, limit)
+	return cmp.Or(u.mustStayUp, byRule()), err
+}
+
+// rebootIfAllowed reboots and verifies the guest, or leaves the reboot to a person if others depend on the guest.
+func (u *guestUpgrade) rebootIfAllowed(ctx context.Context) error {
+	err := u.awaitDependents(ctx, gates.BackupWait(u.t))
+	if err == nil && u.mustStayUp == "" {
+		askAgain := func(ctx context.Context) error { return u.awaitDependents(ctx, 0) } // the gates may wait for hours
+		err = wait.InOrder(ctx, u.awaitIdle, u.askGates, askAgain)
+	}
+	switch {
+	case err != nil:
+		return err
+	case u.mustStayUp != "":
+		u.rebootDeferrals().Add(1)
+		u.t.Warn(u.Node, u.String()+" is not rebooted, because "+u.mustStayUp)
+		return nil
+	}
+	return wait.InOrder(ctx, u.reboot, u.verify)
+}
+
 // adviseRepair returns the lines that tell what a person can do with a guest that was not rolled back.
 func (u *guestUpgrade) adviseRepair(ctx context.Context) string {
 	advice := "\n  next: repair the guest, and resume the run. If a service is meant to stay down, first delete /var/lib/pxrun-upgrade in the guest"
-	d, _ := u.ops.read(ctx) // Without an answer, the next run names the snapshot.
-	if s, found := d.Snapshot(u.snapshot()); found {
+	d, _ := u.ops.read(ctx)                                                // Without an answer, the next run names the snapshot.
+	if s, found := d.Snapshot(u.snapshot()); found && u.mustStayUp == "" { // A rollback by hand would harm the dependents too.
 		advice += fmt.Sprintf("\n  or roll back, which loses the writes of the last %s; on %s: %s rollback %d %s --start 1",
 			u.ops.ageOf(s.Time), d.Node, d.Kind.Tool(), d.ID, s.Name)
 	}

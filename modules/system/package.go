@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
 
@@ -131,6 +132,11 @@ func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.
 	r.Judge = func(ctx context.Context, t module.Target, gate string, e apt.Effects) error {
 		if err := a.refuseOldDeb(t.Host().Name, gate, e); err != nil {
 			return err
+		}
+		if len(e.Upgrades)+len(e.Removes) > 0 { // a new package restarts no running service
+			if refusals := gates.RefuseInstallation(ctx, t, t.Host().Name, gate); len(refusals) > 0 {
+				return refusals
+			}
 		}
 		return login.Packages(ctx, t, a.AllowLost, gate, e.Removes, slices.Collect(maps.Keys(e.Installs)))
 	}

@@ -257,8 +257,12 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if args.isForRepair(t, node) {
 		policy = policy.ForRepairOf(node)
 	}
-	refusals, waited, err := mayGoDown(ctx, t, node, gateOptions{
-		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, args.decideDrain(t, old)),
+	work, check := args.decideDrain(t, old), mayGoDown
+	if work.Reboot == rolling.Yes && module.Performing(t) { // wait for what delays the reboot before any guest stops
+		check = mayReboot
+	}
+	refusals, waited, err := check(ctx, t, node, gateOptions{
+		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, work),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, module.Performing(t)),
 		BackupWait: args.backupWait(t),
 	})

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
@@ -49,7 +49,7 @@ func (d drainer) findControllerMachine(cluster *world) rolling.Own {
 	for _, g := range cluster.Site.Guests {
 		running, _ := cluster.Site.Runs(g)
 		// A copy of the guest may have the same identity, so a running guest replaces an earlier match.
-		if isControllerGuest(g, ids) && (own.Guest == 0 || running) {
+		if infra.IsController(g, ids) && (own.Guest == 0 || running) {
 			own.Guest = g.ID
 			own.Container = g.Kind == guest.CT
 			if own.Container {
@@ -58,11 +58,6 @@ func (d drainer) findControllerMachine(cluster *world) rolling.Own {
 		}
 	}
 	return own
-}
-
-// isControllerGuest reports whether pxrun runs in the guest g. ids are the identities that ownMachine lists.
-func isControllerGuest(g guest.Guest, ids []string) bool {
-	return slices.Contains(ids, g.UUID) || lists.Overlap(g.MACs, ids)
 }
 
 // announceControllerRestart adds a note to the rolling block's plan if the block may restart the machine on which
@@ -91,26 +86,4 @@ func announceControllerRestart(c *module.Course, own rolling.Own, r module.Roll)
 		return
 	}
 	c.Showing.Lead = append(c.Showing.Lead, note)
-}
-
-// ownMachine returns a function that lists the identities of the machine on which pxrun runs, separated by spaces: the
-// mainboard's UUID and the MAC addresses. Only the MAC addresses identify a container, since LXC gives it its own boot
-// ID.
-func ownMachine(read func(string) ([]byte, error)) func() string {
-	return func() string {
-		files := []string{"/sys/class/dmi/id/product_uuid"}
-		devices, _ := read("/proc/net/dev") // only Linux has it
-		for line := range strings.Lines(string(devices)) {
-			if name, _, ok := strings.Cut(line, ":"); ok {
-				files = append(files, "/sys/class/net/"+strings.TrimSpace(name)+"/address")
-			}
-		}
-		var ids []string
-		for _, file := range files {
-			if text, err := read(file); err == nil {
-				ids = append(ids, strings.TrimSpace(string(text)))
-			}
-		}
-		return strings.Join(ids, " ")
-	}
 }

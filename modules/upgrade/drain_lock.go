@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -34,15 +33,13 @@ import (
 // orphanedLockChecks is how often in a row a lock must be seen without its task: the task may end between the two reads.
 const orphanedLockChecks = 3
 
-const defaultLockWait = 30 * time.Minute
-
 // lockWait returns how long to wait for a lock. Without lock_timeout, a run that has no window, or is close to the end of
 // its window, waits for 30 minutes.
 func (a drainArgs) lockWait(t module.Target) time.Duration {
 	if a.Lock != nil {
 		return *a.Lock
 	}
-	return max(blockwatch.SpareTime(t).Round(time.Minute), defaultLockWait)
+	return gates.BackupWait(t)
 }
 
 // backupWait returns how long to wait for a backup job: as long as for its locks, but not in a plan.

@@ -23,6 +23,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -168,7 +169,7 @@ func (e emptying) nextRecord(t module.Target) ledger {
 	l.Elsewhere, l.QuorumLoss, l.Deferred = e.elsewhere(), e.args.QuorumLoss, nil
 	if e.deferring {
 		l.Deferred = &drainrecord.Deferral{
-			Shutdown: e.args.Shutdown, Lock: *cmp.Or(e.args.Lock, new(defaultLockWait)), LockIsDefault: e.args.Lock == nil, Workers: e.workers,
+			Shutdown: e.args.Shutdown, Lock: *cmp.Or(e.args.Lock, new(gates.LeastBackupWait)), LockIsDefault: e.args.Lock == nil, Workers: e.workers,
 		}
 	}
 	return l

@@ -106,7 +106,7 @@ func (s *clusterStop) lastGuests() (last, servers []int) {
 	for _, g := range s.guestsWhere(s.runs) {
 		neededVote := len(s.unreachableNodes) > 0 && s.servers.Has(g.ID, infra.QDevice)
 		connectsPxrun := s.servers.Has(g.ID, infra.NetworkAccess, infra.SoleDNS)
-		neededByRun := neededVote || isControllerGuest(g, s.controllerIDs) || connectsPxrun
+		neededByRun := neededVote || infra.IsController(g, s.controllerIDs) || connectsPxrun
 		if neededByRun || slices.Contains(s.args.Last, g.ID) {
 			last = append(last, g.ID)
 			servers = append(servers, s.servers.NeededBy(g)...)

@@ -229,6 +229,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		} else if len(refusals) == 0 {
 			refusals = previewReboot(ctx, t, args, next.expected)
 		}
+		refusals = append(refusals, previewDependents(ctx, t, args, next)...)
 		if args.Mode != rebootMajor { // which has major_check and boot_ready, and their repairs, before it
 			refusals = append(refusals, planNextBoot(ctx, t, host, args.Decided, true)...)
 		}

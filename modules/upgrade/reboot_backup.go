@@ -12,7 +12,9 @@ import (
 )
 
 func isHeldByBackup(host string, refusals module.Refusals) bool {
-	return slices.ContainsFunc(refusals, func(r *module.Refusal) bool { return r.Problem == "busy:"+host+":vzdump" })
+	return slices.ContainsFunc(refusals, func(r *module.Refusal) bool {
+		return slices.Contains([]string{"vzdump", "backup", "backup_server"}, strings.TrimPrefix(r.Problem, "busy:"+host+":"))
+	})
 }
 
 // yieldToBackup waits for a backup that has begun on a drained node, and returns the refusals that remain. If the drain has
@@ -37,7 +39,7 @@ func yieldToBackup(ctx context.Context, t module.Target, host string, o gateOpti
 	}
 	if len(starts) == 0 {
 		o.BackupWait = drainArgs{}.backupWait(t)
-		refusals, _, err = mayGoDown(ctx, t, host, o)
+		refusals, _, err = mayReboot(ctx, t, host, o)
 	}
 	if isHeldByBackup(host, refusals) { // The backup of a stopped VM looks like a running guest.
 		refusals = slices.DeleteFunc(refusals, func(r *module.Refusal) bool { return strings.HasPrefix(r.Problem, "guest:") })

@@ -179,7 +179,7 @@ func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args re
 	const isRealRun = true
 	o.Settle = e.gateWait(t, isRealRun)
 	o.BackupWait = e.args.backupWait(t)
-	refusals, _, err := mayGoDown(ctx, t, e.node, o)
+	refusals, _, err := mayReboot(ctx, t, e.node, o)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
 //go:embed upgrade.md
@@ -165,6 +166,9 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	}
 	rs := append(together(t, host), refused(host, "upgrade "+host, objections)...)
 	rs = append(rs, args.refuseQDeviceStop(ctx, t, "upgrade "+host, s.Upgrade)...)
+	if !module.Performing(t) && !s.Upgrade.Nothing() {
+		rs = append(rs, gates.RefuseInstallation(ctx, t, host, "upgrade "+host)...)
+	}
 	if s.ListAge > args.MaxAge && !planned(t, forecast.Sources|forecast.Downloads) {
 		rs = append(rs, unsubscribed(host, "upgrade "+host, s, args.limits())...)
 	}

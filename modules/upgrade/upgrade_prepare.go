@@ -143,6 +143,9 @@ func (a upgradeArgs) canDownloadEarly(s packages.State) bool {
 // title of their refusals.
 func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, heading string, state packages.State) error {
 	host := t.Host().Name
+	if refusals := gates.RefuseInstallation(ctx, t, host, heading); len(refusals) > 0 {
+		return refusals
+	}
 	if !state.IsNode() {
 		return nil
 	}

@@ -22,6 +22,7 @@ var upgradeChecks = []Entry{
 		Name: "infrastructure", Accept: ByFullName,
 		Forms: []string{
 			"infrastructure:GUEST:REASON", "infrastructure:NODE:clients", "infrastructure:NODE:login", "infrastructure:NODE:unlocated",
+			"infrastructure:NODE:vote", "infrastructure:NODE:unread",
 		},
 		FailsRunAnyway: []string{"*"}, OutageRisk: everyProblem,
 	},

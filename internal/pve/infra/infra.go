@@ -1,4 +1,4 @@
-// Package infra finds the guests and nodes that a cluster depends on, and decides what their outage costs (ADR 127).
+// Package infra finds the guests, nodes and other hosts that a cluster depends on, and decides what their outage costs (ADR 127).
 package infra
 
 import (
@@ -59,6 +59,13 @@ type Roles map[int][]Role
 func (r Roles) Add(id int, roles ...Role) {
 	if len(roles) > 0 {
 		r[id] = lists.SortedSet(r[id], roles)
+	}
+}
+
+// AddDeclared adds the roles of the setting "infrastructure".
+func (r Roles) AddDeclared(declared map[int][]string) {
+	for id, roles := range declared {
+		r.Add(id, lists.Map(roles, func(role string) Role { return Role(role) })...)
 	}
 }
 

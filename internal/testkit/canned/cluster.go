@@ -130,6 +130,7 @@ func (c conn) answer(cmd transport.Command, text string) transport.Result {
 	switch {
 	case cmd.Mutates:
 	case cmd.Script == infra.Probe.Script: // no server is a guest
+	case strings.Contains(text, strings.TrimSpace(infra.MachineProbe().Script)): // no machine has clients
 	case cmd.Script == reach.Script:
 		return transport.Result{Stdout: c.probed(string(cmd.Stdin))}
 	case strings.HasSuffix(cmd.Script, " && echo end") && strings.Contains(cmd.Script, "/run/qemu-server/"):

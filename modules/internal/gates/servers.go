@@ -54,11 +54,7 @@ func ServerRoles(t module.Target, site *guest.Site, locations []infra.Location) 
 		return err != nil
 	})
 	roles := infra.Find(site, locations, byName)
-	for id, declared := range t.Cluster().Infrastructure {
-		for _, role := range declared {
-			roles.Add(id, infra.Role(role))
-		}
-	}
+	roles.AddDeclared(t.Cluster().Infrastructure)
 	return roles
 }
 
@@ -144,11 +140,8 @@ func (r *reader) isSeenOnline(node string) bool {
 
 // outageOfNode is what the guests of other nodes lose with the node's own exports.
 func (r *reader) outageOfNode(site *guest.Site) infra.Outage {
-	servers := infra.New(site, nil)
-	servers.Exports = infra.FindExports(site, r.locations)
-	servers.Coverage = r.coverage
-	known := servers.WithNodeDown(infra.Outage{}, r.node, servers.RunsOn)
-	return servers.WithPossibleNodeClients(known, r.node, servers.RunsOn)
+	own := infra.Cluster{Name: r.node, Site: site, Locations: r.locations, Coverage: r.coverage}
+	return infra.Dependents(infra.Machine{Name: r.node, Cluster: own.Name}, []infra.Cluster{own})
 }
 
 // unseenExports returns a harm if the node's answer lacks its addresses, although other nodes may depend on a storage of
@@ -183,12 +176,9 @@ func (r *reader) readGuests(ctx context.Context) (*guest.Site, error) {
 
 // ReadPossiblyStaleGuests reads the guests' configurations on one node, which needs no quorum, and asks nodes which guests run.
 func ReadPossiblyStaleGuests(ctx context.Context, t module.Target, from string, nodes []string) (*guest.Site, error) {
-	site, err := members.Read(ctx, t, from, guest.Read)
+	site, err := readGuestConfigs(ctx, t.Conn, from)
 	if err != nil {
 		return nil, err
-	}
-	if why := site.Missing("configs", "storages", "members"); why != "" {
-		return nil, errors.New(why)
 	}
 	site.ReadNodes(ctx, nodes, t.Conn)
 	return site, nil

@@ -1,0 +1,85 @@
+package scripts
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/ability"
+	"github.com/pxrun/pxrun/internal/plan/guestpatch"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+)
+
+// This file keeps a guest's upgrade from harming those who depend on the guest. They prevent its reboot and its rollback, but
+// not its installation, unless that interrupts a vote that is needed.
+
+// examineDependents decides for the plan whether the guest may stop.
+func (u *guestUpgrade) examineDependents(ctx context.Context) {
+	if u.args.Reboot != "needed" && u.args.RollbackWithin == 0 {
+		return
+	}
+	isShownWithoutStop := func(c module.Change) bool { return c.ID == u.changeID() && len(c.Impact.Stops) == 0 }
+	switch {
+	case u.rebootDeferrals().Load() > 0:
+		u.mustStayUp = "others depend on it"
+	case slices.ContainsFunc(module.SituationOf(u.t).Approved, isShownWithoutStop):
+		u.mustStayUp = "the approved plan does not stop it"
+	case !u.state.Current || u.hasWork():
+		q := u.ops.inquiry(u.Guest)
+		q.Readings = u.readings
+		u.mustStayUp = u.reasonsOf(q.Look(ctx))
+	}
+}
+
+// rebootDeferrals lasts for the run, so that its later plans do not try a deferred reboot again.
+func (u *guestUpgrade) rebootDeferrals() *atomic.Int64 {
+	return ability.Counter(u.t, "deferred reboot of "+u.SID())
+}
+
+// reasonsOf returns the problems that are not accepted, or "".
+func (u *guestUpgrade) reasonsOf(objections gates.Objections) string {
+	refusals := objections.Refusals(u.t, u.Node, "upgrade "+u.String())
+	return strings.Join(lists.Map(refusals, func(r *module.Refusal) string { return r.Saw + " (" + r.Problem + ")" }), "; ")
+}
+
+// warnOfDependents says in the plan what the upgrade will not do.
+func (u *guestUpgrade) warnOfDependents() {
+	var omitted []string
+	if u.args.Reboot == "needed" {
+		omitted = append(omitted, "rebooted")
+	}
+	if u.args.RollbackWithin > 0 && u.row.Result == guestpatch.NotAttempted {
+		omitted = append(omitted, "rolled back")
+	}
+	if u.mustStayUp != "" && len(omitted) > 0 && !module.Performing(u.t) {
+		u.t.Warn(u.Node, u.String()+" will not be "+strings.Join(omitted, " or ")+", because "+u.mustStayUp)
+	}
+}
+
+// awaitDependents sets mustStayUp right before the guest would stop. It waits up to limit for backups.
+func (u *guestUpgrade) awaitDependents(ctx context.Context, limit time.Duration) error {
+	d, err := u.ops.locate(ctx)
+	if err != nil || !d.Running() {
+		return err
+	}
+	left, _, err := u.ops.inquiry(d.Guest).Await(ctx, u.t, 0, limit)
+	u.mustStayUp = u.reasonsOf(left)
+	return err
+}
+
+// refuseVoteLoss refuses an installation in a guest whose QDevice's vote is needed now. Without readings, it reads the clusters.
+func (u *guestUpgrade) refuseVoteLoss(ctx context.Context, readings *gates.Readings) error {
+	if !u.state.NeedsInstallation() || u.state.Begun {
+		return nil
+	}
+	q := u.ops.inquiry(u.Guest)
+	q.Installs, q.Readings = true, readings
+	if refusals := q.Look(ctx).Refusals(u.t, u.Node, "upgrade "+u.String()); len(refusals) > 0 {
+		return refusals
+	}
+	return nil
+}
