@@ -39,7 +39,7 @@ func (r *report) upgrades(ctx context.Context, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	if err := r.onLargeLab(ctx, dir, "all", synthetic.Cluster(allBehind), func(s site) error { return r.planUpgrade(ctx, s) }); err != nil {
+	if err := r.planUpgrade(ctx, dir); err != nil {
 		return err
 	}
 	if o.baseline != "" {
@@ -106,7 +106,11 @@ func withLocalContainers(cluster *snapshot.Snapshot) *snapshot.Snapshot {
 
 // planUpgrade plans the upgrade of all nodes.
 // The target for its wall time is 2 s.
-func (r *report) planUpgrade(ctx context.Context, s site) error {
+func (r *report) planUpgrade(ctx context.Context, dir string) error {
+	return r.onLargeLab(ctx, dir, "all", synthetic.Cluster(allBehind), func(s site) error { return r.measurePlan(ctx, s) })
+}
+
+func (r *report) measurePlan(ctx context.Context, s site) error {
 	var plans series
 	for range min(r.options.rounds, longRounds) {
 		m, err := run(ctx, s.pxrun("plan", "rolling_upgrade", "-i", s.path, "--lab", "--arg", "containers=restart_container"))
