@@ -3,6 +3,7 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -153,13 +154,14 @@ func (d drainer) simulateBlock(
 	if s.Only != nil { // a trial would move guests that need not move
 		s.Soak = nil
 	}
+	bound := maps.Clone(s.Stays)
 	p = proveWithStays(ctx, t, &s, r.Planning)
 	args := blockArgsOf(r.Hosts)
 	doubtful := append(rolling.OfferedStops(p.Blocks), args.guestsAllowedToStayDown(t, p)...)
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
-	recordStays(t, p.Stays)
+	recordStays(t, settledStays(p.Stays, bound, s.Nodes, r.Planning))
 	p.Blocks = rolling.OfferAuto(s, p.Blocks)
 	if r.Planning && !rollbacks.Tolerates(t).CostlyPolicies {
 		p.ReviewPolicies(s)

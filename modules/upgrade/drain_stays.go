@@ -46,6 +46,20 @@ func recordStays(t module.Target, stays map[int]bool) {
 	expect.DecideStays(t, lists.Filter(ids, func(id int) bool { return stays[id] }), lists.Filter(ids, func(id int) bool { return !stays[id] }))
 }
 
+// settledStays omits the migrations that a plan has chosen without knowing whether the nodes reboot. Without a reboot, a shutdown is
+// much shorter, so the run chooses after the download, before it drains a node. bound are the decisions that are binding already.
+func settledStays(stays, bound map[int]bool, nodes []rolling.Node, planning bool) map[int]bool {
+	if !planning || !slices.ContainsFunc(nodes, func(n rolling.Node) bool { return n.Work.Reboot == rolling.Perhaps }) {
+		return stays
+	}
+	settled := maps.Clone(stays)
+	maps.DeleteFunc(settled, func(id int, staying bool) bool {
+		_, isBound := bound[id]
+		return !staying && !isBound
+	})
+	return settled
+}
+
 // slowToMigrate lists the containers that stay because of their downtime.
 func slowToMigrate(plans []rolling.Plan) (ids []int) {
 	for _, p := range plans {

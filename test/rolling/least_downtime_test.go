@@ -129,6 +129,15 @@ func TestScenarioALargeContainerStaysInEachRunbook(t *testing.T) {
 	})
 }
 
+func TestScenarioAContainerStaysIfTheDownloadRulesOutAReboot(t *testing.T) {
+	s := twoContainers()
+	s.updates, s.guests[0].Disks[0].SizeGiB = []string{"pve-docs=9.9.1"}, 20
+	onSmallSite(t, s, func(w *world, c *controller) {
+		starts := w.startsDuring(func() { c.expectLine(done, "apply rolling_upgrade --auto-approve --limit pve1 --arg drain=always") })
+		require.Equal(w.t, map[int]int{100: 1, 101: 2}, starts)
+	})
+}
+
 func TestScenarioAContainerThatCannotStartDoesNotStay(t *testing.T) {
 	s := twoContainers()
 	s.guests[0].Options = map[string]string{"hookscript": "local:snippets/gone.sh"}
