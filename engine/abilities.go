@@ -86,6 +86,7 @@ type abilities interface {
 	watch.Watched        // the rolling block's watch for incidents
 	watch.ActivityKeeper // which hosts are being worked on or rebooted
 	expect.Keeper        // the nodes that are upgraded without a drain
+	expect.StayKeeper    // the containers that stay on their nodes
 	rollbacks.Informed   // whether the task is part of a rollback
 	undo.Keeper          // the undos of scripts
 	salvage.Keeper       // what a recovery has left out

@@ -17,7 +17,7 @@ import (
 var identifiers = strings.Fields(`Code ID Host Hosts Node Order About Of Block Step Stage Module Runbook Cluster Address Status Stream Action Risk Hook
 	Outside Entry.Kind Origin.Kind Origin.Key Origin.Task Origin.Item Origin.Steps Node.Name Node.State Node.Run Node.Rollback
 	Group Undoes By RejectedBy Releases Who Guest From To Way Why How BootID RunStarted.Command Phase.Name Version.Package Version.Before Version.After
-	PackageSet.Task InPlace.Task Stays.Task TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
+	PackageSet.Task InPlace.Task Stays.Task Stop.If TestedPackages.Kernels TestedPackages.Repositories HandedOver.Restart Finding.State Finding.Severity Finding.Task
 	Report.State Report.Ahead Guest.State ChangeStarted.For Entry.Scope Entry.Key Entry.Checksum Entry.File Entry.Tasks Origin.Limit Use.Role
 	Restoring.Upgrades HostDone.Handled Option.Kind Node.Down Node.WentDown Node.Restarted Node.ResumeFlags
 	Work.Item Check.State Check.Identity Decision.Reason Choice.Occasion Identities
