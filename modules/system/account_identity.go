@@ -69,7 +69,8 @@ func (a accountArgs) createsHome() bool {
 
 // newHome is the home directory that the task creates; "" if there is none.
 func (a accountArgs) newHome(s accountState) string {
-	if !a.createsHome() || s.facts["home"] != "" || (s.exists && a.Home == "") {
+	asksForHome := a.Home != "" || a.CreateHome != nil && s.home == a.usualHome()
+	if !a.createsHome() || s.facts["home"] != "" || s.exists && !asksForHome {
 		return ""
 	}
 	return a.usualHome()
