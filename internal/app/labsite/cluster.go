@@ -61,6 +61,7 @@ func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Set
 			g.nodes = append(g.nodes, h)
 		}
 	}
+	g.formed.Master = g.nodes[0].Name // The master's watchdog is armed, so chance would change what an upgrade does.
 	for i := range g.spec.Hosts {
 		if h := &g.spec.Hosts[i]; h.PVE != "" {
 			h.Subscription = labSubscription
