@@ -35,7 +35,8 @@ type cluster struct {
 	task    func(ctx context.Context, module string, args map[string]lua.Value) (map[string]lua.Value, error) // nil outside runbooks
 
 	chooseStandInID sync.Once
-	standInID       string // see runID
+	standInID       string   // see runID
+	wantedSnapshots sync.Map // has a snapshotKey for each call of Snapshot, also for one that has failed
 }
 
 func (c *cluster) Name() string { return c.wanted.Name }

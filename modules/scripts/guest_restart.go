@@ -68,6 +68,11 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		if err != nil {
 			return nil, err
 		}
+		if rollback, ok := task.Cycle.(guest.Rollback); ok {
+			if err := g.refuseOldRollback(d, rollback.Name); err != nil {
+				return nil, err
+			}
+		}
 		if err := g.refuseRestart(ctx, task, d); err != nil {
 			return nil, err
 		}

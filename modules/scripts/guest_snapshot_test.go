@@ -23,7 +23,7 @@ func TestOnlyTheRunsOwnSnapshotCountsAsTaken(t *testing.T) {
 	g := &scriptGuest{c: &cluster{}}
 	judge := func(name, description string) error {
 		d := guest.Detail{Guest: guest.Guest{Kind: guest.CT, ID: 200}, History: []guest.Snapshot{{Name: name, Description: description}}}
-		return g.refuseOldSnapshot(d, "before")
+		return g.refuseOldSnapshot("snapshot", d, "before")
 	}
 	require.NoError(t, judge("other", ""))
 	require.NoError(t, judge("before", withRunLine("text", g.c.runID())))

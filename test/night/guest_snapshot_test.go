@@ -17,6 +17,8 @@ func TestAnOldSnapshotDoesNotStandInForANewOne(t *testing.T) {
 			"take":     take,
 			"update":   `local g = cluster():guest(200) g:set({cores = 3}) g:snapshot("before") g:rollback("before")`,
 			"hopeful":  `local g = cluster():guest(200) g.host:run("true") g:snapshot("before") g:rollback("before")`,
+			"careful":  `local g = cluster():guest(200) if not pcall(function() g:snapshot("before") end) then g:rollback("before") end`,
+			"undo":     `cluster():guest(200):delete_snapshot("before") ` + take + ` g:rollback("before")`,
 			"keep":     `assert(not cluster():guest(200):snapshot("before"))`,
 			"retake":   `cluster():guest(200):delete_snapshot("before") ` + take,
 			"command":  `cluster():guest(200).host:run("pct delsnapshot 200 before") ` + take,
@@ -36,7 +38,7 @@ func TestAnOldSnapshotDoesNotStandInForANewOne(t *testing.T) {
 		ann.must("apply", "take", "--auto-approve")
 
 		var refusal string
-		for _, command := range []string{"plan update", "apply update --auto-approve"} {
+		for _, command := range []string{"plan update", "apply careful --auto-approve", "apply update --auto-approve"} {
 			refusal = refused(engine.ExitRefused, strings.Fields(command)...)
 			require.Contains(t, refusal, "old_snapshot:ct200:before")
 		}
@@ -54,5 +56,8 @@ func TestAnOldSnapshotDoesNotStandInForANewOne(t *testing.T) {
 		require.Contains(t, refused(engine.ExitPartly, "apply", "hopeful", "--auto-approve"), "old_snapshot:ct200:before")
 		refused(engine.ExitRefused, "resume", "--auto-approve")
 		require.Equal(t, 1, tasks("vzrollback"))
+
+		ann.must("apply", "undo", "--auto-approve")
+		require.Equal(t, 2, tasks("vzrollback"))
 	})
 }
