@@ -123,7 +123,7 @@ func apiObject() module.Module {
 			prefetchPending(ctx, s, a.Path)
 			changes, err := reconcile.NewPlanner(kindOf(a)).Plan(ctx, s, a)
 			if len(changes) > 0 && a.Ensure != "absent" && strings.HasPrefix(a.Path, "/cluster/backup/") {
-				if yes, err := held.Back(ctx, t, "backup job "+a.Path, held.BackupJob("", nil)...); yes || err != nil {
+				if yes, err := held.Back(ctx, t, "the change of backup job "+a.Path, held.BackupJob("", nil)...); yes || err != nil {
 					return nil, err
 				}
 			}

@@ -185,7 +185,7 @@ func reviewBackupJob(ctx context.Context, s *reconcile.Session, a backupJobArgs,
 		return nil, nil
 	}
 	if a.Ensure != "absent" {
-		job := "backup job " + cmp.Or(a.ID, s.Target.Task())
+		job := "the change of backup job " + cmp.Or(a.ID, s.Target.Task())
 		if yes, err := held.Back(ctx, s.Target, job, held.BackupJob(a.Storage, a.Guests)...); yes || err != nil {
 			return nil, err
 		}
