@@ -100,9 +100,13 @@ func (l *lifecycle) creationArguments(t module.Target, g guest.Guest, r applied.
 		const moveDisks = "move the guest's disks with a move_disk task"
 		disks := lists.Filter(g.Volumes, func(v guest.Volume) bool { return v.Storage != "" && !v.CDROM && !v.Unused && !v.Detached })
 		linked := slices.ContainsFunc(disks, func(v guest.Volume) bool { return linkedVolume.MatchString(v.File) })
+		full := applied.Argument{Name: "full", Value: map[bool]string{true: "true"}[l.Full], InEffect: !linked, Fix: moveDisks}
+		if !l.Full && r.Value(full.Name) == "true" {
+			full = applied.Argument{Name: full.Name, Value: "false", InEffect: linked, Fix: recreateGuest}
+		}
 		args = append(args,
 			applied.Argument{Name: "clone", Value: strconv.Itoa(l.Clone), Fix: recreateGuest},
-			applied.Argument{Name: "full", Value: map[bool]string{true: "true"}[l.Full], InEffect: !linked, Fix: moveDisks},
+			full,
 			applied.Argument{
 				Name: "storage", Value: l.Storage, Fix: moveDisks,
 				InEffect: !slices.ContainsFunc(disks, func(v guest.Volume) bool { return v.Storage != l.Storage }),

@@ -97,6 +97,7 @@ var containerEdits = []argumentEdit{
 		"local:vztmpl/old.tar.zst\"\npassword", "https://example.com/a.tar.zst\"\nchecksum = \"sha256:" + strings.Repeat("0", 64) + "\"\npassword",
 	}, isDrift, impossible, "checksum = sha256:", nil},
 	{"container.clone", []string{"clone = 230", "clone = 220"}, isDrift, impossible, atCreation, nil},
+	{"container.full", []string{"full = true", "full = false"}, isDrift, impossible, atCreation, nil},
 	{"container.storage", []string{`"local-lvm" # of the clone`, `"local"`}, isDrift, impossible, "move_disk", nil},
 	{"container.node", []string{"220\nnode = \"pve1\"", "220\nnode = \"pve2\""}, isDrift,
 		"test -e /etc/pve/nodes/pve2/lxc/220.conf", "pct migrate", byPasting(`(pct migrate .*? --restart)`)},
