@@ -40,6 +40,7 @@ type Life struct {
 	Allow           []string          `hcl:"allow,optional" oneof:"cannot_start cannot_write" doc:"Checks to override if they wrongly predict a failure."`
 	OtherDevices    string            `hcl:"other_devices,optional" oneof:"ignore report" doc:"Whether to report undeclared devices and properties."`
 	KnownVolumes    map[string]string `hcl:"known_volumes,optional" doc:"Expected volumes by slot, for pxrun drift." example:"{ scsi0 = \"vm-100-disk-0\" }"`
+	KnownOptions    []string          `hcl:"known_options,optional" json:",omitzero" doc:"Options that other_devices does not report." example:"[\"args\"]"`
 	RenameFrom      *string           `hcl:"rename_from,optional" doc:"Current name of a guest to rename (\"\" if unnamed)."`
 	Ensure          string            `hcl:"ensure,optional" default:"present" oneof:"present absent" doc:"The value \"absent\" destroys the guest and its disks."`
 	AllowBlank      []string          `hcl:"allow_blank,optional" doc:"Create an empty guest or disk despite this older data, as the error message names it. A trailing * is a wildcard." example:"[\"nas:backup/*\"]"`

@@ -13,7 +13,7 @@ func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
 	if asked := finding.DevicesOf(p.ctx); asked != nil && p.OtherDevices != "ignore" {
 		var others []string
 		if asked.OfAllGuests && p.OtherDevices != "report" {
-			others = guestconf.Undeclared(have, p.want)
+			others = guestconf.Undeclared(have, p.want, p.KnownOptions...)
 		}
 		if asked.OfAllGuests || p.OtherDevices == "report" || p.KnownVolumes != nil {
 			others = append(others, guestconf.UnknownVolumes(have, p.KnownVolumes)...)
@@ -25,7 +25,7 @@ func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
 	if p.OtherDevices != "report" {
 		return
 	}
-	for _, other := range guestconf.Undeclared(have, p.want) {
+	for _, other := range guestconf.Undeclared(have, p.want, p.KnownOptions...) {
 		name, _, _ := strings.Cut(other, " (")
 		finding.Report(p.t, finding.Finding{
 			Subject: name + " of " + g.String(), State: finding.Overruled,

@@ -70,6 +70,12 @@ func TestAnImportLeavesFreeTextOnTheCluster(t *testing.T) {
 		require.Contains(t, out, "--free-text")
 		require.Contains(t, site, "sys_time")
 
+		// What was left out is no drift. A later command line is drift, and its text stays on the node.
+		s.shell("echo 'lxc.hook.pre-start: /bin/app hiddenLater' >>/etc/pve/nodes/pve1/lxc/300.conf")
+		out = s.expect(2, "drift", "-i", file)
+		require.Contains(t, out, "lxc.hook.pre-start")
+		require.NotRegexp(t, `hidden|has args|lxc\.init\.cmd`, out)
+
 		// An edit of a task that declares a whole file keeps the comments too.
 		site = strings.Replace(site, "198.51.100.0/24", "198.51.100.0/25", 1)
 		require.NoError(t, os.WriteFile(file, []byte(site), 0o600))

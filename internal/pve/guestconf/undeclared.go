@@ -11,13 +11,14 @@ import (
 var wholeDevices = []string{"hostpci", "usb", "virtiofs", "dev", "nameserver", "searchdomain", "args"}
 
 // Undeclared names the interfaces and drives of a guest that a task lacks, and the properties that it lacks of the
-// others. It leaves out what no task can hold, and what pxrun itself gives a new device.
-func Undeclared(have Config, want Want) (found []string) {
+// others. It leaves out what no task can hold, what pxrun itself gives a new device, and the known keys.
+func Undeclared(have Config, want Want, known ...string) (found []string) {
 	_, leftOut := Declare(have)
+	leftOut = append(leftOut, known...)
 	c := &comparison{have: have, want: want}
 	for _, key := range inSlotOrder(have.Next) {
 		if _, declared := want.raw[key]; isRaw(key) && !declared && !slices.Contains(leftOut, key) {
-			found = append(found, key+" ("+strings.Join(have.rawLines(key), "; ")+")")
+			found = append(found, describeOption(have.Kind, key, strings.Join(have.rawLines(key), "; ")))
 			continue
 		}
 		f := formatOf(have.Kind, key)
@@ -30,7 +31,7 @@ func Undeclared(have Config, want Want) (found []string) {
 		}
 		w, declared := want.wishes[key]
 		if !declared && key != "rootfs" {
-			found = append(found, key+" ("+have.Next[key]+")")
+			found = append(found, describeOption(have.Kind, key, have.Next[key]))
 			continue
 		}
 		if onlyPresence || w.gone() || w.whole || w.cdrom || fixedProperties[key] != "" {
@@ -47,6 +48,14 @@ func Undeclared(have Config, want Want) (found []string) {
 		}
 	}
 	return found
+}
+
+// describeOption omits a value that may hide a password, because reports are mailed.
+func describeOption(kind guest.Kind, key, value string) string {
+	if guest.IsFreeText(kind, key) {
+		return key
+	}
+	return key + " (" + value + ")"
 }
 
 // VolumeNames are the names of a guest's disks without their storages, by slot. Unused ones are among them.

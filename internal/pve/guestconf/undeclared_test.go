@@ -16,7 +16,7 @@ func TestUndeclaredDevices(t *testing.T) {
 		disk + ",discard=on":           "",
 		disk + ",backup=0":             "backup=0 on scsi0",
 		"hostpci0: 0000:01:00.0":       "hostpci0 (0000:01:00.0)",
-		"args: -netdev user":           "args (-netdev user)",
+		"args: -netdev user":           "args",
 		"nameserver: 192.0.2.1":        "nameserver (192.0.2.1)",
 		"ipconfig0: ip=dhcp":           "ipconfig0 (ip=dhcp)",
 		"sata1: local:vm-100-disk-1":   "sata1 (local:vm-100-disk-1)",

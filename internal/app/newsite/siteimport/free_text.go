@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/firewall"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -102,7 +103,25 @@ func (w *writer) taskWithoutFreeText(module string, args []object.Arg) []object.
 	if !changed {
 		return args
 	}
+	// A guest's task reports undeclared options as drift.
+	at := slices.IndexFunc(kept, func(arg object.Arg) bool { return arg.Name == "other_devices" })
+	if known := lists.Without(optionNames(args), optionNames(kept)...); at >= 0 && len(known) > 0 {
+		kept = slices.Insert(kept, at+1, object.Arg{Name: "known_options", Value: object.Texts(known)})
+	}
 	return kept
+}
+
+// optionNames lists the keys in a task's "options" and "lxc".
+func optionNames(args []object.Arg) (names []string) {
+	for _, arg := range args {
+		if arg.Name == "options" || arg.Name == "lxc" {
+			for key := range arg.Value.AsValueMap() {
+				names = append(names, optionName(arg.Name, key))
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (w *writer) withoutFreeText(module string, args []object.Arg) (kept []object.Arg, changed bool) {
