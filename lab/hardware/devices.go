@@ -25,7 +25,7 @@ func (w wiring) mac(name string) string {
 		case one.mac != "":
 			return one.mac
 		case slot >= 0:
-			return cardMAC(slot)
+			return cardMAC(w.s.m, slot)
 		case len(one.lower) > 0:
 			name = one.lower[0]
 		}

@@ -84,13 +84,13 @@ func (s *Startup) unpinCard(context.Context) (func() error, error) {
 	defer s.adopt()
 	name := pathName(0, s.m.Kernel())
 	config := strings.ReplaceAll(s.read(interfacesFile), s.cardNames()[0], name)
-	return func() error { return s.write(installerPin(0), linkFile(0, name)) },
+	return func() error { return s.write(installerPin(0), s.linkFile(0, name)) },
 		errors.Join(s.m.FS.Remove(installerPin(0)), s.write(interfacesFile, config), s.renameCard(0, name))
 }
 
 func (s *Startup) conflictingLink(context.Context) (func() error, error) {
 	file := linkDirs[2] + "10-cloud-init-eth0.link"
-	return func() error { return s.m.FS.RemoveAll(file) }, s.write(file, linkFile(0, "eth0"))
+	return func() error { return s.m.FS.RemoveAll(file) }, s.write(file, s.linkFile(0, "eth0"))
 }
 
 func (s *Startup) disableNetworking(context.Context) (func() error, error) {

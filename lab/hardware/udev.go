@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -18,11 +19,16 @@ const netDir = "/sys/class/net/"
 // linkDirs hold .link files. Of files with one name, the last counts.
 var linkDirs = []string{"/usr/lib/systemd/network/", "/usr/local/lib/systemd/network/", "/etc/systemd/network/"}
 
-func cardMAC(slot int) string      { return fmt.Sprintf("3c:ec:ef:10:20:%02x", slot) }
+// cardMAC differs between machines, because a neighbour is recognised by it.
+func cardMAC(m *machine.Machine, slot int) string {
+	sum := crc32.ChecksumIEEE([]byte(m.Name()))
+	return fmt.Sprintf("3c:ec:%02x:%02x:%02x:%02x", byte(sum>>16), byte(sum>>8), byte(sum), slot)
+}
+
 func installerPin(slot int) string { return fmt.Sprintf("%s50-pmx-nic%d.link", linkDirs[1], slot) }
 
-func linkFile(slot int, name string) string {
-	return "[Match]\nMACAddress=" + cardMAC(slot) + "\nType=ether\n\n[Link]\nName=" + name + "\n"
+func (s *Startup) linkFile(slot int, name string) string {
+	return "[Match]\nMACAddress=" + cardMAC(s.m, slot) + "\nType=ether\n\n[Link]\nName=" + name + "\n"
 }
 
 // pathName is a NIC's name by its place. The driver of newer kernels adds the port.
@@ -46,7 +52,7 @@ func (s *Startup) installCards() error {
 // pinCard shows a NIC, and pins its name.
 func (s *Startup) pinCard(slot int) error {
 	name := s.cards[slot]
-	err := errors.Join(s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(slot)+"\n"), s.write(installerPin(slot), linkFile(slot, name)))
+	err := errors.Join(s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(s.m, slot)+"\n"), s.write(installerPin(slot), s.linkFile(slot, name)))
 	return errors.Join(err, backdate(s.m, installerPin(slot), linkDirs[1]))
 }
 
@@ -84,7 +90,7 @@ func (s *Startup) link(slot int) (file, name string) {
 				section = key
 			}
 		}
-		if keys["[Match]OriginalName"] == "*" || cmp.Or(keys["[Match]PermanentMACAddress"], keys["[Match]MACAddress"]) == cardMAC(slot) {
+		if keys["[Match]OriginalName"] == "*" || cmp.Or(keys["[Match]PermanentMACAddress"], keys["[Match]MACAddress"]) == cardMAC(s.m, slot) {
 			return files[base], keys["[Link]Name"]
 		}
 	}
@@ -142,7 +148,7 @@ func (s *Startup) udevadm(ctx context.Context, p *machine.Proc) int {
 
 // offeredNames are the properties with the names that udev's policies offer for a NIC.
 func (s *Startup) offeredNames(slot int) string {
-	mac := strings.ReplaceAll(cardMAC(slot), ":", "")
+	mac := strings.ReplaceAll(cardMAC(s.m, slot), ":", "")
 	return "ID_NET_NAME_MAC=enx" + mac + "\nID_NET_NAME_PATH=" + s.defaultName(slot, s.m.Kernel()) + "\n"
 }
 

@@ -17,7 +17,7 @@ func (s *Startup) AddBridgePort(name string) error {
 	config := strings.Replace(s.read(interfacesFile), "\tbridge-stp", "\tbridge-ports "+name+"\n\tbridge-stp", 1)
 	defer s.adopt()
 	s.defaultNames.Store(slot, name)
-	return errors.Join(s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(slot)+"\n"), s.write(interfacesFile, config))
+	return errors.Join(s.m.FS.MkdirAll(netDir+name+"/device", 0o755), s.write(netDir+name+"/address", cardMAC(s.m, slot)+"\n"), s.write(interfacesFile, config))
 }
 
 // defaultName is what udev calls a NIC that no .link file names.

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/login"
 )
@@ -211,6 +212,11 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		changes[i].Predicted = predicted
 		if r := a.refuse(t.Host().Name, step.verb, activity); r != nil {
 			return nil, r
+		}
+		if unit == "corosync-qnetd.service" && (step.verb == "stop" || step.verb == "restart") {
+			if refusals := gates.RefuseInstallation(ctx, t, t.Host().Name, step.verb+" "+unit); len(refusals) > 0 {
+				return nil, refusals
+			}
 		}
 		if logins != nil {
 			err = logins.Unit(ctx, &changes[i], step.verb, unit, u.active == "active")

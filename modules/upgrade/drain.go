@@ -261,18 +261,22 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if work.Reboot == rolling.Yes && module.Performing(t) { // wait for what delays the reboot before any guest stops
 		check = mayReboot
 	}
-	refusals, waited, err := check(ctx, t, node, gateOptions{
+	options := gateOptions{
 		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, work),
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, module.Performing(t)),
 		BackupWait: args.backupWait(t),
-	})
+	}
+	refusals, waitedForOthers, err := e.askOtherClusters(ctx, t, w.interruptedGuests(plans, work.Reboot), options)
+	if err == nil && len(refusals) == 0 {
+		refusals, waited, err = check(ctx, t, node, options)
+	}
 	if err != nil {
 		return nil, false, err
 	}
 	if len(refusals) > 0 {
 		return nil, waited, refusals
 	}
-	return changes, waited || silent, nil
+	return changes, waited || waitedForOthers || silent, nil
 }
 
 // chooseTargets decides what happens to each guest of the node, and notes in e which shutdowns have to wait.

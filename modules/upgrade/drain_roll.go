@@ -82,7 +82,7 @@ func (d drainer) planCourse(ctx context.Context, t module.Target, w *world, r mo
 	if err != nil {
 		return module.Course{}, err
 	}
-	refusals = slices.Concat(refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)))
+	refusals = slices.Concat(refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)), w.previewOtherClusters(ctx, t, p, s.Nodes))
 	c.Refusals = oncePerProblem(w.withoutEffectsOfAbsence(refusals, t.Run(), clean))
 	return withReason(c, r, p), nil
 }

@@ -54,7 +54,8 @@ func withServers(t *testing.T, test func(t *testing.T, n *night)) {
 		}
 		for name, task := range map[string]string{
 			"boot": `task "reboot" "now" { mode = "always" }`, "update": `task "upgrade" "all" {}`,
-			"libc": "task \"package\" \"libc\" {\n names = [\"libc6\"]\n state = \"latest\"\n}",
+			"qnetd": "task \"service\" \"vote\" {\n name = \"corosync-qnetd\"\n state = \"restarted\"\n}",
+			"libc":  "task \"package\" \"libc\" {\n names = [\"libc6\"]\n state = \"latest\"\n}",
 		} {
 			n.site += fmt.Sprintf("runbook %q {\n hosts = [host.nas, host.arbiter, host.pbs, host.web]\n %s\n}\n", name, task)
 		}
@@ -92,6 +93,7 @@ func TestScenarioTheQDevicesHostIsLeftAloneWhileItsVoteIsNeeded(t *testing.T) {
 		ann.requireReboot("arbiter")
 		n.pass(time.Minute)
 		ann.requireRefusal(problem, "plan", "both")
+		ann.must("plan", "qnetd", "--limit", "arbiter")
 
 		n.fault(lab.Fault{Kind: "power-off", Target: "pve2"})
 		n.pass(time.Minute)
@@ -100,6 +102,7 @@ func TestScenarioTheQDevicesHostIsLeftAloneWhileItsVoteIsNeeded(t *testing.T) {
 			ann.requireRefusal(problem, "plan", runbook, "--limit", "arbiter")
 			ann.must("apply", runbook, "--auto-approve", "--limit", "web")
 		}
+		ann.requireRefusal(problem, "plan", "qnetd", "--limit", "arbiter")
 		ann.must("plan", "boot", "--limit", "arbiter", "--accept", problem)
 
 		n.labs[0].Machine("pve2").PowerOn()
@@ -160,6 +163,59 @@ func TestAnUnreadClusterStopsOnlyTheHostsThatItUses(t *testing.T) {
 		for _, host := range []string{"arbiter", "nas"} {
 			ann.requireRefusal("infrastructure:"+host+":unread", "plan", "boot", "--limit", host)
 		}
+	})
+}
+
+// withServerElsewhere adds the cluster far. Its vm 500 has the network card through which pve1 reaches nas.
+func withServerElsewhere(t *testing.T, test func(t *testing.T, n *night, ann *controller)) {
+	withServers(t, func(t *testing.T, n *night) {
+		n.prepare = func(hosts []lab.HostSpec, f *lab.Formed) []lab.HostSpec {
+			f.Files = map[string]string{"storage.cfg": thinStorage}
+			f.Guests["far1"] = []guest.Spec{{ID: 500, Running: true, Disks: []guest.Disk{{Storage: "thin", SizeGiB: 1}}}}
+			return hosts
+		}
+		n.cluster("far", 1)
+		n.site += "runbook \"empty\" {\n cluster = cluster.far\n task \"drain\" \"out\" { policy = \"shutdown\" }\n}\n"
+		ann := n.laptop("ann")
+		ann.must("plan", "maintenance", "--cluster", "far", "--arg", "node=far1", "--arg", "policy=auto")
+		card := regexp.MustCompile(`lladdr (\S+)`).FindStringSubmatch(ann.ask("pve1", "ip neigh show to "+subnet+"90"))[1]
+		ann.ask("far1", fmt.Sprintf("sed -i '/^net0:/d' %[1]s; echo 'net0: virtio=%s,bridge=vmbr0' >>%[1]s", "/etc/pve/qemu-server/500.conf", card))
+		test(t, n, ann)
+	})
+}
+
+func TestADrainKeepsTheServerOfAnotherCluster(t *testing.T) {
+	withServerElsewhere(t, func(t *testing.T, _ *night, ann *controller) {
+		const problem = "infrastructure:far1:clients"
+		reboot := []string{"rolling_reboot", "--cluster", "far", "--arg", "reboot=always", "--arg", "policy=auto", "--arg", "soak=0s"}
+		maintenance := []string{"maintenance", "--cluster", "far", "--arg", "node=far1", "--arg", "policy=auto"}
+		var out string
+		for _, command := range [][]string{reboot, maintenance, {"empty"}} {
+			out = ann.requireRefusal(problem, append([]string{"plan"}, command...)...)
+			require.Contains(t, out, "vm 500")
+			ann.must(append([]string{"plan", "--accept", problem}, command...)...)
+		}
+		advice := regexp.MustCompile(`On (\w+): (.*)`).FindStringSubmatch(out)
+		ann.ask(advice[1], advice[2])
+		ann.must(append([]string{"apply", "--auto-approve"}, reboot...)...)
+	})
+}
+
+func TestTheClientsInAnotherClusterAreReadAgainBeforeTheDrain(t *testing.T) {
+	withServerElsewhere(t, func(t *testing.T, n *night, ann *controller) {
+		ann.ask("pve1", "qm shutdown 300")
+		ann.must("plan", "empty")
+		n.site = strings.Replace(n.site, ` task "drain" "out"`, " task \"command\" \"first\" { run = \"touch /root/begun\" }\n task \"drain\" \"out\"", 1)
+		n.labs[1].Machine("far1").BeforeExec(func(ctx context.Context, p *machine.Proc) (int, bool) {
+			if slices.Contains(p.Argv, "/root/begun") {
+				n.shell(ctx, "pve1", "qm start 300")
+			}
+			return 0, false
+		})
+		code, out := n.laptop("bob").run("apply", "empty", "--auto-approve")
+		require.NotZero(t, code, out)
+		require.Contains(t, out, "infrastructure:far1:clients")
+		require.Contains(t, ann.ask("far1", "qm status 500"), "running")
 	})
 }
 

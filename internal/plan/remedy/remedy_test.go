@@ -44,6 +44,15 @@ defaults "up" {
 `)
 }
 
+func TestASelectionOfGuestsIsNotAdvisedAsADefault(t *testing.T) {
+	for _, selection := range []string{"guests=[210]", "guests=210,211"} {
+		in := remedy.Invocation{Again: "pxrun plan guest_upgrade", Arguments: []string{selection}, Runbook: "guest_upgrade", BuiltIn: true}
+		r := remedy.Merge(module.Refusals{named("gate_tag:db")}, nil, in)
+		require.Contains(t, r.Command, selection)
+		require.NotContains(t, r.Site, "defaults")
+	}
+}
+
 func TestARewordedOverrideKeepsItsNamesAndAReplacedOneDoesNot(t *testing.T) {
 	r := permit.With(&module.Refusal{}, permit.Join(", or ", permit.Accept("time:pve1"), permit.Set("force", true)))
 	r.Override = "--accept time:pve1, or --arg hurry=true"

@@ -104,7 +104,9 @@ func (in Invocation) argumentsWith(needed arguments) (overrides arguments, ordin
 	overrides = arguments{}
 	for _, assignment := range in.Arguments {
 		name, value := parseArgument(assignment)
-		if _, isNeeded := needed[name]; isNeeded || stock.Remedy.Includes(name) { // stock lists the built-in runbooks' overrides
+		// In guest_upgrade and recover, "guests" is no map of policies. As a default, it would select these guests in every run.
+		selectsGuests := name == "guests" && !value.Type().IsObjectType()
+		if _, isNeeded := needed[name]; isNeeded || stock.Remedy.Includes(name) && !selectsGuests { // stock lists the built-in runbooks' overrides
 			overrides[name] = value
 		} else {
 			ordinary = append(ordinary, assignment)

@@ -123,6 +123,22 @@ func TestDependentsOfAHost(t *testing.T) {
 	}
 }
 
+func TestAHostIsFoundByTheNameThatTheStorageUses(t *testing.T) {
+	for address, want := range map[string]int{"NAS.lan": 1, "nas.elsewhere": 0} {
+		m := HostMachine(inventory.Host{Name: "box", Address: address}).WithAnswer(hostAnswer)
+		require.Len(t, problemsOf(m, clusterAt(t, "server nas.lan 10.9.9.9")), want, address)
+	}
+}
+
+func TestADrainInterruptsOnlyItsGuests(t *testing.T) {
+	node := HostMachine(inventory.Host{Name: "far1", Cluster: "far", Address: "192.0.2.60"}).OnlyGuests()
+	nas := []guest.Guest{guest.Parse(guest.VM, 500, "far1", "net0: virtio=BC:24:11:00:05:00,bridge=vmbr0")}
+	for location, want := range map[string]int{tankAtHost: 0, "server nas.lan 192.0.2.5 192.0.2.5 dev vmbr0 lladdr bc:24:11:00:05:00 REACHABLE": 1} {
+		clusters := []Cluster{clusterAt(t, location)}
+		require.Len(t, problemsOf(node.WithServers(nas, clusters), clusters...), want, location)
+	}
+}
+
 func TestAHealthyClustersVoteIsNoDoubtBesideAnUnreachableCluster(t *testing.T) {
 	m := HostMachine(inventory.Host{Name: "box", Address: "192.0.2.60"}).WithAnswer(hostAnswer + "client 0 0 192.0.2.60:5403 192.0.2.11:40000")
 	require.Empty(t, problemsOf(m, clusterAt(t, voteAtHost), Cluster{Name: "far", Coverage: Coverage{"far1": Silent}, VotesUnread: true}))

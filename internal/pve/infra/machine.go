@@ -26,14 +26,17 @@ type Machine struct {
 	Installs bool
 	// Along are the other hosts that go down at the same time.
 	Along []string
+	// StaysUp says that only some guests of the node are interrupted.
+	StaysUp bool
 
 	// powersOff is set for a guest that Proxmox VE stops. A reboot from the inside keeps its process.
 	powersOff    bool
 	isController bool
 	names, macs  []string
 	addresses    []netip.Addr
-	// dialed is the address at which pxrun reaches a host.
-	dialed netip.Addr
+	// dialed is the address at which pxrun reaches a host, unless it does so by dialedName.
+	dialed     netip.Addr
+	dialedName string
 
 	// clients are valid if hasClientList is set.
 	clients       []client
@@ -62,7 +65,7 @@ func HostMachine(h inventory.Host) Machine {
 	if address, err := netip.ParseAddr(h.Address); err == nil {
 		m.dialed = address.WithZone("").Unmap()
 	} else if h.Address != "" {
-		m.names = append(m.names, firstLabel(h.Address))
+		m.names, m.dialedName = append(m.names, firstLabel(h.Address)), h.Address
 	}
 	return m
 }
@@ -81,6 +84,29 @@ func (m Machine) WithGuest(g guest.Guest) Machine {
 	for _, c := range g.Cards {
 		m.macs = append(slices.Clip(m.macs), c.MAC)
 		m.addresses = slices.Concat(m.addresses, c.Addresses)
+	}
+	return m
+}
+
+// OnlyGuests returns a node without its own identities and clients, for a drain that interrupts some of its guests.
+func (m Machine) OnlyGuests() Machine {
+	return Machine{Name: m.Name, Label: m.Label, Cluster: m.Cluster, Along: m.Along, StaysUp: true, hasClientList: true}
+}
+
+// WithServers adds those of a node's interrupted guests that another cluster may use, and names them in the label.
+func (m Machine) WithServers(guests []guest.Guest, clusters []Cluster) Machine {
+	var names []string
+	for _, g := range guests {
+		alone := Machine{Cluster: m.Cluster}.WithGuest(g)
+		if slices.ContainsFunc(clusters, func(c Cluster) bool { return c.Name != m.Cluster && c.mayUse(alone) }) {
+			m, names = m.WithGuest(g), append(names, g.String())
+		}
+	}
+	switch {
+	case len(names) > 0 && m.StaysUp:
+		m.Label = strings.Join(names, " or ") + " on " + m.Name
+	case len(names) > 0:
+		m.Label = m.Name + " with " + strings.Join(names, " and ")
 	}
 	return m
 }
@@ -172,6 +198,8 @@ func (m Machine) MayVote() bool {
 // isAt reports whether a location leads to the machine. A MAC address decides, because separate networks may use the same addresses.
 func (m Machine) isAt(l Location) bool {
 	switch {
+	case m.dialedName != "" && strings.EqualFold(l.host, m.dialedName):
+		return true
 	case !l.address.IsValid():
 		return slices.Contains(m.names, firstLabel(l.host))
 	case l.address == m.dialed:

@@ -125,7 +125,7 @@ func (q Inquiry) Await(ctx context.Context, w Waiter, settle, backupWait time.Du
 	return left, waited, err
 }
 
-// RefuseInstallation refuses to change the packages of a host whose QDevice's vote is needed now.
+// RefuseInstallation refuses to change the packages of a host, or to stop its QDevice, while that QDevice's vote is needed.
 func RefuseInstallation(ctx context.Context, t module.Target, host, gate string) module.Refusals {
 	q := AboutHost(t, host)
 	q.Installs = true

@@ -52,7 +52,7 @@ func (q Inquiry) read(ctx context.Context, acting bool) (m infra.Machine, cluste
 	// A command in a guest starts Perl on its node. The guest's own cluster finds it by its configuration, if all nodes answer.
 	needsIdentity := len(asked) > 0 && (q.inside == nil || len(q.site.Clusters) > 1)
 	described := needsIdentity || acting && !m.Installs
-	if described {
+	if described && !m.StaysUp {
 		m = m.WithAnswer(q.describe(ctx))
 	}
 	if len(asked) == 0 || m.Installs && !m.MayVote() {
@@ -82,7 +82,8 @@ func (q Inquiry) readClusters(ctx context.Context, m infra.Machine) (_ infra.Mac
 	}
 	for _, c := range r.clusters {
 		if c.Name == m.Cluster && len(q.Stay) > 0 {
-			m = withStayingGuests(m, c.withGuests(ctx, q.connect).Site, q.Stay)
+			all := lists.Map(r.clusters, func(c *clusterReading) infra.Cluster { return c.Cluster })
+			m = m.WithServers(stayingGuests(c.withGuests(ctx, q.connect).Site, m.Name, q.Stay), all)
 		}
 	}
 	for _, c := range r.clusters {
@@ -96,16 +97,11 @@ func (q Inquiry) readClusters(ctx context.Context, m infra.Machine) (_ infra.Mac
 	return m, clusters
 }
 
-func withStayingGuests(m infra.Machine, site *guest.Site, stay []string) infra.Machine {
+func stayingGuests(site *guest.Site, node string, stay []string) []guest.Guest {
 	if site == nil { // the node's gates refuse that
-		return m
+		return nil
 	}
-	for _, g := range site.Guests {
-		if g.Node == m.Name && slices.Contains(stay, g.SID()) {
-			m = m.WithGuest(g)
-		}
-	}
-	return m
+	return lists.Filter(site.Guests, func(g guest.Guest) bool { return g.Node == node && slices.Contains(stay, g.SID()) })
 }
 
 // describe returns the machine's answer. It is empty for a machine that cannot be asked, such as a VM without an agent.
