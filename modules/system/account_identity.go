@@ -67,10 +67,17 @@ func (a accountArgs) createsHome() bool {
 	return (a.CreateHome == nil || *a.CreateHome) && a.usualHome() != noHome
 }
 
+// requiredHome is the home directory that even an existing account must have, because the task names it or asks to create it.
+func (a accountArgs) requiredHome() string {
+	if a.CreateHome != nil && *a.CreateHome {
+		return a.usualHome()
+	}
+	return a.Home
+}
+
 // newHome is the home directory that the task creates; "" if there is none.
 func (a accountArgs) newHome(s accountState) string {
-	asksForHome := a.Home != "" || a.CreateHome != nil && s.home == a.usualHome()
-	if !a.createsHome() || s.facts["home"] != "" || s.exists && !asksForHome {
+	if !a.createsHome() || s.facts["home"] != "" || s.exists && path.Clean(s.home) != path.Clean(a.requiredHome()) {
 		return ""
 	}
 	return a.usualHome()

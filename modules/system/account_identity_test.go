@@ -12,6 +12,8 @@ func TestSystemAccounts(t *testing.T) {
 		{`name = "a" | system = true | create_home = false`, "getent passwd a; ls /home", "/home/a:/usr/sbin/nologin"},
 		{`name = "a" | system = true`, "test -e /home/a || echo missing", "missing"},
 		{`name = "a" | system = true | create_home = true`, "stat -c %U /home/a", "^a"},
+		{`name = "a" | system = true | create_home = true`, "chmod 750 /home/a; echo done", "done"},
+		{`name = "a" | system = true | create_home = true`, "stat -c %a /home/a", "750"},
 		{`name = "b" | uid = 480 | group = "apps" | gid = 481 | home = "@/x/b"`, "stat -c %u:%g:%G x/b", "480:481:apps"},
 		{`name = "b" | uid = 482 | group = "b" | home = "@/b"`, "stat -c %u:%G b", "482:b"},
 		{`name = "c" | home = "@/x" | group = "apps"`, "stat -c %U x", "root"},

@@ -58,7 +58,7 @@ func (a accountArgs) hasKeys() bool {
 }
 
 func (a accountArgs) reads() []transport.Command {
-	argv := []string{a.Name, a.Shell, a.Home, idText(a.UID), a.primaryGroup(), idText(a.GID)}
+	argv := []string{a.Name, a.Shell, a.requiredHome(), idText(a.UID), a.primaryGroup(), idText(a.GID)}
 	cs := []transport.Command{
 		{Script: readUser, Argv: append(argv, a.Groups...), Timeout: probeLimit},
 		textProbe(a.sudoFile()),
