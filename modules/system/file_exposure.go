@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io/fs"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -21,10 +22,18 @@ func isSensitiveTask(t module.Target) bool {
 	return knows && task.Sensitive()
 }
 
-// classified notes whether a content is confidential although no secret of the site is in it.
+// classified notes whether a content is confidential although the task does not build it from a secret.
 func (c content) classified(t module.Target) content {
-	c.undeclaredSecret = c.given && (isSensitiveTask(t) || secret.HasKey(string(c.text)))
+	c.undeclaredSecret = c.given && (isSensitiveTask(t) || secret.HasKey(string(c.text)) || isKnownSecret(t, string(c.text)))
 	return c
+}
+
+// isKnownSecret reports whether a text is one of the run's secrets, as a copy of a secret's file is. A text that only contains
+// a secret does not count, because a weak password may be an ordinary word.
+func isKnownSecret(t module.Target, text string) bool {
+	text = strings.TrimSpace(text)
+	secrets := module.SecretsOf(t)
+	return secrets != nil && text != secret.Masked && secrets.Redact(text) == secret.Masked
 }
 
 // isConfidential reports whether other users may read the content only by the admin's choice.

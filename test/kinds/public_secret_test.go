@@ -28,6 +28,7 @@ func newSecretSite(t *testing.T) *site {
 	s.env = []string{"DB=" + dbPassword}
 	s.inventory += `secret "db" { env = "DB" }` + "\n"
 	s.write("app.tpl", "${upper(password)}\n")
+	s.write("db.txt", dbPassword+"\n")
 	s.write("tree/app.conf", madeUpKey)
 	return s
 }
@@ -46,6 +47,7 @@ func taskOnPve1(module, label string, lines ...string) string {
 
 func TestASecretIsNotWrittenIntoAPublicFile(t *testing.T) {
 	readSecret := taskOnPve1("command", "read", `run = "cat /srv/t/private"`, "read_only = true", "sensitive = true")
+	useSecret := taskOnPve1("file", "other", `path = "/srv/t/other"`, "content = secret.db")
 	synctest.Test(t, func(t *testing.T) {
 		s := newSecretSite(t)
 		defer s.close()
@@ -57,6 +59,7 @@ func TestASecretIsNotWrittenIntoAPublicFile(t *testing.T) {
 			{"", "file", appConf + "\ncontent = secret.db\nbackup = true"},
 			{"", "file", appConf + "\nremote_source = \"/srv/t/private\""},
 			{"", "file", appConf + "\nsource = \"tree/app.conf\""},
+			{useSecret, "file", appConf + "\nsource = \"db.txt\""},
 			{"", "file", "path = \"/srv/t\"\nstate = \"directory\"\nsource = \"tree\""},
 			{"", "template", appConf + "\nsource = \"app.tpl\"\nvars = { password = secret.db }"},
 			{readSecret, "file", appConf + "\ncontent = task.read.stdout"},
