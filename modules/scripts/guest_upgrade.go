@@ -126,6 +126,10 @@ func selectGuests(ctx context.Context, t module.Target, args guestUpgradeArgs) (
 	if err == nil && guests == nil {
 		err = fmt.Errorf(`no guest is selected: give the IDs of guests, or tags that guests have (the tags are %q)`, args.Tags)
 	}
+	isInLimit := func(g guest.Guest) bool { return t.Selected(g.Node) }
+	if err == nil && len(args.Tags) == 0 && !module.Performing(t) && !slices.ContainsFunc(guests, isInLimit) {
+		err = fmt.Errorf("--limit selects the node of none of the guests: %s is on %s", guests[0], guests[0].Node)
+	}
 	readings := gates.NewReadings()
 	for _, g := range guests {
 		u := &guestUpgrade{Guest: g, args: args, readings: readings, row: guestpatch.Row{Guest: g.String(), Result: guestpatch.Skipped}}

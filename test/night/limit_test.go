@@ -51,17 +51,19 @@ func TestALimitThatLeavesNothingToDoIsAnError(t *testing.T) {
 		}
 		ann := n.laptop("ann")
 		for line, want := range map[string]int{
-			"apply rolling_upgrade --auto-approve --limit web1":  engine.ExitInvalid,
-			"apply rolling_upgrade --auto-approve --limit web2":  engine.ExitInvalid, // only a hook would run
-			"plan rolling_upgrade --limit web*":                  engine.ExitInvalid,
-			"plan rolling_reboot --limit !pve":                   engine.ExitInvalid,
-			"plan guest_upgrade --arg guests=[101] --limit web1": engine.ExitInvalid,
-			"plan maintenance --arg node=pve2 --limit pve1":      engine.ExitInvalid,
-			"plan nodes --limit web1":                            engine.ExitInvalid,
-			"drift nodes --limit web1":                           engine.ExitInvalid,
-			"plan visit --limit pve1":                            engine.ExitInvalid,
-			"plan calls --limit web1":                            engine.ExitInvalid,
-			"plan loops --limit web2":                            engine.ExitInvalid,
+			"apply rolling_upgrade --auto-approve --limit web1":      engine.ExitInvalid,
+			"apply rolling_upgrade --auto-approve --limit web2":      engine.ExitInvalid, // only a hook would run
+			"plan rolling_upgrade --limit web*":                      engine.ExitInvalid,
+			"plan rolling_reboot --limit !pve":                       engine.ExitInvalid,
+			"plan guest_upgrade --arg guests=[101] --limit web1":     engine.ExitInvalid,
+			"plan guest_upgrade --arg guests=[101] --limit pve2":     engine.ExitFailed, // the guest is on pve1
+			"plan guest_upgrade --arg guests=[101,102] --limit pve2": engine.ExitDone,
+			"plan maintenance --arg node=pve2 --limit pve1":          engine.ExitInvalid,
+			"plan nodes --limit web1":                                engine.ExitInvalid,
+			"drift nodes --limit web1":                               engine.ExitInvalid,
+			"plan visit --limit pve1":                                engine.ExitInvalid,
+			"plan calls --limit web1":                                engine.ExitInvalid,
+			"plan loops --limit web2":                                engine.ExitInvalid,
 
 			"plan rolling_upgrade --limit pve1":      engine.ExitDone,
 			"plan rolling_upgrade --limit !pve2":     engine.ExitDone,
