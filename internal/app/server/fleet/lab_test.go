@@ -53,6 +53,7 @@ runbook "hello" {
   task "file" "greeting" {
     path    = "/etc/greeting"
     content = arg.word
+    mode    = "0644"
   }
 }
 `
