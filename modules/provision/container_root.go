@@ -170,8 +170,9 @@ func (p *planning) planRoot(g guest.Guest, r applied.Record, changes []module.Ch
 	case p.wasStopped().Load() != 0:
 		p.reportRoot(d, r, due, errors.New("the container was not running when the plan was made"))
 	default: // before a shutdown
-		_, revoked := root.CompareKeys(p.root.lines, r.Value(rootKeys))
-		changes = slices.Insert(changes, 0, p.settingRoot(g.Node, due, revoked))
+		missing, revoked := root.CompareKeys(p.root.lines, r.Value(rootKeys))
+		present := append(lists.Without(p.root.lines, missing...), revoked...)
+		changes = slices.Insert(changes, 0, p.settingRoot(g.Node, due, present))
 	}
 	return r, changes
 }
@@ -245,8 +246,8 @@ func keyLabels(lines []string) string {
 	}), ", "), "none")
 }
 
-// settingRoot is the change that sets some credentials. revoked are the keys that it is known to remove.
-func (p *planning) settingRoot(node string, due []applied.Argument, revoked []string) module.Change {
+// settingRoot is the change that sets some credentials. present are the managed keys that root is known to have.
+func (p *planning) settingRoot(node string, due []applied.Argument, present []string) module.Change {
 	l, names := p.lifecycle, lists.Map(due, func(a applied.Argument) string { return a.Name })
 	c := module.Change{
 		ID: guestID(p.ID) + "/root", Host: node, Action: module.Update, Facts: []any{l.String()}, Slots: nodeSlots(node),
@@ -259,8 +260,8 @@ func (p *planning) settingRoot(node string, due []applied.Argument, revoked []st
 	}
 	if c.After = after; after[rootKeys] != "" {
 		after[rootKeys] = keyLabels(p.root.lines)
-		if len(revoked) > 0 {
-			c.Before = map[string]string{rootKeys: keyLabels(revoked)}
+		if len(present) > 0 {
+			c.Before = map[string]string{rootKeys: keyLabels(present)}
 		}
 	}
 	return c
