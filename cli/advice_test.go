@@ -95,6 +95,8 @@ var neverShown = map[string]string{
 	// They only revoke. revoked_keys is for the account task of root, as the advice says.
 	"access_complete":   "allow_missing expires ensure secret_file replace_file rotate id",
 	"accounts_complete": "create_groups revoked_keys allow_in_use gid system",
+	// It plans a mode only for a file that exists.
+	"line": "parents",
 	// It is an attribute of the node, as the advice says.
 	"network": "previous_address",
 	// Their objects are never removed, and have no fixed field.

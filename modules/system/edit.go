@@ -32,10 +32,10 @@ type edit struct {
 	validate string // a shell command that judges the new text in the file $1
 	// before and after run around the write. restore takes before back if that or the write fails.
 	before, after, restore transport.Command
-	// confidential says that the edit itself adds a secret, and keepsReaders that the task does not say whether others may read it.
-	confidential, keepsReaders bool
-	// existed says that the plan has found the file.
-	existed bool
+	// confidential says that the edit itself adds a secret.
+	confidential bool
+	// refuseLateFile, if set, judges a file that the plan has not found, and that a parallel task has created since.
+	refuseLateFile func(context.Context, module.Target, textFile) error
 	// statedMode is the mode as the task has it.
 	statedMode fileMode
 }
@@ -79,8 +79,6 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	return []module.Change{c}, nil
 }
 
-func (e edit) mayExpose() bool { return e.confidential && e.keepsReaders }
-
 // settled makes the edit, and proves that making it again changes nothing.
 func (e edit) settled(text string) (string, error) {
 	once, err := e.change(text)
@@ -120,8 +118,8 @@ func (e edit) apply(ctx context.Context, t module.Target) error {
 	if err != nil || text == have.text {
 		return module.Untouched(err)
 	}
-	if e.mayExpose() && have.exists && !e.existed { // a parallel task has created the file
-		if _, err := refuseExposure(ctx, t, have.path, have.shared); err != nil {
+	if e.refuseLateFile != nil && have.exists {
+		if err := e.refuseLateFile(ctx, t, have); err != nil {
 			return module.Untouched(err)
 		}
 	}

@@ -117,7 +117,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		return nil, err
 	}
 	changes, err := e.plan(t, have)
-	if len(changes) > 0 && e.mayExpose() {
+	if len(changes) > 0 && a.mayExpose(e) {
 		doubt, err := refuseExposure(ctx, t, have.path, have.shared)
 		if err != nil {
 			return nil, err

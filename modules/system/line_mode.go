@@ -18,10 +18,19 @@ func (a lineArgs) addedContent(t module.Target) content {
 	return content{given: text != "", secret: isSecret, text: []byte(text)}.classified(t)
 }
 
+// mayExpose reports whether an edit adds a secret although the task does not say whether others may read the file.
+func (a lineArgs) mayExpose(e edit) bool { return e.confidential && !a.Mode.decidesOnOthers() }
+
 // addPermissions tells an edit who may read its result. The edit sets the task's mode in the same step as the text.
 func (a lineArgs) addPermissions(ctx context.Context, t module.Target, e *edit, have textFile) error {
 	added := a.addedContent(t)
-	e.confidential, e.keepsReaders, e.existed = added.isConfidential(), !a.Mode.decidesOnOthers(), have.exists
+	e.confidential = added.isConfidential()
+	if a.mayExpose(*e) && !have.exists {
+		e.refuseLateFile = func(ctx context.Context, t module.Target, late textFile) error {
+			_, err := refuseExposure(ctx, t, late.path, late.shared)
+			return err
+		}
+	}
 	if a.Mode != "" && onPmxcfs(have.path) {
 		return fmt.Errorf("%s leads to %s, whose mode cannot be set", a.Path, have.path)
 	}
