@@ -87,8 +87,17 @@ type RunbookInfo struct {
 	Drift *bool
 
 	script *Script
-	known  bool // its arguments were given, as far as they were
+	hosts  []string // those of its argument "hosts" that are known before the run; nil without that argument
+	known  bool     // its arguments were given, as far as they were
 	Range  diag.Range
+}
+
+// HostsOf returns the hosts that a runbook declares: its "hosts", or else the nodes of its cluster.
+func (d *Document) HostsOf(rb *engine.Runbook) []string {
+	if hosts := d.infoOf(rb.Name).hosts; hosts != nil || rb.Cluster == nil {
+		return hosts
+	}
+	return rb.Cluster.Nodes
 }
 
 func (l *loader) document() *Document {

@@ -218,7 +218,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu.collectTasks(content.Blocks)
 	bu.collectHooks()
 	steps, made := bu.steps(content.Blocks, position{})
-	rb.Steps = steps
+	rb.Steps, info.hosts = steps, bu.certainHosts()
 	bu.declareOutputs(content, position{}.with(made))
 	bu.hooksDone()
 	for _, check := range bu.checks {

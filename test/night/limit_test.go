@@ -30,6 +30,13 @@ runbook "mixed" {
     run   = "touch /root/mixed"
   }
 }
+runbook "web" {
+  hosts = [host.web1, host.web2]
+  task "command" "first" {
+    hosts = [host.web1]
+    run   = "touch /root/first"
+  }
+}
 runbook "calls" {
   cluster = cluster.pve
   script  = "calls.lua"
@@ -69,6 +76,7 @@ func TestALimitThatLeavesNothingToDoIsAnError(t *testing.T) {
 			"plan rolling_upgrade --limit !pve2":     engine.ExitDone,
 			"plan rolling_upgrade --limit pve1,web1": engine.ExitDone,
 			"plan nodes --limit pve2,web1":           engine.ExitDone,
+			"plan web --limit web2":                  engine.ExitDone, // a host of the runbook, although without a task
 			"plan mixed --limit web1":                engine.ExitDone,
 			"plan calls --limit pve1":                engine.ExitDone,
 			"plan loops --limit web1":                engine.ExitDone,

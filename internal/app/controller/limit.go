@@ -16,8 +16,12 @@ func (s *session) checkLimit(plan *engine.Plan) error {
 	if len(s.req.Limit) == 0 || s.past != nil || s.comparedRunbooks != nil || len(plan.Incomplete) > 0 {
 		return nil
 	}
-	excluded := excludedByLimit(mainTasks(plan.Tasks, runbooks.IsBuiltIn(s.book.Name)))
-	if s.script != nil && len(plan.Tasks) == 0 && len(lists.Common(s.script.Hosts, s.req.Limit)) == 0 {
+	isBuiltIn := runbooks.IsBuiltIn(s.book.Name)
+	if !isBuiltIn && lists.Overlap(s.doc.HostsOf(s.book), s.req.Limit) { // One of its own hosts may have no task today.
+		return nil
+	}
+	excluded := excludedByLimit(mainTasks(plan.Tasks, isBuiltIn))
+	if s.script != nil && len(plan.Tasks) == 0 {
 		excluded = s.script.Hosts // The script's list of hosts was empty.
 	}
 	if len(excluded) > 0 {
