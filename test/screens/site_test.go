@@ -63,7 +63,7 @@ func onLab(t *testing.T, hcl string, test func(*site)) {
 
 		doc, problems := runbooks.Load(t.Context(), []string{"."}, runbooks.Options{Modules: builtIn})
 		require.False(t, problems.HasErrors(), "%v", problems)
-		s.lab, err = labsite.Sample(t.Context(), doc, labsite.Options{Release: labsite.DefaultRelease, Seed: 1, InMemory: true})
+		s.lab, err = labsite.Sample(t.Context(), doc, labsite.Options{Release: labsite.DefaultRelease, Seed: 1, InMemory: true, Master: "pve3"})
 		require.NoError(t, err)
 		defer s.close()
 		s.controller.LabOf = func(string) *lab.Lab { return s.lab }

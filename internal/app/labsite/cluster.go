@@ -24,6 +24,7 @@ type Setup struct {
 	QDevice string // the host that is the arbiter, which is added if the site lacks it; "" for none
 	Guests  []Guest
 	Files   map[string]string // by their path in /etc/pve
+	master  string            // see Options.Master
 }
 
 // Guest is a guest of a formed cluster.
@@ -61,7 +62,8 @@ func grow(spec lab.Spec, site *inventory.Site, cluster *inventory.Cluster, o Set
 			g.nodes = append(g.nodes, h)
 		}
 	}
-	g.formed.Master = g.nodes[0].Name // The master's watchdog is armed, so chance would change what an upgrade does.
+	// The master's watchdog is armed, and its node is upgraded late. So chance would change what an upgrade does.
+	g.formed.Master = cmp.Or(o.master, g.nodes[0].Name)
 	for i := range g.spec.Hosts {
 		if h := &g.spec.Hosts[i]; h.PVE != "" {
 			h.Subscription = labSubscription

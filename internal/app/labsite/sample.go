@@ -33,6 +33,7 @@ func sampleSpec(spec lab.Spec, doc *runbooks.Document, o Options) (lab.Spec, []l
 		if !hasCeph && len(c.Nodes) >= monitors && declaresOSDs(site, c) {
 			want.Ceph, hasCeph = true, true
 		}
+		want.master = o.Master
 		g, err := grow(spec, site, c, want, o.Release)
 		if err != nil {
 			return spec, nil, err

@@ -26,6 +26,8 @@ const (
 
 // Options are what every kind of lab is made with.
 type Options struct {
+	// Master is the node of the HA manager in a Sample of one cluster. The default is the first node.
+	Master  string
 	Release string  // of Proxmox VE; a copy has that of its snapshot
 	Speed   float64 // how many times faster than real time it runs
 	Seed    uint64
