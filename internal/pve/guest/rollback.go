@@ -140,7 +140,7 @@ func (r Rollback) RefuseDisk(d Detail, disk Volume, at config.Section) error {
 		// Snapshots of the same second stand in the order of their names.
 		listedLater := i > slices.Index(d.History, wanted) && !d.descends(r.Name, s.Name)
 		hasDisk := slices.ContainsFunc(d.DisksOf(s.Name), func(v Volume) bool { return v.File == disk.File })
-		if hasDisk && (listedLater || d.descends(s.Name, r.Name)) {
+		if s.Name != r.Name && hasDisk && (listedLater || d.descends(s.Name, r.Name)) {
 			newer = append(newer, s.Name)
 		}
 	}
