@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -23,7 +22,7 @@ import (
 // requireTag refuses a plan if no guest of the site has the gate's tag, because the guests that the admin has meant would restart unasked.
 func (g *question) requireTag(ctx context.Context, t module.Target) error {
 	tag := g.args.GuestTag()
-	isSettled := ability.Counter(t, "gate tag "+tag) // A plan asks for each node and each restart.
+	isSettled := sitegate.TagInUse(t, tag)
 	if tag == "" || isSettled.Load() != 0 || tryout.Of(ctx) != nil || !g.precedesRestarts(t) || readDrain(ctx, t, g.host) != nil {
 		return nil
 	}

@@ -46,6 +46,9 @@ func GuardRestart(ctx context.Context, t module.Target, first, last *module.Chan
 	if err := askOtherGates(ctx, t, guests); err != nil || len(members) == 0 {
 		return err
 	}
+	for _, m := range members { // The task itself may give the guest its tag.
+		TagInUse(t, m.gate.Tag).Store(1)
+	}
 	enclose(first, last, guests, true)
 	names := lists.SortedSet(lists.Map(members, func(m member) string { return m.gate.Name }))
 	first.Shown = first.Text() + " (guarded by the gate " + strings.Join(names, " and the gate ") + ")"
@@ -117,6 +120,9 @@ func HasMade(t module.Target, id string) bool {
 
 // CreationID is the ID of the change that completes a new guest. That guest is exempt, because its service may need a restart to begin.
 func CreationID(guest int) string { return fmt.Sprintf("guest/%d/finish", guest) }
+
+// TagInUse is not 0 once the run knows that a gate's tag selects a guest, or need not. A plan asks for each node and each restart.
+func TagInUse(t module.Target, tag string) *atomic.Int64 { return counter(t, "uses "+tag) }
 
 func counter(t module.Target, name string) *atomic.Int64 {
 	return ability.Counter(t, "gate "+name)
