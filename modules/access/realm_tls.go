@@ -61,6 +61,14 @@ func callsWithProtection(step reconcile.Step, usual api.Call) []api.Call {
 	for name, value := range defaultProtection(step) {
 		usual.Params.Set(name, value)
 	}
+	if step.Action == module.Create && isDirectory(step.Want.Values) && !usual.Params.Has("secure") {
+		// These values are Proxmox VE's defaults. Without them, a recovered realm is the same as the imported one.
+		for name, unset := range map[string]string{"mode": plainLDAP, "verify": "0"} {
+			if usual.Params.Get(name) == unset {
+				usual.Params.Del(name)
+			}
+		}
+	}
 	return []api.Call{usual}
 }
 
