@@ -273,7 +273,7 @@ func (l *lifecycle) setRoot(ctx context.Context, t module.Target, now observed, 
 	root, unread := readRoot(ctx, t, now.Detail)
 	if unread != nil {
 		t.Warn(now.Node, "cannot set root's credentials: "+unread.Error())
-		return nil
+		return nil //nolint:nilerr // the plan that follows reports it
 	}
 	id := now.config().Identity(l.ID)
 	r, err := recordOf(ctx, t, now.Node, id)
