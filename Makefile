@@ -3,7 +3,7 @@
 include tools/tuning.mk
 
 .DEFAULT_GOAL := help
-.PHONY: help build package release quick test scenarios stories simulations kubernetes race mutants soak lint fmt fuzz lab docs generate expected api verify cover bench e2e e2e-vm accept demo demo-night picture clean
+.PHONY: help build package release quick test scenarios stories simulations kubernetes race mutants soak lint fmt fuzz lab docs generate expected verify cover bench e2e e2e-vm accept demo demo-night picture clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9_-]+:.*## / { printf "  %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -101,10 +101,7 @@ expected: ## rewrite the expected output of all tests; review the result with gi
 	$(CHECK) $(GOLDEN_PACKAGES) -update
 	$(CHECK) ./cli -run 'TestReference|^Test(Scripts|Scenarios)$$/^($(subst $() ,|,$(GOLDEN_SCRIPTS)))$$' -update
 
-api: ## check that the Go API is compatible with every release
-	$(PLAIN) $(GO) run ./tools/apicheck -releases tools/apicheck/releases.txt
-
-verify: generate api ## check that generated files, formatting and dependencies are current, and the Go API
+verify: generate ## check that generated files, formatting and dependencies are current
 	$(PLAIN) $(GO) run . fmt --check examples
 	$(GO) mod verify
 	$(GO) mod tidy -diff

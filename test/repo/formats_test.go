@@ -35,8 +35,7 @@ func testNames(t *testing.T) map[string]bool {
 func TestEveryStoredFormatNamesATest(t *testing.T) {
 	page, err := os.ReadFile(formatsPage)
 	require.NoError(t, err)
-	formats, _, _ := strings.Cut(string(page), "\n## Go API")
-	rows := regexp.MustCompile(`(?m)^\| .*\|(.*)\|$`).FindAllStringSubmatch(formats, -1)
+	rows := regexp.MustCompile(`(?m)^\| .*\|(.*)\|$`).FindAllStringSubmatch(string(page), -1)
 	require.NotEmpty(t, rows)
 	exists := testNames(t)
 	for _, row := range rows {
