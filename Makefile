@@ -47,6 +47,9 @@ simulations:
 	@$(SIMULATE) -skip $(MAIN) -parallel $(THREADS) $(SIMULATED)
 
 kubernetes: ## test the Kubernetes gate with real servers; ARGS=-record-kubernetes renews the recorded answers
+	@for program in etcd kube-apiserver kube-controller-manager kube-scheduler kubectl; do \
+	  command -v $$program >/dev/null || { echo "$$program is not in PATH" >&2; exit 1; }; \
+	done
 	@$(SIMULATE) -count=1 -run KubernetesWithRealServers ./test/kinds $(ARGS)
 
 race: ## run the quick tests of what has goroutines, with the race detector

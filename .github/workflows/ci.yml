@@ -30,8 +30,22 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # lint and verify compare with earlier releases
+          fetch-depth: 0 # lint compares with the first release
           persist-credentials: false
       - name: Let root use the checkout
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Keep modules and compiled packages between runs
+        uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+          key: go-${{ matrix.part }}-${{ hashFiles('go.sum') }}-${{ github.sha }}
+          restore-keys: go-${{ matrix.part }}-${{ hashFiles('go.sum') }}-
+      - name: Install micromamba, which installs the Kubernetes servers
+        if: matrix.part == 'kubernetes'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
       - run: .ci/run ${{ matrix.part }}
