@@ -7,8 +7,8 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// WithCommentsOf gives each alias, IP set, entry, group and rule without a comment that of its counterpart in old.
-// Both files must be normal. A rule's counterpart differs in nothing but the comment.
+// WithCommentsOf gives each alias, IP set, entry, group and rule without a comment the comment of the matching item in old.
+// Both files must be normal. Two rules match if they differ only in their comments.
 func (f File) WithCommentsOf(old File) File {
 	f.Aliases = lists.Map(f.Aliases, func(a Alias) Alias {
 		was := lists.First(old.Aliases, func(other Alias) bool { return other.Name == a.Name })
