@@ -15,7 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/testkit/advicekit"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/modules/scripts"
 	"github.com/pxrun/pxrun/runbooks"
@@ -289,7 +289,7 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 	if task.AdviseFix == nil { // a task of the site
 		return
 	}
-	refusal := permit.WithFix(&module.Refusal{}, prose.ParseForeignAdvice(a.text))
+	refusal := permit.WithFix(&module.Refusal{}, advicekit.Parse(a.text))
 	shown := task.AdviseFix(refusal)
 	if shown != a.text && !a.isValue {
 		file, _, _ := strings.Cut(a.place, ":")

@@ -17,9 +17,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/cli"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/lab"
-	"github.com/pxrun/pxrun/modules"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -28,7 +26,7 @@ func TestMain(m *testing.M) {
 		"pxrun": func() {
 			os.Args = hasten(os.Args)
 			swiftLab()
-			streams := cli.SystemStreams(module.NewRegistry(modules.All()...))
+			streams := cli.SystemStreams()
 			if columns, err := strconv.Atoi(os.Getenv("TEST_COLUMNS")); err == nil { // the output is laid out for a terminal
 				streams.OutTerminal, streams.Width = true, func() int { return columns }
 			}

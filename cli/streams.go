@@ -68,20 +68,11 @@ type Streams struct {
 	remark func(text string) // tells a person something past the report; may be nil
 }
 
-// SystemStreams are those of the process, for a program with the modules of these registries. Of two modules with
-// one name, the later counts. Without a registry, the program has all of pxrun's modules.
-func SystemStreams(registries ...module.Registry) Streams {
-	var modules module.Registry
-	for _, r := range registries {
-		for _, name := range r.Names() {
-			m, _ := r.Get(name)
-			modules = modules.With(m)
-		}
-	}
+// SystemStreams are those of the process.
+func SystemStreams() Streams {
 	environ := loginEnviron()
 	return Streams{
-		Modules: modules,
-		In:      os.Stdin, Out: os.Stdout, Err: os.Stderr,
+		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 		InTerminal: term.IsTerminal(int(os.Stdin.Fd())), OutTerminal: term.IsTerminal(int(os.Stdout.Fd())), ErrTerminal: term.IsTerminal(int(os.Stderr.Fd())),
 		Width: func() int {
 			width, _, _ := term.GetSize(int(os.Stdout.Fd())) // 0 after an error

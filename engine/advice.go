@@ -8,8 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
@@ -18,18 +16,13 @@ import (
 // words that advice for a user who writes the task. The user of a built-in runbook cannot edit the task, and needs advice
 // about the runbook's own settings: "set this attribute of the task" becomes "pass this --arg to the runbook".
 //
-// A fix removes a problem, and an override continues despite it. A task can translate them in two ways:
-//
-//   - AdviseFix and AdviseOverride get a whole refusal, with its advice in structured form (permit.Permission). The tasks of
-//     built-in runbooks have these.
-//   - Advise gets plain text. Only a Go program that builds its own tasks sets it.
-//
-// If a task has both, the first way is used for refusals, and the second for all other advice.
+// A fix removes a problem, and an override continues despite it. The tasks of built-in runbooks translate them with
+// AdviseFix and AdviseOverride, which get a whole refusal, with its advice in structured form (permit.Permission).
 //
 // A blocked plan or a failed run ends with a remedy: the ways to continue, which remedy.Merge builds from all refusals and
 // errors.
 
-// advisedError is an error whose advice was rewritten by Task.Advise. It stores the new message, because the messages
+// advisedError is an error whose advice was rewritten. It stores the new message, because the messages
 // of wrapped errors are already formatted and still contain the old advice.
 type advisedError struct {
 	text  string
@@ -40,9 +33,6 @@ func (e *advisedError) Error() string { return e.text }
 
 // Unwrap gives the cause.
 func (e *advisedError) Unwrap() error { return e.cause }
-
-// nextStepLine matches the line of an error message that tells the user how to continue.
-var nextStepLine = lazy.Compile(`(?m)^ +next: .*`)
 
 // rewriteAdvice adapts a module's advice to the runbook that uses the module. It passes the error's "next:" line, and
 // the fix and override of each refusal, through the task's Advise functions. An error is rewritten only once.
@@ -63,7 +53,7 @@ func (n *node) rewriteAdvice(err error) error {
 		}
 	}
 	if n.rewritesAdvice() {
-		oldAndNew = append(oldAndNew, n.rewriteNextSteps(err, text)...)
+		oldAndNew = append(oldAndNew, n.rewriteNextSteps(err)...)
 	}
 	if oldAndNew == nil {
 		return err
@@ -80,14 +70,12 @@ func (n *node) addWebChoices(all module.Refusals) {
 	}
 }
 
-func (n *node) rewritesAdvice() bool { return n.task.Advise != nil || n.task.AdviseFix != nil }
+func (n *node) rewritesAdvice() bool { return n.task.AdviseFix != nil }
 
 // rewriteRefusal changes the fix and the override in place.
 func (n *node) rewriteRefusal(r *module.Refusal) {
 	if n.task.AdviseFix != nil {
 		r.Fix = n.task.AdviseFix(r)
-	} else if r.Fix != "" && n.task.Advise != nil {
-		r.Fix = n.task.Advise(r.Fix)
 	}
 	if n.keepRestrictions != nil {
 		if fix := n.keepRestrictions(r.Fix); fix != r.Fix { // hosts may share a refusal
@@ -96,27 +84,18 @@ func (n *node) rewriteRefusal(r *module.Refusal) {
 	}
 	if n.task.AdviseOverride != nil {
 		r.Override = n.task.AdviseOverride(r)
-	} else if n.task.Advise != nil {
-		r.Override = n.task.Advise(r.Override)
 	}
 }
 
 // rewriteText returns the runbook's wording of advice that is not part of a refusal.
 func (n *node) rewriteText(advice permit.Permission) string {
-	if n.task.Advise != nil {
-		return n.task.Advise(advice.String())
-	}
 	// AdviseFix takes only refusals, so wrap the advice in one.
 	return n.task.AdviseFix(permit.WithFix(&module.Refusal{}, advice))
 }
 
 // rewriteNextSteps returns the old and the new text of each next step in an error, as strings.NewReplacer takes them.
-func (n *node) rewriteNextSteps(err error, message string) (oldAndNew []string) {
-	steps := permit.NextSteps(err)
-	if n.task.Advise != nil { // Advise takes text, so find the steps in the message.
-		steps = lists.Map(nextStepLine.FindAllString(message, -1), permit.Text)
-	}
-	for _, step := range steps {
+func (n *node) rewriteNextSteps(err error) (oldAndNew []string) {
+	for _, step := range permit.NextSteps(err) {
 		if after := n.rewriteText(step); after != step.String() {
 			oldAndNew = append(oldAndNew, step.String(), after)
 		}

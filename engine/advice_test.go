@@ -18,7 +18,9 @@ import (
 )
 
 func TestOverridesAreRewrittenOnce(t *testing.T) {
-	advised := func(t *engine.Task) { t.Advise = func(override string) string { return override + "[advised]" } }
+	advised := func(t *engine.Task) {
+		t.AdviseOverride = func(r *module.Refusal) string { return r.Override + "[advised]" }
+	}
 	refusal := func() error { return fmt.Errorf("wrapped: %w", &module.Refusal{Gate: "closed"}) }
 	for _, refusesAt := range []int{1, 2, 0} { // in the plan, in the run's own plan, in the change
 		plans := 0
@@ -39,17 +41,6 @@ func TestOverridesAreRewrittenOnce(t *testing.T) {
 	}
 }
 
-func TestTheNextStepOfAnErrorIsRewritten(t *testing.T) {
-	m := module.Define(module.Spec{Name: "kv", Summary: "fails"}, module.Funcs[kv, kvOut]{Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {
-		return []module.Change{{ID: "x", Apply: func(context.Context, module.Target) error { return errors.New("old\n  next: old") }}}, nil
-	}})
-	w := newWorld("a")
-	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
-		t.Module, t.Advise = m, strings.NewReplacer("old", "new").Replace
-	})))
-	require.Contains(t, s.Steps[0].Hosts[0].Error, "old\n  next: new")
-}
-
 func TestAnOverrideIsRewrittenFromItsValue(t *testing.T) {
 	refuse := func(context.Context, module.Target, kv) ([]module.Change, error) {
 		return nil, &module.Refusal{Gate: "closed", Fix: "repair", Override: "text", Permission: "value"}
@@ -57,7 +48,7 @@ func TestAnOverrideIsRewrittenFromItsValue(t *testing.T) {
 	w := newWorld("a")
 	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
 		t.Module = module.Define(module.Spec{Name: "kv", Summary: "refuses"}, module.Funcs[kv, kvOut]{Plan: refuse})
-		t.Advise = strings.ToUpper
+		t.AdviseFix = func(r *module.Refusal) string { return strings.ToUpper(r.Fix) }
 		t.AdviseOverride = func(r *module.Refusal) string { return fmt.Sprint(r.Permission) }
 	})))
 	require.Contains(t, s.Steps[0].Hosts[0].Error, "fix: REPAIR\n  override: value")

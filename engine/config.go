@@ -162,7 +162,7 @@ type PausePoint struct {
 	// Prompt says that the runbook has worded Question, as a pause task does.
 	Prompt bool
 	// Releases are the hosts that a yes lets start.
-	Releases event.HostList
+	Releases []string
 	// Again says that an earlier process has asked the same question under this number, and may have been answered.
 	Again bool
 }

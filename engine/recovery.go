@@ -193,8 +193,7 @@ func groupRecoveryChoices(choices []module.Choice, refusal *module.Refusal) (opt
 		}
 		current.settings = append(current.settings, setting)
 		if choice.Override { // The setting overrides a safety check, so that check's remark replaces the heading.
-			advice, _ := permit.OverrideOf(refusal)
-			current.text = cmp.Or(advice.Remark(), current.text)
+			current.text = cmp.Or(permit.OverrideOf(refusal).Remark(), current.text)
 		}
 	}
 	return options

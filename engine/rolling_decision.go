@@ -285,7 +285,7 @@ func (p rollingSnapshot) approvalQuestion() event.Paused {
 	if h, rejected := p.rejection(); rejected {
 		reason += fmt.Sprintf("; approving overrides the rejection by %s", h.RejectedBy)
 	}
-	return event.Paused{Block: p.block.Name, Releases: event.NewHostList(hosts...), Until: expires, Reason: reason}
+	return event.Paused{Block: p.block.Name, Releases: hosts, Until: expires, Reason: reason}
 }
 
 // pauseLimit is how long a question waits for its answer.
@@ -302,7 +302,7 @@ func (p rollingSnapshot) hasOpenQuestion(h event.HostTerms) bool {
 	if q == nil || q.Handover { // A handover asks something else: whether manual work on a host is done.
 		return false
 	}
-	coversCandidate := slices.Contains(q.Releases.Names(), p.candidate)
+	coversCandidate := slices.Contains(q.Releases, p.candidate)
 	// A takeover keeps even an expired question, and so ends as the earlier process would have.
 	isStillValid := p.isTakeover || p.now.Before(q.Until)
 	return coversCandidate && isStillValid

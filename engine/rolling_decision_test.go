@@ -80,7 +80,7 @@ func (*tape) Close() error { return nil }
 func (s *story) consent(ctx context.Context, p engine.PausePoint) (string, error) {
 	s.mu.Lock()
 	if _, known := s.askedAt[p.Number]; !known {
-		s.askedAt[p.Number], s.questions = time.Now(), append(s.questions, strings.Join(p.Releases.Names(), "+"))
+		s.askedAt[p.Number], s.questions = time.Now(), append(s.questions, strings.Join(p.Releases, "+"))
 	}
 	answerAt := s.askedAt[p.Number].Add(time.Hour)
 	s.mu.Unlock()

@@ -126,9 +126,7 @@ type Task struct {
 	Point *HookPoint
 	// Declared is the Path that the site gives the task, also where a script performs it under another; "" if a script made it.
 	Declared string
-	// Advise rewrites the override of a refusal for users who do not write the task themselves; nil leaves it as the module says it.
-	Advise func(override string) string
-	// AdviseOverride, if set beside Advise or AdviseFix, rewrites the override in place of Advise. It sees the whole refusal.
+	// AdviseOverride rewrites the override of a refusal for users who do not write the task themselves; nil leaves it unchanged.
 	AdviseOverride func(*module.Refusal) string
 	// AdviseFix does the same for the fix.
 	AdviseFix func(*module.Refusal) string

@@ -28,7 +28,7 @@ var ErrIncomplete = errors.New("incomplete input")
 // Prompt begins a session. The limits are for each piece by itself.
 func (r *Runtime) Prompt(call Call) (*Prompt, error) {
 	call.Limits = call.Limits.withDefaults()
-	p := &Prompt{s: newSession(context.Background(), &Script{Name: promptName, runtime: r, source: &source{}}, call), call: call}
+	p := &Prompt{s: newSession(context.Background(), &Script{Name: promptName, runtime: r}, call), call: call}
 	p.s.undos.fromPrompt = true
 	return p, p.s.setGlobals()
 }
@@ -54,7 +54,7 @@ func (p *Prompt) Run(ctx context.Context, text string) (Result, error) {
 	s.turn.Lock()
 	defer s.turn.Unlock()
 	defer s.state.SetTop(0)
-	return s.execute(&Script{Name: promptName, runtime: s.script.runtime, proto: proto, source: &source{uses: nameUses([]byte(text))}}, nil)
+	return s.execute(&Script{Name: promptName, runtime: s.script.runtime, proto: proto, uses: nameUses([]byte(text))}, nil)
 }
 
 // globalise makes the outermost local variables global ones: others would be gone with the line.

@@ -43,12 +43,7 @@ type Script struct {
 	Name    string
 	runtime *Runtime
 	proto   *lua.FunctionProto
-	// A pointer keeps Script comparable.
-	*source
-}
 
-// source is a script's text, and the names that it uses.
-type source struct {
 	assigns []string // see commonNames
 	uses    map[string]nameUse
 	text    []byte
@@ -76,7 +71,7 @@ func (r *Runtime) Compile(name string, src []byte) (*Script, diag.List) {
 		return nil, compileProblem(name, src, err)
 	}
 	globals.scanCode(proto)
-	s := &Script{Name: name, runtime: r, proto: proto, source: &source{uses: nameUses(src), globals: globals}}
+	s := &Script{Name: name, runtime: r, proto: proto, uses: nameUses(src), globals: globals}
 	s.text = bytes.Clone(input.Normalize(src))
 	s.assigns = assignedGlobals(proto)
 	r.mu.Lock()

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -40,8 +39,6 @@ type advice struct {
 	// the task's runbook with `hurry = arg.urgent`, passed maps "hurry" to "urgent".
 	passed map[string]string
 }
-
-func (a advice) isForSiteTask() bool { return a.runbook == "" }
 
 // attachAdvice gives the engine task t, which is built from the block task, the functions that translate its advice.
 func (bu *builder) attachAdvice(t *engine.Task, task *hcl.Block, p position) {
@@ -130,7 +127,7 @@ func (a advice) rewriteFix(r *module.Refusal) string {
 }
 
 func (a advice) rewriteOverride(r *module.Refusal) string {
-	return a.translate(r.Override, a.overrideSettings(r))
+	return a.translate(r.Override, permit.OverrideOf(r).Settings())
 }
 
 // translate rewrites the settings in a piece of advice. Each setting s is the substring original[s.From:s.To].
@@ -172,31 +169,12 @@ func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 	})
 }
 
-// The next two functions find the settings in a piece of advice. pxrun's own modules attach them to the refusal. A third-party
-// module gives only text, which has to be parsed. Such a module can occur only in the site's own tasks (see advice.choices).
-
-func (a advice) fixSettings(r *module.Refusal) []permit.Setting {
-	settings := permit.FixOf(r).Settings()
-	if len(settings) == 0 && a.isForSiteTask() {
-		return prose.ParseForeignAdvice(r.Fix).Settings()
-	}
-	return settings
-}
-
-func (a advice) overrideSettings(r *module.Refusal) []permit.Setting {
-	override, isAttached := permit.OverrideOf(r)
-	if !isAttached && a.isForSiteTask() {
-		return prose.ParseForeignAdvice(r.Override).Settings()
-	}
-	return override.Settings()
-}
-
 // choices returns the choices for the fix of a refusal, followed by those for its override.
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.asFlags = false // The texts say "hurry = true", and not "--arg hurry=true".
 	preferred := a.preferredSettings(r)
-	fixes := a.choicesIn(r.Fix, a.fixSettings(r), nil)
-	overrides := a.choicesIn(r.Override, a.overrideSettings(r), preferred)
+	fixes := a.choicesIn(r.Fix, permit.FixOf(r).Settings(), nil)
+	overrides := a.choicesIn(r.Override, permit.OverrideOf(r).Settings(), preferred)
 	for i := range overrides {
 		overrides[i].Override = true
 	}
@@ -206,8 +184,7 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 // preferredSettings selects the settings for the command that pxrun suggests after a refusal. An override may list
 // alternatives, as in "set A, or else set B and C". The first one that such a command can offer is preferred.
 func (a advice) preferredSettings(r *module.Refusal) []permit.Setting {
-	override, _ := permit.OverrideOf(r) // It is empty if the module has given its override as plain text.
-	return remedy.FirstOfferable(override.Settings(), a.userCanSet)
+	return remedy.FirstOfferable(permit.OverrideOf(r).Settings(), a.userCanSet)
 }
 
 // choicesIn returns the choices for one piece of advice. settings are those that its text mentions.

@@ -6,7 +6,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/prose"
+	"github.com/pxrun/pxrun/internal/testkit/advicekit"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
@@ -122,10 +122,10 @@ runbook "site" {
 		{Text: `reboot = "never" if it is safe; or checks = ["a, or b"]; or hold = ["a"]`, Override: true},
 		{Text: "restart", Override: true, Arguments: "restart=never", Kind: "mode"},
 		{Text: "checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Kind: "ignore"},
-	}, task.Choices(&module.Refusal{
-		Fix:      "repair it, or a longer wait",
-		Override: `mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`,
-	}))
+	}, task.Choices(permit.With(
+		refusalWithFix("repair it, or a longer wait"),
+		advicekit.Parse(`mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`),
+	)))
 	const byHand = "look at its console, or through its controller"
 	require.Equal(t, []module.Choice{{Text: byHand}}, task.Choices(&module.Refusal{Fix: byHand}))
 }
@@ -138,9 +138,9 @@ runbook "site" {
   task "advising" "it" { guests = arg.guests }
 }`)
 	require.Equal(t, module.Choice{
-		Text: "guests", Override: true, Kind: "shutdown",
+		Text: "guests", Override: true, Kind: "shutdown", Preferred: true,
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
-	}, task.Choices(&module.Refusal{Override: `guests = { "101" = "shutdown", "100" = "restart_container" }`})[1])
+	}, task.Choices(permit.With(&module.Refusal{}, advicekit.Parse(`guests = { "101" = "shutdown", "100" = "restart_container" }`)))[1])
 }
 
 func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
@@ -183,5 +183,5 @@ func TestABuiltInRunbookFindsNoArgumentInText(t *testing.T) {
 }
 
 func refusalWithFix(text string) *module.Refusal {
-	return permit.WithFix(&module.Refusal{}, prose.ParseForeignAdvice(text))
+	return permit.WithFix(&module.Refusal{}, advicekit.Parse(text))
 }

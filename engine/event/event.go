@@ -266,7 +266,7 @@ type (
 		Number int  `json:"number,omitempty"`
 		Again  bool `json:"again,omitempty"`
 		// Releases are the hosts that a yes lets start.
-		Releases HostList `json:"releases,omitempty"`
+		Releases []string `json:"releases,omitempty"`
 	}
 	// Continued is a rolling block that goes on. By is who let it.
 	Continued struct {

@@ -257,7 +257,7 @@ func (t *Terms) recordApproval(block, host string) {
 	if !q.asksToStartHost() {
 		return
 	}
-	for _, released := range append([]string{host}, q.Releases.Names()...) {
+	for _, released := range append([]string{host}, q.Releases...) {
 		t.ensureHost(block, released).Approved = true
 	}
 	t.each(func(h *HostTerms) {

@@ -26,9 +26,9 @@ type Refusal struct {
 	Guest string `json:"guest,omitempty"`
 	// Choices are Fix and Override for a page; the engine sets them. The pointer keeps a Refusal comparable.
 	Choices *[]Choice `json:"choices,omitempty"`
-	// Permission is Override as a value, which built-in modules give. Other modules leave it nil.
+	// Permission is Override as a permit.Permission, or nil. It is untyped because package permit imports this one.
 	Permission any `json:"-"`
-	// Advice is Fix as a value, which built-in modules give if Fix names their arguments. Other modules leave it nil.
+	// Advice is Fix as a permit.Permission, if Fix names the module's arguments.
 	Advice any `json:"-"`
 	// Code identifies the kind of refusal for programs, whatever the wording. It may be empty.
 	Code string `json:"reason_code,omitempty"`

@@ -217,7 +217,7 @@ type replicator interface {
 
 // do is the worker.
 func (m *migration) do(ctx context.Context, say func(string)) error {
-	r, replicates := m.w.keeper.(replicator)
+	r, replicates := m.w.images.(replicator)
 	if !replicates || len(m.replication(m.id)) == 0 {
 		return m.run(ctx, say)
 	}

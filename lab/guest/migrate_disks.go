@@ -209,7 +209,7 @@ type sender interface {
 
 // checkSend logs why a volume cannot be exported, if it cannot.
 func (m *migration) checkSend(v volume) error {
-	s, knows := m.w.keeper.(sender)
+	s, knows := m.w.images.(sender)
 	if !knows {
 		return nil
 	}

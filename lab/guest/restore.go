@@ -89,7 +89,7 @@ func (c *call) unpack(ctx context.Context, e *editor, given map[string]string) e
 		return err
 	}
 	defer unlock()
-	source, ok := c.w.keeper.(backups)
+	source, ok := c.w.images.(backups)
 	if !ok {
 		return fmt.Errorf("volume '%s' does not exist", c.archive())
 	}

@@ -34,8 +34,7 @@ const (
 type World struct {
 	cluster *cluster.World
 	opt     Options
-	images  ownedImages
-	keeper  imageSetter  // as KeepImages has got it
+	images  Images
 	pools   sync.Mutex   // held while a guest joins or leaves a pool
 	draws   atomic.Int64 // of MAC addresses and UUIDs
 

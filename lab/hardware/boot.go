@@ -22,9 +22,8 @@ import (
 
 // Loader is the boot loader of a Proxmox node with proxmox-boot-tool, which configures it.
 type Loader struct {
-	m *machine.Machine
-	// partitions is a pointer so that the type stays comparable, as it was released.
-	partitions *partitionSet
+	m          *machine.Machine
+	partitions partitionSet
 
 	mu sync.Mutex
 	// pinned is the kernel that the loader's own configuration names, as of the last refresh. Without ESPs, pin and unpin set it.
@@ -52,7 +51,7 @@ const (
 // InstallLoader gives a node its boot loader: GRUB on the root file system, or with esp on an EFI system partition, where
 // nothing counts before a refresh.
 func InstallLoader(m *machine.Machine, esp bool) (*Loader, error) {
-	l := &Loader{m: m, arguments: defaultArguments, partitions: &partitionSet{byUUID: map[string]*fat{}}}
+	l := &Loader{m: m, arguments: defaultArguments, partitions: partitionSet{byUUID: map[string]*fat{}}}
 	err := m.FS.MkdirAll("/etc/kernel", 0o755)
 	if esp {
 		err = errors.Join(err, m.FS.WriteFile(espList, []byte("3C2A-91F4\n"), 0o644))

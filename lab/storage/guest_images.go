@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,9 +27,8 @@ func (w *World) activated(ctx context.Context, node *cluster.Node, id string) (*
 	return n, &v, s, err
 }
 
-// Images lists the sizes of a guest's volumes on a storage, by volume ID. No owner, or 0, stands for all guests.
-func (w *World) Images(ctx context.Context, node *cluster.Node, id string, owners ...int) (map[string]int64, error) {
-	owner := cmp.Or(owners...)
+// Images lists the sizes of a guest's volumes on a storage, by volume ID. The owner 0 stands for all guests.
+func (w *World) Images(ctx context.Context, node *cluster.Node, id string, owner int) (map[string]int64, error) {
 	n, v, s, err := w.activated(ctx, node, id)
 	if err != nil {
 		return nil, err

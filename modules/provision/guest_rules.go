@@ -131,8 +131,7 @@ func (p *planning) flawOn(node *guest.Node, pr *guestconf.Proposal) lack {
 	for _, f := range refused {
 		if p.mends(f) == "" {
 			r := p.refusalOf(node.Name, f)
-			override, _ := permit.OverrideOf(r)
-			return lack{Diagnosis: checks.Diagnosis{Saw: r.Saw, Fix: r.Fix, Override: override}}
+			return lack{Diagnosis: checks.Diagnosis{Saw: r.Saw, Fix: r.Fix, Override: permit.OverrideOf(r)}}
 		}
 	}
 	return lack{}

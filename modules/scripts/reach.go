@@ -4,22 +4,17 @@ import (
 	"context"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
 )
 
 // Reach is what a script may reach that belongs to no task: every host of a site, and a cluster of it unless that is nil. Whether
-// it may change anything is the connections' affair. It waits with the last function in sleeps, or on the real clock.
+// it may change anything is the connections' affair. It waits with sleep.
 func Reach(
 	site *inventory.Site, of *inventory.Cluster, connect func(ctx context.Context, host string) (transport.Conn, error),
-	sleeps ...func(context.Context, time.Duration) error,
+	sleep func(context.Context, time.Duration) error,
 ) lua.Environment {
-	sleep := wait.Sleep
-	if n := len(sleeps); n > 0 && sleeps[n-1] != nil {
-		sleep = sleeps[n-1]
-	}
 	env := lua.Environment{Sleep: sleep, Variable: variablesOf(site)}
 	for _, h := range site.Hosts {
 		env.Hosts = append(env.Hosts, host(h, connect))

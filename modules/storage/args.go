@@ -222,17 +222,6 @@ func (a *storageArgs) wanted() map[string]string {
 	return out
 }
 
-// Backend is what a storage task needs to be there.
-type Backend = storage.Backend
-
-// BackendOf returns what a task of the module storage needs, by its arguments.
-func BackendOf(args any) (Backend, bool) {
-	if a, ok := args.(*storageArgs); ok {
-		return a.Backend()
-	}
-	return Backend{}, false
-}
-
 // Backend returns what the task needs to be there; a lab builds it.
 func (a *storageArgs) Backend() (storage.Backend, bool) {
 	if a.Ensure == "absent" {

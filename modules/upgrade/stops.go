@@ -78,7 +78,7 @@ func (w *world) cephBlocks(
 	}
 	for _, v := range gates.Decide("", o.Policy, verdicts...) {
 		if v.Stops() {
-			override, _ := permit.OverrideOf(v.Refusal("", ""))
+			override := permit.OverrideOf(v.Refusal("", ""))
 			blocks = append(blocks, rolling.Block{
 				Gate: rolling.CephGate, Problem: v.Problem, Override: override,
 				Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,

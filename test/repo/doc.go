@@ -1,3 +1,2 @@
-// Package repo tests the repository as a whole: who imports whom, the size of its parts, its documents, and what
-// earlier releases promised to Go programs.
+// Package repo tests the repository as a whole: who imports whom, the size of its parts, and its documents.
 package repo

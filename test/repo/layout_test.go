@@ -87,7 +87,7 @@ var rules = []struct {
 	{"internal/pve/…", []string{ssh, above}, "what Proxmox is does not depend on who asks"},
 	{"internal/app/…", []string{ssh, "github.com/spf13/…"}, "only cli knows flags, and how hosts are reached"},
 
-	// The released packages.
+	// The packages outside internal.
 	{"engine/…", []string{"internal/pve/…", ssh, "golang.org/x/crypto/ssh", above, "github.com/spf13/…", hcl}, "the engine knows no HCL, SSH, terminal or Proxmox"},
 	{"engine/module", []string{"engine", "engine/event"}, "the contract of modules knows no engine"},
 	{"engine/event", []string{"engine"}, "events know nobody who makes or reads them"},
@@ -175,7 +175,6 @@ func TestStoriesRunUnderTheJudgeOfPlans(t *testing.T) {
 	exempt := map[string]string{
 		"test/failures/status_test.go": "status applies no plan",
 		"test/screens/status_test.go":  "status applies no plan",
-		"test/repo/compat_test.go":     "it only lists modules",
 		"test/kinds/growth_test.go":    "a benchmark of processor time",
 		"cli/faraway_test.go":          "it cannot import package judged, and calls admin.Watch itself",
 		"cli/script_test.go":           "the lab is another process",

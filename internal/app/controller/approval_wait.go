@@ -32,8 +32,8 @@ func (s *session) newApprovalWaiter(run *journal.Run) func(context.Context, engi
 		q := journal.Question{
 			Number: p.Number, PID: os.Getpid(), Block: p.Block, Host: p.Host, Since: s.c.Now(), Handover: p.Handover,
 			Asks: s.c.Secrets.Redact(p.Question), SoFar: s.readSoFar(run),
-			Releases: p.Releases.Names(), // the hosts that a yes lets start
-			Again:    p.Again,            // an earlier process of the run has asked the same question
+			Releases: p.Releases, // the hosts that a yes lets start
+			Again:    p.Again,    // an earlier process of the run has asked the same question
 		}
 		asking.Go(func() {
 			answer, err := s.mirror.Ask(ctx, q) // through the run record on the nodes

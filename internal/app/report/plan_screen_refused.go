@@ -91,8 +91,7 @@ func (v *planView) writeRefusals(problems []Problem) {
 
 // hasOwnOverride reports whether a refusal has an override other than --accept.
 func hasOwnOverride(r *module.Refusal) bool {
-	given, _ := permit.OverrideOf(r)
-	return r.Override != "" && given != permit.Accept(r.Problem)
+	return r.Override != "" && permit.OverrideOf(r) != permit.Accept(r.Problem)
 }
 
 // adviceFor is the fix of a refusal, and its override unless the remedy decides whether to offer that override.

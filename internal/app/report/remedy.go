@@ -106,7 +106,7 @@ func withoutRepeatedOffers(problems []Problem, all *remedy.Remedy) []Problem {
 			offer(i, "")
 			continue
 		}
-		if given, _ := permit.OverrideOf(p.refusal); given == permit.Accept(p.name()) && slices.Contains(all.Accept, p.name()) {
+		if permit.OverrideOf(p.refusal) == permit.Accept(p.name()) && slices.Contains(all.Accept, p.name()) {
 			offer(i, "")
 		}
 		if choices := remedy.Preferred(p.refusal); len(choices) == 1 && !slices.Contains(all.Arguments, choices[0].Arguments) {

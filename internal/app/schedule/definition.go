@@ -136,29 +136,3 @@ func (s Schedule) OverdueRun(e *Entry, c Success, now time.Time) (due time.Time,
 	due = s.Next(c.Counted.Add(-time.Second))
 	return due, c.Lost > 0 && due.Equal(c.Counted) && due.After(e.Settled)
 }
-
-// Overdue is the latest due run without a claim or an outcome. It is part of the released API.
-//
-// Deprecated: use OverdueRun, which also covers a schedule that has never run.
-func (s Schedule) Overdue(e *Entry, now time.Time) (last time.Time, ok bool) {
-	from := e.Settled
-	if from.IsZero() {
-		for _, d := range e.Definitions {
-			from = d.Due.Add(-time.Second)
-		}
-	}
-	retimed := e.Timing != "" && e.Timing != s.timing()
-	if !s.Enabled || e.Claim != nil || from.IsZero() || retimed {
-		return last, false
-	}
-	for _, span := range []time.Duration{time.Hour, 24 * time.Hour, forgetAfter} { // spares counting the scheduled runs of years
-		if t := now.Add(-span); t.After(from) && s.Next(t).Before(now.Add(-claimWithin)) {
-			from = t
-			break
-		}
-	}
-	for due := s.Next(from); !due.IsZero() && (s.TooLate(due, now) || now.Sub(due) > claimWithin); due = s.Next(due) {
-		last, ok = due, true
-	}
-	return last, ok
-}

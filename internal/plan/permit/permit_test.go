@@ -39,12 +39,8 @@ func TestARefusalHoldsItsPermission(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `{"gate": "", "override": "a = 1, b = [2]"}`, string(stored))
 
-	p, ok := OverrideOf(r)
-	require.True(t, ok)
-	require.Len(t, p.Settings(), 2)
+	require.Len(t, OverrideOf(r).Settings(), 2)
 
 	r.Override = "c = 3"
-	p, ok = OverrideOf(r)
-	require.False(t, ok)
-	require.Equal(t, Text("c = 3"), p)
+	require.Equal(t, Text("c = 3"), OverrideOf(r))
 }

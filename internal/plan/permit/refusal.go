@@ -29,11 +29,11 @@ func With(r *module.Refusal, override Permission) *module.Refusal {
 }
 
 // OverrideOf returns the parsed override. If r.Override was assigned directly, the result has only that text.
-func OverrideOf(r *module.Refusal) (override Permission, isParsed bool) {
+func OverrideOf(r *module.Refusal) Permission {
 	if parsed, ok := r.Permission.(Permission); ok && parsed.text == r.Override {
-		return parsed, true
+		return parsed
 	}
-	return Text(r.Override), false
+	return Text(r.Override)
 }
 
 // WithFix sets the fix of r, and returns r.

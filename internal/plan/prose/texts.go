@@ -1,3 +1,4 @@
+// Package prose has the phrases that the engine and several reports must word alike.
 package prose
 
 import (
@@ -5,8 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
-
-// This file has the phrases that the engine and several reports must word alike.
 
 // WithoutSubject shortens a sentence for a list that names its subject already: "vm 100 is locked" becomes "is locked".
 func WithoutSubject(sentence, subject string) string {

@@ -32,8 +32,6 @@ func (s *schemas) of(t reflect.Type) object {
 		return object{"type": "string", "format": "date-time"}
 	case t == reflect.TypeFor[time.Duration]():
 		return object{"type": "integer", "format": "int64", "description": "Nanoseconds."}
-	case t == reflect.TypeFor[event.HostList]():
-		return s.of(reflect.TypeFor[[]string]())
 	case kind == reflect.Interface || t == reflect.TypeFor[json.RawMessage]():
 		return object{}
 	case kind == reflect.String || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):

@@ -15,8 +15,8 @@ func TestReleasedHostsAreStoredAsAnArray(t *testing.T) {
 	} {
 		var read Paused
 		require.NoError(t, json.Unmarshal([]byte(text), &read))
-		require.Equal(t, names, read.Releases.Names())
-		written, err := json.Marshal(Paused{Block: "b", Reason: "r", Releases: NewHostList(names...)})
+		require.Equal(t, names, read.Releases)
+		written, err := json.Marshal(Paused{Block: "b", Reason: "r", Releases: names})
 		require.NoError(t, err)
 		require.JSONEq(t, text, string(written))
 	}

@@ -1,15 +1,12 @@
-// Package prose has texts that the engine and its reports share, and parses the advice of third-party modules.
-package prose
+// Package advicekit lets tests write advice as plain text, and check the advice that they find in the source.
+package advicekit
 
 import (
+	"regexp"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
-
-// A third-party module gives its advice as plain text, such as "set force = true, or use a longer wait". To show the attributes
-// as flags, pxrun needs a permit.Permission: the same text, with "force = true" and "wait" marked as settings.
 
 const (
 	adviceString = `"(?:[^"\\]|\\.)*"`
@@ -20,13 +17,13 @@ const (
 )
 
 // adviceWord also matches quoted strings and flags, so that the words in them are not taken for attributes.
-var adviceWord = lazy.Compile(adviceString + `|--arg \w+|` + adviceAttribute)
+var adviceWord = regexp.MustCompile(adviceString + `|--arg \w+|` + adviceAttribute)
 
-// ParseForeignAdvice marks the attributes in a text. A name with an underscore always counts. A plain word such as "wait" counts
-// only in "wait = 1" or "a longer wait". The result is a guess, so no safety check may depend on it.
-func ParseForeignAdvice(text string) (parsed permit.Permission) {
+// Parse marks the attributes in a text, such as "set force = true, or use a longer wait".
+// A name with an underscore always counts. A plain word such as "wait" counts only in "wait = 1" or "a longer wait".
+func Parse(text string) (parsed permit.Permission) {
 	parsedUpTo := 0
-	for _, at := range adviceWord.Compiled().FindAllStringSubmatchIndex(text, -1) {
+	for _, at := range adviceWord.FindAllStringSubmatchIndex(text, -1) {
 		start, end, nameStart, nameEnd := at[0], at[1], at[2], at[3]
 		if nameStart < 0 { // the match is a string or a flag
 			continue
@@ -45,7 +42,7 @@ func ParseForeignAdvice(text string) (parsed permit.Permission) {
 	return parsed.Then(text[parsedUpTo:])
 }
 
-var plainValue = lazy.Compile(`^(?:\{ "\w+" = )?"(\w+)"`)
+var plainValue = regexp.MustCompile(`^(?:\{ "\w+" = )?"(\w+)"`)
 
 // plainValueOf strips the HCL syntax from a value: both `"shutdown"` and `{ "100" = "shutdown" }` give shutdown. Other forms give "".
 func plainValueOf(value string) string {
