@@ -293,22 +293,6 @@ func TestTheOutputOfATaskThatDidNotRunIsAnError(t *testing.T) {
 	}
 }
 
-func TestAPlanNamesTheHostsOfTheOldReading(t *testing.T) {
-	conf := `task "put" "conf" {{ key = "conf"; value = "new"; on_failure = "keep_going" }}` + "\n"
-	for when, want := range map[string]string{
-		"task.conf.changed":                    "would also have acted on a, c",
-		"task.conf.failed":                     "use \"any_failed",
-		"task.conf.any_changed":                "",
-		"task.conf.any_failed":                 "",
-		"task.conf.results[self.name].changed": "",
-	} {
-		p := siteOf(t, conf+`task "exec" "then" {{ key = "then"; when = `+when+` }}`, "ac conf=new").start()
-		warnings := strings.Join(p.warnings(), "\n")
-		assert.Contains(t, warnings, want, when)
-		assert.Equal(t, want == "", warnings == "", when)
-	}
-}
-
 func TestAFailureOnOneHost(t *testing.T) {
 	tests := map[string]struct {
 		policy, then string

@@ -190,7 +190,6 @@ func (p *planner) task(ctx context.Context, n *node, planned []module.Planned) [
 		p.checkClaims(ctx, n, tp.Hosts)
 		p.markSharedPaths(n, tp.Hosts)
 		p.putResults(n, hosts, tp.Hosts)
-		p.warnOfLegacyResultScope(ctx, n, tp.Hosts)
 		p.warnOfDelegate(ctx, n, tp.Hosts)
 		p.dropFailedHosts(n, hosts, tp.Hosts)
 		p.noteBlockFailures(n, hosts, tp.Hosts)
