@@ -81,7 +81,7 @@ func (g Given) Decode() (any, error) {
 	body, args := g.Module.Args(), g.Module.NewArgs()
 	wrong := body.DecodeStrictly(g.Dir, g.Value, args)
 	if template, ok := args.(functionUser); ok { // Document.BindFunctions adds the functions that need a site
-		template.UseFunctions(templateFunctions(pureFunctions, nil))
+		template.UseFunctions(pureFunctions)
 	}
 	if len(wrong) == 0 {
 		names := hostNames{hosts: valuesOf(g.Site.Hosts, func(h inventory.Host) string { return h.Name })}

@@ -294,7 +294,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 		libraries: bu.l.libraries.all, library: bu.l.libraries.byFile[b.DefRange.Filename],
 	}
 	if _, renders := t.Module.NewArgs().(functionUser); renders {
-		a.functions = templateFunctions(bu.l.functions(b.DefRange.Filename), bu.env.secrets)
+		a.functions = bu.l.functions(b.DefRange.Filename)
 	}
 	if body, ok := rest.(*hclsyntax.Body); ok {
 		a.body = bu.l.withResultConditions(body, t.Module.Args())

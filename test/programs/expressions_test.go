@@ -45,8 +45,8 @@ func TestTemplatesHaveAllFunctions(t *testing.T) {
 }`)
 		s.write("d/a.json", "\ufeff[7]")
 		s.write("t.tmpl", `%{ for f in fileset("d", "*") }${yamlencode(jsondecode(file("d/${f}")))}%{ endfor }`+
-			`${replace("/var/var", "/var/", "/")} ${length("abc")} ${lookup({ 1 = "x" }, 1)}${coalesce("", "y")}`)
-		const want = "- 7\n/var 3 x"
+			`${replace("/var/var", "/v.r/", "a")} ${replace("/var/var", "//var//", "/")} ${length("abc")} ${lookup({ 1 = "x" }, 1)}${coalesce("", "y")}`)
+		const want = "- 7\n/a/a /var 3 xy"
 		state := t.TempDir()
 		require.Zero(t, s.pxrun(state, "plan", s.path("site.hcl"), "--out", s.path("plan")).exit)
 		require.Zero(t, s.pxrun(state, "apply", s.path("plan"), "--auto-approve").exit)
