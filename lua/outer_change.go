@@ -124,19 +124,13 @@ func (c *changeSearch) searchBlock(in visibleNames, block []ast.Stmt) visibleNam
 
 // searchLocal searches a `local` statement, and returns the names that are visible after it.
 func (c *changeSearch) searchLocal(in visibleNames, local *ast.LocalAssignStmt) visibleNames {
-	declaresOneFunction := len(local.Names) == 1 && len(local.Exprs) == 1 && is[*ast.FunctionExpr](local.Exprs[0])
-	if !declaresOneFunction {
+	if !isLocalFunction(local) {
 		return c.declare(in, local, local.Names, c.evaluateList(in, local.Exprs...))
 	}
-	// The function can call itself. In the form `local f = function`, it does so by a hidden name: see rewrite_assign.go.
-	ownName := local.Names[0]
-	if !isLocalFunction(local) {
-		ownName = selfName(ownName)
-	}
-	inFunction := c.declare(in, local, []string{ownName}, referentList{})
+	inFunction := c.declare(in, local, local.Names, referentList{}) // the function can call itself
 	function := c.evaluate(inFunction, local.Exprs[0])
-	c.addToSlot(inFunction.locals[ownName], function)
-	return c.declare(in, local, local.Names, listOf(function))
+	c.addToSlot(inFunction.locals[local.Names[0]], function)
+	return inFunction
 }
 
 // declare returns the names that are visible after a declaration.

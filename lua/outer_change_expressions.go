@@ -111,9 +111,7 @@ func (c *changeSearch) variable(visible visibleNames, name string) referents {
 	if values, isLocal := c.localVariable(visible, name); isLocal {
 		return values
 	}
-	// Inside `local f = function`, f() calls the function itself if there is no global f: see rewrite_assign.go.
-	itself, _ := c.localVariable(visible, selfName(name))
-	return unionOf(c.global(name), itself)
+	return c.global(name)
 }
 
 // localVariable finds a local variable of the step, or one from outside the step that the function has captured.

@@ -184,7 +184,7 @@ func (r *rewriter) stmt(s ast.Stmt, f *frame) []ast.Stmt {
 	case *ast.AssignStmt:
 		return []ast.Stmt{r.assign(s, f)}
 	case *ast.LocalAssignStmt:
-		return r.local(s, f)
+		r.local(s, f)
 	case *ast.FuncCallStmt:
 		s.Expr = r.expr(s.Expr, f)
 	case *ast.DoBlockStmt:

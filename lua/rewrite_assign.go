@@ -20,11 +20,8 @@ import (
 //
 //	local g = function() g() end
 //
-// In standard Lua, the new g is visible only after this statement, so the function calls an outer g. In gopher-lua, it calls
-// itself, and existing sites rely on that. The rewritten function calls an outer g if there is one, and otherwise itself:
-//
-//	local SELF = function() (g or SELF)() end
-//	local g = SELF
+// In standard Lua, the new g is visible only after this statement, so the function calls an outer g. In gopher-lua, it would
+// call itself.
 
 // assign rewrites the expressions on both sides of an assignment, and then the assignment itself. f is the enclosing block.
 func (r *rewriter) assign(s *ast.AssignStmt, f *frame) ast.Stmt {
@@ -119,66 +116,22 @@ func assignment(target, value ast.Expr) ast.Stmt {
 	return at(&ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{value}}, target)
 }
 
-// selfName returns the real name of SELF. Because of the parentheses, it cannot clash with a name in the script.
-func selfName(name string) string { return "(function " + name + ")" }
-
 // isLocalFunction recognizes the form `local function g`. The parser sets a last line only for this form.
 func isLocalFunction(s *ast.LocalAssignStmt) bool { return s.LastLine() != 0 }
 
 // local rewrites a `local` statement of a block, and makes its variables visible.
-func (r *rewriter) local(s *ast.LocalAssignStmt, block *frame) []ast.Stmt {
-	rewritten := []ast.Stmt{s}
-	switch {
-	case isLocalFunction(s): // in this form, standard Lua too lets the function see its own name
+func (r *rewriter) local(s *ast.LocalAssignStmt, block *frame) {
+	if isLocalFunction(s) { // in this form, standard Lua too lets the function see its own name
 		r.declare(s.Names...)
 		r.exprs(s.Exprs, block)
-	case len(s.Names) == 1 && len(s.Exprs) == 1:
-		rewritten = r.singleLocal(s, block)
-		r.declare(s.Names...)
-	default:
-		r.exprs(s.Exprs, block)
-		r.declare(s.Names...)
+		return
 	}
-	return rewritten
-}
-
-// singleLocal rewrites `local g = value`, so that the value cannot see the new g.
-func (r *rewriter) singleLocal(s *ast.LocalAssignStmt, block *frame) []ast.Stmt {
-	self := selfName(s.Names[0])
-	value := r.rewriteWithSelf(s.Exprs[0], self, block)
-	s.Exprs[0] = value
-	if !is[*ast.FunctionExpr](value) {
-		return []ast.Stmt{s}
-	}
-	if usesSelf := block.names[self]; usesSelf { // names has every identifier that occurs in the block
-		return []ast.Stmt{
-			declaration(s, []string{self}, value),      // local SELF = function … end
-			declaration(s, s.Names, variable(self, s)), // local g = SELF
-		}
-	}
+	r.exprs(s.Exprs, block)
+	r.declare(s.Names...)
 	// gopher-lua makes its mistake only if the function is the sole value, so `local g = function … end, nil` avoids it.
-	s.Exprs = append(s.Exprs, at(&ast.NilExpr{}, s))
-	return []ast.Stmt{s}
-}
-
-// rewriteWithSelf rewrites a value. If the value is a function, SELF is visible inside it, where callee looks for it.
-func (r *rewriter) rewriteWithSelf(value ast.Expr, self string, block *frame) ast.Expr {
-	withoutSelf := r.scope
-	if is[*ast.FunctionExpr](value) {
-		r.declare(self)
+	if len(s.Exprs) == 1 && is[*ast.FunctionExpr](s.Exprs[0]) {
+		s.Exprs = append(s.Exprs, at(&ast.NilExpr{}, s))
 	}
-	value = r.expr(value, block)
-	r.scope = withoutSelf
-	return value
-}
-
-// callee rewrites the g of a call g() to `(g or SELF)`, if SELF is visible and no local g is.
-func (r *rewriter) callee(e ast.Expr) ast.Expr {
-	name, ok := e.(*ast.IdentExpr)
-	if !ok || slices.Contains(r.locals, name.Value) || !slices.Contains(r.locals, selfName(name.Value)) {
-		return e
-	}
-	return at(&ast.LogicalOpExpr{Operator: "or", Lhs: e, Rhs: variable(selfName(name.Value), e)}, e)
 }
 
 // scope lists the local variables that are visible at the rewriter's current place. The rewriter embeds it.

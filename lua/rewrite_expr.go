@@ -23,7 +23,7 @@ func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
 		return r.table(e, f)
 	case *ast.FuncCallExpr:
 		if e.Func != nil {
-			e.Func = r.expr(r.callee(e.Func), f)
+			e.Func = r.expr(e.Func, f)
 		}
 		if e.Receiver != nil {
 			e.Receiver = r.expr(e.Receiver, f)

@@ -24,6 +24,7 @@ var asInLua = []struct{ src, want string }{
 	{`local t, n = {}, 1 local function f() n = 2 return "x" end t[n] = f() print(t[2])`, "x"},
 	{`local print = function(s) print(s .. "!") end print("a")`, "a!"},
 	{`local f = function() return f end print(f())`, "nil"},
+	{`local f = function(n) return n > 0 and f(n - 1) end print((pcall(f, 0)), (pcall(f, 1)))`, "true\tfalse"},
 	{`for _ in pairs({1}) do break end for _ in pairs({1}) do if false then local x end end print(1)`, "1"},
 	{`do local a, b, c = 1, 2, 3 end for k in next, {"x"} do print(k) end`, "1"},
 	{`local f while true do do local x = 1 f = function() return x end break end end local y = 2 print(f())`, "1"},
@@ -65,7 +66,6 @@ func TestWhatLuaLacksKeepsWorking(t *testing.T) {
 	for _, c := range []struct{ src, want string }{
 		{`local n = 0 local function f() n = n + 1 end for i = 1, 3 do f() goto continue local x ::continue:: end print(n)`, "3"},
 		{`local t = {} ::again:: local n = #t t[n + 1] = function() return n end if n < 1 then goto again end print(t[1]())`, "0"},
-		{`local sum = function(n) return n > 0 and n + sum(n - 1) or 0 end print(sum(3))`, "6"},
 		{`print(#setmetatable({}, {__len = function() return 7 end}))`, "7"},
 		{`local t = {2, 2, 1, 2, 2, 1, 2} table.sort(t, function(a, b) return a <= b end) print(table.concat(t))`, "1122222"},
 		{`print(("%s"):format(nil), (("x"):gsub("x", "5%")), tonumber("-ff", 16), tonumber("nan"), 0 / 0)`, "nil\t5%\t-255\tnil\tnan"},
