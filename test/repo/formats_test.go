@@ -1,9 +1,11 @@
 package repo
 
 import (
+	"maps"
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,16 +37,20 @@ func testNames(t *testing.T) map[string]bool {
 func TestEveryStoredFormatNamesATest(t *testing.T) {
 	page, err := os.ReadFile(formatsPage)
 	require.NoError(t, err)
-	rows := regexp.MustCompile(`(?m)^\| .*\|(.*)\|$`).FindAllStringSubmatch(string(page), -1)
+	reference := regexp.MustCompile("`(\\w+\\.Test[\\w*]+|\\w+/[\\w*-]+\\.txtar)`")
+	rows := regexp.MustCompile(`(?m)^\| .*\|$`).FindAllString(string(page), -1)
 	require.NotEmpty(t, rows)
-	exists := testNames(t)
 	for _, row := range rows {
-		if row[0] == "| stored | test |" {
-			continue
+		if row != "| stored | test |" {
+			assert.Regexp(t, reference, row, "the row names no test")
 		}
-		for name := range strings.SplitSeq(row[1], ",") {
-			name = strings.Trim(name, " `")
-			assert.True(t, exists[name], "there is no test %q, in the row\n%s", name, row[0])
-		}
+	}
+	names := slices.Collect(maps.Keys(testNames(t)))
+	for _, found := range reference.FindAllStringSubmatch(string(page), -1) {
+		exists := slices.ContainsFunc(names, func(name string) bool {
+			isMatch, _ := path.Match(found[1], name) // the pattern has only letters and stars
+			return isMatch
+		})
+		assert.True(t, exists, "there is no test %q", found[1])
 	}
 }
