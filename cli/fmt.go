@@ -36,7 +36,7 @@ func newFmtCommand(a *app) *cobra.Command {
 PATH is a file, or a folder including its subfolders. The default is the current folder. With "-" as PATH, pxrun reads
 standard input and writes to standard output.
 
-With --check, no file is written, and the exit status is 1 if a file would change.`, exitOK, exitFailed),
+Changed files are written as UTF-8. With --check, no file is written, and the exit status is 1 if a file would change.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args
 			return runFmt(cmd.Context(), a, o)
@@ -121,6 +121,7 @@ func formatFile(a *app, name string, o fmtOptions) (changed bool, problems diag.
 	if err != nil {
 		return false, nil, err
 	}
+	before = []byte(input.Unmarked(string(before))) // The encoding alone is no reason to write a file.
 	after, problems := format(name, before)
 	if problems.HasErrors() || bytes.Equal(before, after) {
 		return false, problems, nil
@@ -177,7 +178,7 @@ func formatStream(a *app) error {
 	if err != nil {
 		return err
 	}
-	text, problems := format("<stdin>", src)
+	text, problems := format("<stdin>", []byte(input.Unmarked(string(src))))
 	if err := a.tell(problems); err != nil {
 		return err
 	}

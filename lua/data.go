@@ -90,10 +90,11 @@ func onText(f func(text string) (Value, error)) func(context.Context, []Value) (
 
 // decodeJSON replaces bytes that are not UTF-8: its input is mostly the output of commands, where one old comment must not stop a script.
 func decodeJSON(text string) (Value, error) {
-	if err := input.RejectWide([]byte(text)); err != nil {
+	decoded, err := input.Decode([]byte(text))
+	if err != nil {
 		return nil, err
 	}
-	v, err := input.JSON([]byte(strings.ToValidUTF8(text, "\ufffd")))
+	v, err := input.JSON([]byte(strings.ToValidUTF8(string(decoded), "\ufffd")))
 	return withFloats(v), err
 }
 

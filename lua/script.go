@@ -68,7 +68,7 @@ func (r *Runtime) Compile(name string, src []byte) (*Script, diag.List) {
 	var globals globalUses
 	proto, err := compile(name, src, globals.scanTree)
 	if err != nil {
-		return nil, compileProblem(name, src, err)
+		return nil, compileProblem(name, input.Normalize(src), err)
 	}
 	globals.scanCode(proto)
 	s := &Script{Name: name, runtime: r, proto: proto, uses: nameUses(src), globals: globals}
@@ -87,6 +87,9 @@ func (r *Runtime) Compile(name string, src []byte) (*Script, diag.List) {
 func compile(name string, src []byte, change func([]ast.Stmt)) (proto *lua.FunctionProto, err error) {
 	if len(src) > MaxSource {
 		return nil, fmt.Errorf("the script has %d bytes; the limit is %s", len(src), size(MaxSource))
+	}
+	if _, err := input.Decode(src); err != nil {
+		return nil, err
 	}
 	src = parserInput(src)
 	// The compiler panics on what it cannot express, such as a function with too many locals.

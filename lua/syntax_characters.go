@@ -93,7 +93,6 @@ func quotedLength(text []byte) int {
 
 // characterProblem returns that error, or nil if the parser's error e has another cause.
 func characterProblem(file string, src []byte, e *parse.Error) diag.List {
-	src = input.Normalize(src)
 	if e.Message == "unterminated string" {
 		return quoteProblem(file, src, e)
 	}

@@ -34,7 +34,7 @@ func TestScenarioFilesThatAreNoSourceAreRefusedQuickly(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"10 MB":                    {large, "File too large"},
 		"NUL byte":                 {"locals {\n  a = \"\x00\"\n}", "Not a text file"},
-		"UTF-16":                   {"\xff\xfel\x00o\x00", "Not UTF-8"},
+		"truncated UTF-16":         {"\xff\xfel\x00o", "Not UTF-8"},
 		"invalid UTF-8":            {"locals { a = \"\xc3\x28\" }", "Invalid character encoding"},
 		"deep brackets":            {"locals { a = " + strings.Repeat("[", 100000), "Nested too deeply"},
 		"deep parentheses":         {"locals { a = " + strings.Repeat("(", 100000), "Nested too deeply"},

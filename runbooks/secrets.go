@@ -138,7 +138,9 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 	raw, err := l.opts.Kept.read(l.ctx, r, source, words, identity)
 	excused := l.forMessages || (err != nil && l.optional)
 	if err == nil {
-		raw, err = input.Content(raw)
+		if raw, err = input.Content(raw); err != nil && source == "file" {
+			err = fmt.Errorf("%s: %w", words[0], err)
+		}
 	}
 	if err != nil {
 		why := fmt.Sprintf("The secret %q cannot be read: %v.", s.name, err)
@@ -249,8 +251,8 @@ func (r secretReader) decrypt(ctx context.Context, path, identity string) ([]byt
 		return nil, err
 	}
 	from, encrypted := ageReader(sealed)
-	if err := input.RejectWide(sealed); err != nil {
-		return nil, fmt.Errorf("%s: %w, or encrypt it again with age -o FILE instead of >", path, err)
+	if !encrypted && strings.HasPrefix(input.Unmarked(string(sealed)), ageHeader) {
+		return nil, fmt.Errorf("%s was damaged when it was saved as text; encrypt it again with age -o FILE instead of >", path)
 	}
 	if !encrypted {
 		return nil, fmt.Errorf("%s is not encrypted with age; encrypt it (age -r RECIPIENT -o FILE), or use \"file\" instead of \"age_file\"", path)
@@ -326,10 +328,13 @@ func (r secretReader) unlock(ctx context.Context, path string, sealed []byte) ([
 	return io.ReadAll(io.LimitReader(plain, maxSecret))
 }
 
+// ageHeader starts the binary form of an age file.
+const ageHeader = "age-encryption.org/"
+
 // ageReader returns the binary form of an age file, which may be armored, and whether it is one.
 func ageReader(raw []byte) (io.Reader, bool) {
 	if text := bytes.TrimSpace(input.Normalize(raw)); bytes.HasPrefix(text, []byte(armor.Header)) {
 		return armor.NewReader(bytes.NewReader(text)), true
 	}
-	return bytes.NewReader(raw), bytes.HasPrefix(raw, []byte("age-encryption.org/"))
+	return bytes.NewReader(raw), bytes.HasPrefix(raw, []byte(ageHeader))
 }

@@ -230,14 +230,14 @@ func CheckSyntax(src []byte, name string) diag.List {
 	return diags
 }
 
-// Normalize is a file as it is parsed, which is what the places of problems count in: without a byte order mark, and
+// Normalize is a file as it is parsed, which is what the places of problems count in: in UTF-8, without a byte order mark, and
 // with plain line ends. A heredoc would carry the carriage returns of a file written on Windows into scripts on nodes.
 func Normalize(src []byte) []byte { return input.Normalize(src) }
 
 // notText refuses what is no UTF-8 text with a word about what it seems to be.
 func notText(src []byte, name string) diag.List {
 	place := diag.Range{Filename: name, Start: hcl.InitialPos, End: hcl.InitialPos}
-	if err := input.RejectWide(src); err != nil {
+	if _, err := input.Decode(src); err != nil {
 		return diag.Error("Not UTF-8", sentence(err.Error()), place)
 	}
 	at := bytes.IndexByte(src, 0)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -25,7 +26,8 @@ type chain []*x509.Certificate
 // blocks returns the PEM blocks of a text, also if it is indented or comes from Windows.
 func blocks(text string) (all []*pem.Block) {
 	var plain bytes.Buffer
-	for line := range strings.Lines(strings.ReplaceAll(text, "\ufeff", "")) {
+	for line := range strings.Lines(text) {
+		line = input.Unmarked(strings.TrimSpace(line)) // Joined files each have a byte order mark.
 		plain.WriteString(strings.TrimSpace(line) + "\n")
 	}
 	for block, rest := pem.Decode(plain.Bytes()); block != nil; block, rest = pem.Decode(rest) {

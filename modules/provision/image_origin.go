@@ -3,7 +3,6 @@ package provision
 import (
 	"crypto/sha256"
 	"crypto/sha512"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -70,7 +70,7 @@ func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
 	if o.checksum != "" && o.checksum != sum && o.checksum != fmt.Sprintf("sha512:%x", sha512.Sum512(text)) {
 		return o, fmt.Errorf("the snippet %s does not match its checksum: correct or remove the checksum argument", f.name)
 	}
-	plain, err := unixText(string(text))
+	plain, err := unixText(text)
 	if err != nil {
 		return o, fmt.Errorf("the snippet %s: %w", f.name, err)
 	}
@@ -83,13 +83,14 @@ func (a imageArgs) origin(t module.Target, f imageFile) (imageOrigin, error) {
 	return o, nil
 }
 
-// unixText removes what editors of Windows add and what keeps cloud-init or the kernel from recognising a first line: a
-// byte order mark, and the carriage returns of a script.
-func unixText(text string) (string, error) {
-	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
-		return "", errors.New("the file is UTF-16, which cloud-init ignores; save it as UTF-8")
+// unixText removes what editors of Windows add and what keeps cloud-init or the kernel from recognising a first line: UTF-16,
+// a byte order mark, and the carriage returns of a script.
+func unixText(raw []byte) (string, error) {
+	decoded, err := input.Decode(raw)
+	if err != nil {
+		return "", err
 	}
-	text = strings.TrimPrefix(text, "\uFEFF")
+	text := string(decoded)
 	if first, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
 		text = strings.ReplaceAll(text, "\r\n", "\n")
 	}

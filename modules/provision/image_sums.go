@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -33,7 +34,7 @@ func digestOf(hex string) string { return fmt.Sprintf("sha%d:%s", 4*len(hex), st
 // parseSums returns the digests of a list by their names. It skips all other lines, such as those of a PGP signature.
 func parseSums(text string) map[string][]string {
 	sums := map[string][]string{}
-	for line := range strings.Lines(strings.TrimPrefix(text, "\uFEFF")) {
+	for line := range strings.Lines(input.Unmarked(text)) {
 		var name, hex string
 		if m := taggedSum.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
 			name, hex = m[1], m[2]

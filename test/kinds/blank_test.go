@@ -173,7 +173,7 @@ func TestASnippetFromWindowsReachesItsStorageAsUnixText(t *testing.T) {
 		s.write("user.sh", "\uFEFF#!/bin/sh\r\ntrue\r\n")
 		s.expect(0, "apply", "site", "--auto-approve", "-i", s.dir)
 		s.shell(`test "$(cat /var/lib/vz/snippets/user.sh)" = "$(printf '#!/bin/sh\ntrue')"`)
-		s.write("user.sh", "\xff\xfe#\x00")
+		s.write("user.sh", "\xff\xfe#")
 		_, out := s.run("plan", "site", "-i", s.dir)
 		require.Contains(t, out, "save it as UTF-8")
 	})

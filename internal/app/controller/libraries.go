@@ -72,7 +72,7 @@ func filesThatMentionLibraries(folder string) (files []string) {
 		if info, err := os.Stat(path); err != nil || !runbooks.IsSource(e) || !info.Mode().IsRegular() {
 			continue
 		}
-		if text, _ := input.ReadFile(path, budget.MaxFileSize); bytes.Contains(text, []byte("library")) {
+		if text, _ := input.ReadFile(path, budget.MaxFileSize); bytes.Contains(input.Normalize(text), []byte("library")) {
 			files = append(files, path)
 		}
 	}

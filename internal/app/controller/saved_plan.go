@@ -161,10 +161,10 @@ func OpenPlan(file string) (saved *SavedPlan, ok bool, err error) {
 	if err == nil && len(raw) == 0 && filepath.Ext(file) != ".hcl" {
 		return nil, true, Invalid("%s is empty; if it is a saved plan, copy it again or create a new plan with pxrun plan --out", file)
 	}
-	if err := input.RejectWide(raw); err != nil {
-		return nil, true, Invalid("%s: %w", file, err)
+	if err == nil {
+		raw, err = input.Decode(raw)
 	}
-	if err != nil || !bytes.HasPrefix(bytes.TrimSpace(input.Normalize(raw)), []byte("{")) || !bytes.Contains(raw, []byte(`"`+savedPlanType+`"`)) {
+	if err != nil || !bytes.HasPrefix(bytes.TrimSpace(raw), []byte("{")) || !bytes.Contains(raw, []byte(`"`+savedPlanType+`"`)) {
 		return nil, false, nil //nolint:nilerr // the loader says what is wrong with the file
 	}
 	text, err := input.Text(raw)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -51,7 +50,7 @@ func (d declared) command() machine.Command {
 		c.Env[name] = d.get("env." + name)
 	}
 	if d.module == "script" {
-		text, _ := os.ReadFile(d.get("source")) // the task reports a file that it cannot read
+		text, _ := input.Load(d.get("source"), input.Foreign) // the task reports a file that it cannot read
 		c.Script, c.Argv = cmp.Or(d.get("content"), string(text)), d.values["interpreter"]
 		if len(c.Argv) == 0 {
 			c.Argv = input.Interpreter([]byte(c.Script))

@@ -14,6 +14,7 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/format"
 	"github.com/nicholas-fedor/shoutrrr/pkg/router"
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
@@ -29,7 +30,7 @@ var withoutAuthority = lazy.Compile(`^([A-Za-z]+):(\?|/[^/])`)
 
 // resolve reads a URL. Its error has the cause and the form to write, and no secret.
 func resolve(text string) (destination, error) {
-	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+	text = strings.TrimSpace(input.Unmarked(text))
 	text = withoutAuthority.ReplaceAllString(text, "$1://$2")
 	scheme, _, _ := strings.Cut(strings.ToLower(text), "://")
 	name, _, custom := strings.Cut(scheme, "+")

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
@@ -132,7 +133,7 @@ func (c *call) ask(ctx context.Context, r request) (answer, error) {
 	}
 	defer response.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswer)) // what has arrived is judged
-	a := answer{text: strings.TrimSpace(strings.TrimPrefix(string(body), "\ufeff"))}
+	a := answer{text: strings.TrimSpace(input.Unmarked(string(body)))}
 	_ = json.Unmarshal([]byte(a.text), &a.fields) // not every answer is JSON
 	if c.redirectedToResult(ctx, r, response) {
 		return a, nil

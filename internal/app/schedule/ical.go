@@ -46,7 +46,7 @@ func (c *component) text(name string) string {
 
 // parseComponents returns the components of all calendars in a file.
 func parseComponents(raw []byte) (all []*component, _ error) {
-	if err := input.RejectWide(raw); err != nil {
+	if _, err := input.Decode(raw); err != nil {
 		return nil, err
 	}
 	var open []*component
@@ -91,7 +91,7 @@ func unfold(lines []string, i int) (text string, next int) {
 	for i++; i < len(lines) && (lines[i] == "" || lines[i][0] == ' ' || lines[i][0] == '\t'); i++ {
 		b.WriteString(lines[i][min(1, len(lines[i])):])
 	}
-	return strings.TrimSpace(strings.TrimPrefix(b.String(), "\ufeff")), i
+	return strings.TrimSpace(input.Unmarked(b.String())), i // Joined files each have a byte order mark.
 }
 
 var timeProperties = []string{"DTSTART", "DTEND", "RDATE", "EXDATE", "RECURRENCE-ID"}

@@ -47,10 +47,16 @@ func asJSON(decode func([]byte) (any, error)) func(string) (string, error) {
 func TestEncodingsAndLineEnds(t *testing.T) {
 	for _, decode := range []func([]byte) ([]byte, error){Text, Content, Foreign} {
 		check(t, onString(decode), map[string]string{
-			"": "", "\ufeffZürich": "Zürich", "\xff\xfea\x00": "!UTF-16", "\xfe\xff\x00a": "!UTF-16", "p\x00v\x00e\x00": "!UTF-16", "\xff\xfe\x00\x00": "!UTF-32",
+			"": "", "\ufeffZürich": "Zürich", "\ufeff\ufeffa": "a", "\xff\xfe": "", "\xff\xfe\xfc\x00": "ü", "\xfe\xff\x00a": "a",
+			"\xff\xfe\x3d\xd8\x00\xde": "\U0001f600", "\xff\xfe\xfd\xff": "\ufffd",
+			"\xff\xfea\x00b": "!not valid UTF-16", "\xff\xfe\x3d\xd8a\x00": "!not valid UTF-16", "\xfe\xff\xde\x00": "!not valid UTF-16",
+			"\xff\xfe\r\na": "!not valid UTF-16", "p\x00v\x00e\x00": "!without a byte order mark", "\x00p": "!without a byte order mark",
+			"\xff\xfe\x00\x00a\x00\x00\x00": "!UTF-32", "\x00\x00\xfe\xff": "!UTF-32", "a\x00\x00\x00": "!UTF-32",
 		})
 	}
 	check(t, onString(Text), map[string]string{"a\r\nb\rc\r\r\n": "a\nb\nc\n", "a\rZ\xfcrich": "!line 2 is not valid UTF-8"})
+	check(t, onString(Text), map[string]string{"\xff\xfea\x00\r\x00\n\x00\r\x01": "a\nč", "\ufeffa\n\xc3": "!line 2"})
+	check(t, onString(Decode), map[string]string{"\x1f\x8b\x08\x00\r\n": "\x1f\x8b\x08\x00\r\n"}) // a compressed snippet
 	check(t, onString(Content), map[string]string{"a\r\nb\r": "a\r\nb\r", "Z\xfcrich": "!line 1"})
 	check(t, onString(Template), map[string]string{"a\r\n${b}\r": "a\r\n${b}\r", "a\r${b}": "!carriage return", "a\rb\n%{ if c }": "!carriage return"})
 	check(t, onString(Foreign), map[string]string{"# \xfc\r\ntr -d '\r'\r\n": "# \xfc\ntr -d '\r'\n", "a\rb\r": "a\nb\n", "exit\n\x00\r\n": "exit\n\x00\r\n"})

@@ -8,24 +8,25 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-const byteOrderMark = "\xef\xbb\xbf"
+// The errors about encodings never quote the text, which may be secret.
+var (
+	errBrokenUTF16 = errors.New("the text starts with the byte order mark of UTF-16, but is not valid UTF-16; save it as UTF-8")
+	errLeadingNUL  = errors.New("the text has a NUL byte at its start (UTF-16 without a byte order mark, or UTF-32?); save it as UTF-8")
+)
 
-// EncodingError reports a text that is not UTF-8. It never quotes the text, which may be secret.
-type EncodingError struct {
-	Encoding string // "UTF-16" or "UTF-32"; empty if the bytes do not tell
-	Line     int
-}
+// EncodingError reports a line that is not UTF-8.
+type EncodingError struct{ Line int }
 
 func (e *EncodingError) Error() string {
-	if e.Encoding != "" {
-		return fmt.Sprintf("the text is %s; save it as UTF-8", e.Encoding)
-	}
 	return fmt.Sprintf("line %d is not valid UTF-8 (Windows-1252 or Latin-1?); save the file as UTF-8", e.Line)
 }
 
@@ -75,24 +76,56 @@ func Load(path string, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	return text, nil
 }
 
-// Text decodes a program or a setting: UTF-8, without a byte order mark, with LF line ends.
-func Text(raw []byte) ([]byte, error) { return Content(Normalize(raw)) }
-
-// Content decodes a text that is passed on: UTF-8, without a byte order mark, with the line ends that it has.
-func Content(raw []byte) ([]byte, error) {
-	if err := RejectWide(raw); err != nil {
+// Decode removes the byte order mark, and converts the text to UTF-8 if the mark is that of UTF-16. It leaves other bytes
+// alone, also those that are not valid UTF-8.
+func Decode(raw []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
+	if err != nil {
 		return nil, err
 	}
-	if utf8.Valid(raw) {
-		return trimMark(raw), nil
+	if bytes.IndexByte(text[:min(len(text), 2)], 0) >= 0 { // Wide characters without a mark would often pass as UTF-8.
+		return nil, errLeadingNUL
 	}
-	number := 0
-	for line := range bytes.Lines(raw) {
-		if number++; !utf8.Valid(line) {
-			break
-		}
+	if converted := !bytes.HasSuffix(raw, text); converted && !isUTF16Of(text, raw) {
+		return nil, errBrokenUTF16
 	}
-	return nil, &EncodingError{Line: number}
+	const mark = "\ufeff"
+	for bytes.HasPrefix(text, []byte(mark)) { // Some tools add a mark to a text that has one.
+		text = text[len(mark):]
+	}
+	return text, nil
+}
+
+// isUTF16Of reports whether raw encodes exactly the text. The decoder reports no error: it replaces what is invalid with U+FFFD.
+func isUTF16Of(text, raw []byte) bool {
+	return slices.ContainsFunc([]unicode.Endianness{unicode.LittleEndian, unicode.BigEndian}, func(order unicode.Endianness) bool {
+		encoded, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().Bytes(text)
+		return err == nil && bytes.Equal(encoded, raw)
+	})
+}
+
+// Unmarked is Decode for a caller whose own parser judges the text. What cannot be decoded stays unchanged.
+func Unmarked(raw string) string {
+	text, err := Decode([]byte(raw))
+	if err != nil {
+		return raw
+	}
+	return string(text)
+}
+
+// Text decodes a program or a setting to valid UTF-8 with LF line ends.
+func Text(raw []byte) ([]byte, error) { return Content(Normalize(raw)) }
+
+// Content decodes a text that is passed on to valid UTF-8, with the line ends that it has.
+func Content(raw []byte) ([]byte, error) {
+	text, err := Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	if _, valid, err := transform.Bytes(encoding.UTF8Validator, text); err != nil {
+		return nil, &EncodingError{Line: 1 + bytes.Count(text[:valid], []byte("\n"))}
+	}
+	return text, nil
 }
 
 var directiveAfterCR = lazy.Compile(`(?s)\r(?:[^\n].*)?[$%]\{`)
@@ -110,24 +143,27 @@ func Template(raw []byte) ([]byte, error) {
 // Foreign decodes the file of a program that reads bytes, such as a shell or OpenSSH. It is like Text, but leaves alone what is
 // legal there: 8-bit characters, a carriage return inside a line, and binary data.
 func Foreign(raw []byte) ([]byte, error) {
-	if err := RejectWide(raw); err != nil {
-		return nil, err
-	}
+	text, err := Decode(raw)
 	switch {
-	case bytes.IndexByte(raw, 0) >= 0:
-		return raw, nil
-	case bytes.IndexByte(raw, '\n') < 0:
-		return Normalize(raw), nil
+	case err != nil, bytes.IndexByte(text, 0) >= 0:
+		return text, err
+	case bytes.IndexByte(text, '\n') < 0:
+		return Normalize(text), nil
 	}
-	return replaceCRLF(trimMark(raw)), nil
+	return replaceCRLF(text), nil
 }
 
-// Normalize drops the byte order mark and turns CRLF and CR into LF.
+// Normalize decodes a text and turns CRLF and CR into LF. What cannot be decoded stays unchanged, so that a later Decode
+// reports it.
 func Normalize(raw []byte) []byte {
-	if raw = trimMark(raw); bytes.IndexByte(raw, '\r') < 0 {
+	text, err := Decode(raw)
+	switch {
+	case err != nil:
 		return raw
+	case bytes.IndexByte(text, '\r') < 0:
+		return text
 	}
-	return bytes.ReplaceAll(replaceCRLF(raw), []byte("\r"), []byte("\n"))
+	return bytes.ReplaceAll(replaceCRLF(text), []byte("\r"), []byte("\n"))
 }
 
 // replaceCRLF also handles CR CR LF, which a file has after it was converted twice.
@@ -136,31 +172,4 @@ func replaceCRLF(raw []byte) []byte {
 		raw = bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n"))
 	}
 	return raw
-}
-
-func trimMark(raw []byte) []byte {
-	for bytes.HasPrefix(raw, []byte(byteOrderMark)) {
-		raw = raw[len(byteOrderMark):]
-	}
-	return raw
-}
-
-// RejectWide returns an *EncodingError for UTF-16 and UTF-32. Without a byte order mark they are often valid UTF-8, and show only
-// by the zeros between their first letters.
-func RejectWide(raw []byte) error {
-	shape := bytes.Clone(raw[:min(len(raw), 8)])
-	for i, b := range shape {
-		if b != 0 && b < 0xfe {
-			shape[i] = 'a'
-		}
-	}
-	for _, form := range [][2]string{
-		{"UTF-32", "\xff\xfe\x00\x00"}, {"UTF-32", "\x00\x00\xfe\xff"}, {"UTF-32", "a\x00\x00\x00a\x00\x00\x00"}, {"UTF-32", "\x00\x00\x00a\x00\x00\x00a"},
-		{"UTF-16", "\xff\xfe"}, {"UTF-16", "\xfe\xff"}, {"UTF-16", "a\x00a\x00a\x00"}, {"UTF-16", "\x00a\x00a\x00a"},
-	} {
-		if bytes.HasPrefix(shape, []byte(form[1])) {
-			return &EncodingError{Encoding: form[0], Line: 1}
-		}
-	}
-	return nil
 }

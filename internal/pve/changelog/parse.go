@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 )
@@ -24,7 +25,7 @@ var (
 
 // parse returns the entries in the order of the text. It passes over whatever stands between them.
 func parse(text string) (entries []entry) {
-	text = strings.TrimPrefix(text, "\ufeff")
+	text = input.Unmarked(text)
 	start, end, open := 0, 0, false
 	for line := range strings.Lines(text) {
 		end += len(line)

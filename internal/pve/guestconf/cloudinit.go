@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/go-crypt/x/crypt"
+	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -126,7 +127,11 @@ func Abbreviated(name, text string) string {
 
 // keyLines are the keys in a file. Proxmox VE refuses every other line, also a comment.
 func keyLines(text string) []string {
-	return slices.DeleteFunc(lines(strings.ReplaceAll(text, "\uFEFF", "")), func(line string) bool { return line[0] == '#' })
+	keys := lines(text)
+	for i, line := range keys {
+		keys[i] = strings.TrimSpace(input.Unmarked(line)) // Joined files each have a byte order mark.
+	}
+	return slices.DeleteFunc(keys, func(line string) bool { return line == "" || line[0] == '#' })
 }
 
 // keyNames decodes public keys for a plan.

@@ -1,6 +1,7 @@
 package sshx
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -264,6 +265,9 @@ func (d *Dialer) accept(file, name string, key ssh.PublicKey) error {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return fmt.Errorf("cannot save the host key: %w", err)
+	}
+	if text, err := input.Decode(data); err != nil || !bytes.HasSuffix(data, text) { // A line in UTF-8 would damage a file in UTF-16.
+		return fmt.Errorf("cannot save the host key: %s is not UTF-8; save the file as UTF-8", file)
 	}
 	now := find(parseKnownHosts(file, input.Normalize(data)), name)
 	if has(now.keys, key) {

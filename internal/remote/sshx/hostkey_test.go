@@ -113,6 +113,23 @@ func TestHostCertificateOfAKnownAuthority(t *testing.T) {
 	}
 }
 
+func TestAcceptNewLeavesAFileInUTF16Unchanged(t *testing.T) {
+	const wide = "\xff\xfe#\x00\n\x00"
+	home := t.TempDir()
+	path := filepath.Join(home, ".ssh", "known_hosts")
+	require.NoError(t, os.Mkdir(filepath.Dir(path), 0o700))
+	require.NoError(t, os.WriteFile(path, []byte(wide), 0o600))
+	d := New(Config{Home: home})
+	t.Cleanup(d.Close)
+	h := newServer(t).serve().host()
+	h.SSH.HostKeys = inventory.HostKeysAcceptNew
+	_, err := d.Dial(t.Context(), h)
+	require.ErrorContains(t, err, "save the file as UTF-8")
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, wide, string(text))
+}
+
 func TestAcceptNewWritesTheKeyDownOnceAndThenHoldsToIt(t *testing.T) {
 	s := newServer(t).serve()
 	home := t.TempDir()
