@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
@@ -84,8 +85,8 @@ func (a *backupJobArgs) Validate() error {
 	switch {
 	case a.Schedule == "":
 		return schema.At("schedule", errors.New("a backup job needs a schedule"))
-	case config.CheckSchedule(a.Schedule) != nil:
-		return schema.At("schedule", config.CheckSchedule(a.Schedule))
+	case cron.CheckJobEvent(a.Schedule) != nil:
+		return schema.At("schedule", cron.CheckJobEvent(a.Schedule))
 	case a.Storage == "":
 		return schema.At("storage", errors.New("a backup job needs a storage"))
 	case storage.CheckID(a.Storage) != nil:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
@@ -69,8 +70,8 @@ func (*replicationArgs) Traits() traits.Traits {
 
 // Validate checks what needs no cluster.
 func (a *replicationArgs) Validate() error {
-	if a.Schedule != "" && config.CheckSchedule(a.Schedule) != nil {
-		return schema.At("schedule", config.CheckSchedule(a.Schedule))
+	if a.Schedule != "" && cron.CheckJobEvent(a.Schedule) != nil {
+		return schema.At("schedule", cron.CheckJobEvent(a.Schedule))
 	}
 	wanted := a.wanted()
 	for _, option := range a.Remove {

@@ -95,7 +95,11 @@ func (f field) span(text string, stepped bool) (first, last int, err error) {
 	if f.weekly {
 		return first, last + 7, nil
 	}
-	return 0, 0, fmt.Errorf("the range %q of the %s runs backwards; write %d-%d,%d-%d", text, f.name, first, f.max, f.min, last)
+	split := fmt.Sprintf("%d-%d,%d-%d", first, f.max, f.min, last)
+	if strings.Contains(text, "..") { // Proxmox VE accepts no dash.
+		split = strings.ReplaceAll(split, "-", "..")
+	}
+	return 0, 0, fmt.Errorf("the range %q of the %s runs backwards; write %s", text, f.name, split)
 }
 
 func dayTests(list string, read func(item string) (dayTest, error)) (all []dayTest, _ error) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
@@ -109,7 +109,7 @@ func backupJobs(n Node) ([]backupJob, error) {
 	for _, job := range slices.Concat(storage.ParseBackupJobs(files["u_jobs"]), storage.ParseCronJobs(files["u_cron"])) {
 		if job.Type == "vzdump" && (job.Values["enabled"] == "" || job.Is("enabled")) {
 			jobs = append(jobs, backupJob{
-				id: job.ID, storage: cmp.Or(job.Values["storage"], "local"), gap: config.LongestGap(job.Values["schedule"]),
+				id: job.ID, storage: cmp.Or(job.Values["storage"], "local"), gap: cron.LongestGap(job.Values["schedule"]),
 				guests: storage.Covered(job, n.Guests, pools),
 			})
 		}
