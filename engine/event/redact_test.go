@@ -66,6 +66,51 @@ func TestEveryTextOfEveryEventIsRedacted(t *testing.T) {
 	}
 }
 
+// A renamed type or field would lose its entry, and a secret that equals a name would then break a resume.
+func TestTheListedIdentifiersExist(t *testing.T) {
+	found := map[string]bool{}
+	var visit func(reflect.Type)
+	visit = func(of reflect.Type) {
+		switch kind := of.Kind(); {
+		case kind == reflect.Pointer, kind == reflect.Slice:
+			visit(of.Elem())
+		case kind == reflect.Struct && !found[of.String()+".*"]:
+			found[of.String()+".*"] = true
+			for _, f := range reflect.VisibleFields(of) {
+				found[f.Name], found[of.String()+"."+f.Name] = true, true
+				visit(f.Type)
+			}
+		}
+	}
+	for _, kind := range kinds {
+		visit(reflect.TypeOf(kind))
+	}
+	for _, name := range identifierNames {
+		assert.True(t, found[name], name)
+	}
+	for owner, names := range identifierFields {
+		for name := range strings.FieldsSeq(names) {
+			assert.True(t, found[owner+"."+name], "%s.%s", owner, name)
+		}
+	}
+}
+
+func TestRedactionKeepsIdentifiersAndTheOriginal(t *testing.T) {
+	withText := func(text string) []Body {
+		request := &transport.Request{Params: map[string][]string{"name": {text}}}
+		command := transport.Command{Argv: []string{text}, Stdin: []byte(text), Request: request}
+		return []Body{
+			UndoRegistered{ID: "id", Undo: module.Undo{Host: "pve1", Command: command, Guest: &module.Moved{From: "pve1", Error: text}}},
+			module.VersionCheck{Differ: map[string]string{text: text}},
+		}
+	}
+	originals := withText("text")
+	for i, want := range withText("TEXT") {
+		assert.Equal(t, want, redactBody(originals[i], strings.ToUpper))
+	}
+	assert.Equal(t, withText("text"), originals)
+}
+
 func TestTheCommandOfARegisteredUndoHasItsOwnRedaction(t *testing.T) {
 	cfg := BusConfig{Redact: strings.ToUpper, RedactCommand: strings.ToLower}
 	got, _ := cfg.redacted(UndoRegistered{Undo: module.Undo{Summary: "Start", Command: transport.Command{Script: "Start"}}}).(UndoRegistered)

@@ -2,10 +2,8 @@ package salvage
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Report is the final table of a recovery, which rebuilds a lost cluster from the site and its backups. It shows the
@@ -101,19 +99,4 @@ func (r *Report) Counts() (counts []string) {
 		}
 	}
 	return counts
-}
-
-// Map returns the report with its stored texts passed through a function, such as a redactor.
-func (r Report) Map(text func(string) string) Report {
-	way := func(w Way) Way { return Way{text(w.Text), text(w.Command), w.Node} }
-	r.Guests, r.LeftOut = slices.Clone(r.Guests), slices.Clone(r.LeftOut)
-	for i, g := range r.Guests {
-		g.Name, g.Why, g.Next = text(g.Name), text(g.Why), lists.Map(g.Next, way)
-		r.Guests[i] = g
-	}
-	for i, p := range r.LeftOut {
-		r.LeftOut[i] = Problem{text(p.Subject), p.Hosts, text(p.Why)}
-	}
-	r.Unread, r.Again, r.ByHand = text(r.Unread), way(r.Again), lists.Map(r.ByHand, way)
-	return r
 }

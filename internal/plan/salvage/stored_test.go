@@ -2,7 +2,6 @@ package salvage
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,7 +13,7 @@ func TestStoredReport(t *testing.T) {
 		"left_out":[{"subject":"X","hosts":["pve1"],"why":"X"}],"again":{"text":"X","command":"X"},"by_hand":[{"text":"X"}]}`
 	var report Report
 	require.NoError(t, json.Unmarshal([]byte(stored), &report))
-	redacted, err := json.Marshal(report.Map(strings.ToLower))
+	written, err := json.Marshal(report)
 	require.NoError(t, err)
-	require.JSONEq(t, strings.ToLower(stored), string(redacted))
+	require.JSONEq(t, stored, string(written))
 }
