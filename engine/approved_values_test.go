@@ -2,7 +2,6 @@ package engine_test
 
 import (
 	"bytes"
-	"os"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine"
@@ -67,22 +66,4 @@ task "put" "prune" {{ key = task.read.value; value = "" }}`, "abc clock=one", "a
 	require.Error(t, p.plan.Same(s.start().plan))
 	require.Error(t, p.run())
 	require.Equal(t, "2,2,2", s.values("two"))
-}
-
-// The stored plan digests the value of the clock, and assumes that a read does not see the change of another file.
-func TestStoredPlanWithGuessedReads(t *testing.T) {
-	s := siteOf(t, `task "get" "now" { key = "clock" }
-task "put" "stamp" {{ key = "stamp"; value = task.now.value }}
-task "get" "read" { key = "input" }
-task "put" "copy" {{ key = "copy"; value = task.read.value }}
-task "exec" "rare" {{ key = "rare"; when = task.read.value == "9" }}`, "abc clock=1", "abc input=2")
-	file, err := os.ReadFile("testdata/plan-guessed-reads.json")
-	require.NoError(t, err)
-	saved, err := engine.LoadPlan(bytes.NewReader(file))
-	require.NoError(t, err)
-	require.Contains(t, s.start().lines(), "copy abc: deferred")
-	p := s.start(func(cfg *engine.Config) { cfg.Saved = saved })
-	require.NoError(t, saved.Same(p.plan))
-	require.NoError(t, p.run())
-	require.Equal(t, "2,2,2", s.values("copy"))
 }

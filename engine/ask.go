@@ -79,7 +79,7 @@ func (n *node) shownOne(c module.Change, secrets *secret.Redactor) module.Change
 			c.Shown = c.Summary + " (details withheld: the task is sensitive)"
 		}
 		c.Before, c.After = nil, nil
-		c.Facts = nil // HostPlan.hidden keeps the values for a saved plan
+		c.Inputs = nil // HostPlan.hidden keeps the values for a saved plan
 		c.Impact.Packages, c.Impact.Effects = nil, nil
 	}
 	c.Before = secrets.WithholdOld(c.Before, c.After)

@@ -100,7 +100,7 @@ func (p *planner) recordPossibleChanges(n *node, s *subject, hp *HostPlan, item 
 	if len(withoutQuestions(hp.Changes)) > 0 || hp.isDeferred() {
 		p.fresh.add(n, s.name)
 	}
-	// A drift check or an older version's plan has no conditional tasks, and a task that acts on no machine changes nothing.
+	// A drift check has no conditional tasks, and a task that acts on no machine changes nothing.
 	if !p.considersEarlierTasks() || len(s.machines) == 0 {
 		return
 	}

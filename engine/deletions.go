@@ -66,7 +66,7 @@ func announceDeletion(hp *HostPlan) []module.Change {
 	host, summary := cmp.Or(actsOn, hp.Host), hp.footprint.Deletion
 	return []module.Change{{
 		ID: host + "/delete", Host: host, Summary: summary, Action: module.Delete,
-		Risk: module.RiskDestructive, Facts: []any{summary},
+		Risk: module.RiskDestructive,
 	}}
 }
 

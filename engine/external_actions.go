@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 )
@@ -84,7 +83,6 @@ func (t *target) Send(ctx context.Context, a outside.Action, send func(context.C
 func outsideChange(host string, a outside.Action) module.Change {
 	return module.Change{
 		ID: a.To + "/" + a.Name, Host: host, Action: module.Run, Summary: a.Summary, Imperative: true,
-		Facts: legacy.AddedFacts(a.Path),
 	}
 }
 
@@ -118,9 +116,7 @@ func (s *Series) Send(ctx context.Context, path string, a outside.Action, approv
 	}
 	c := outsideChange(a.To, a)
 	if a.Kind == outside.Message {
-		// A saved plan compares a change's Facts, or its texts if Facts is nil. A message such as "disk 81% full" differs every
-		// time, so the empty list leaves nothing to compare.
-		c.Facts = []any{}
+		c.Volatile = c.Summary // A message such as "disk 81% full" differs every time.
 	}
 	task := TaskPlan{Step: path, Module: a.Name, Hosts: []HostPlan{{Host: a.To, Changes: []module.Change{c}}}}
 	if a.Kind == outside.Request {

@@ -181,9 +181,6 @@ func (t *target) hookChanges(ctx context.Context, asked *call, h *Hook, hosts []
 				c.ID += "[" + asked.item + "]"
 			}
 			c.Summary, c.Host, c.Hook = h.Name+": "+c.Summary, host.Name, side
-			if c.Facts != nil {
-				c.Facts = append([]any{h.Name}, c.Facts...)
-			}
 			if c.Shown != "" {
 				c.Shown = h.Name + ": " + c.Shown
 			}

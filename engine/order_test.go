@@ -1,7 +1,6 @@
 package engine_test
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 
@@ -394,23 +393,6 @@ func TestTagsAlwaysAndNever(t *testing.T) {
 		ran := strings.NewReplacer("set a ", "", "=1", "").Replace(strings.Join(s.notes(), " "))
 		assert.Equal(t, test.want, ran, "%+v", test)
 	}
-}
-
-func TestAPlanOfAnOlderVersionIsComparedByItsOwnRules(t *testing.T) {
-	s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
-		task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`, "ac conf=new")
-	old := s.start(func(cfg *engine.Config) { cfg.Saved = &engine.Plan{} })
-	require.Equal(t, []string{"conf b: create conf=new", "restart abc: deferred"}, old.lines())
-	var file bytes.Buffer
-	require.NoError(t, old.plan.Save(&file, nil))
-	require.NotContains(t, file.String(), "condition")
-	saved, err := engine.LoadPlan(&file)
-	require.NoError(t, err)
-
-	p := s.start(func(cfg *engine.Config) { cfg.Saved = saved })
-	require.NoError(t, saved.Same(p.plan))
-	require.NoError(t, p.run())
-	assert.Equal(t, "b", s.writers("restart"))
 }
 
 func TestAFollowUpIsDueInALaterRunOnlyWhereAnEditMayHaveHappened(t *testing.T) {

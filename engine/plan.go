@@ -53,9 +53,9 @@ type Plan struct {
 	// Setbacks counts the tasks, guests, nodes and storages without which a run would go on: see KeepGoing.
 	Setbacks int `json:"-"`
 
-	// The digests of a plan that was loaded; its texts may have been redacted since. Older files have no factsDigest.
-	digest, factsDigest string
-	savedValues         planValues
+	// The digests of a plan that was loaded; its texts may have been redacted since.
+	digest       string
+	savedDigests planDigests
 	// key is Config.PlanKey.
 	key []byte
 	// until is where planning stopped; nil if it went to the end.

@@ -125,7 +125,7 @@ func (p *planner) isDriftCheck() bool { return p.e.cfg.Compare }
 func (p *planner) onlyLooksForWork() bool { return p.weighs }
 
 // considersEarlierTasks reports whether the plan allows for what earlier tasks of the run will change. Every plan does, except
-// for a check for drift and the saved plan of an older version.
+// for a check for drift.
 func (p *planner) considersEarlierTasks() bool { return p.plan.Conditional }
 
 // predictResult sets the result in hp, the plan of call c. t.n is the call's task. evidence.Cause is an earlier change of
@@ -197,7 +197,7 @@ func (p *planner) handleOutputsError(ctx context.Context, t *target, hp *HostPla
 		hp.Deferred = sitecode.ErrSkipped.Error()
 	case depends.NeedsEarlierTask(err): // The module says that the read may succeed later in the run.
 		hp.Deferred = "an earlier task may resolve this error: " + transport.Explain(err)
-	case runWillRetry && p.considersEarlierTasks(): // The latter is false only for a drift check or an older version's saved plan.
+	case runWillRetry && p.considersEarlierTasks(): // The latter is false only for a drift check.
 		hp.Deferred = "the task currently fails, and the run will retry it: " + transport.Explain(err)
 	default:
 		setFailure(hp, cause(ctx, err))

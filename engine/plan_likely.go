@@ -151,7 +151,7 @@ func (p *planner) chooseGuessOrDeferral(n *node, s *subject, certain, likely Sco
 	if isDoubtful {
 		p.doubtful.Store(n.task.Path, true) // The doubt passes on to the tasks that use this task's result.
 	}
-	trustsGuess := !isDoubtful || p.savedPlanTrustedResults(n, &guess)
+	trustsGuess := !isDoubtful
 	likelyCall := n.evaluate(likely, n.task.When)
 	skipReason := likelyCall.skip
 	isLikelySkipped := skipReason != ""
@@ -209,20 +209,6 @@ func (p *planner) usesSeriouslyDoubtfulResult(n *node) bool {
 		_, onlyFollowsFileWrites := p.afterFiles.Load(r.Path)
 		return doubtful && !onlyFollowsFileWrites
 	})
-}
-
-// savedPlanTrustedResults reports whether a saved plan is being applied that has relied on the task's doubtful results, as
-// earlier releases of pxrun did. The new plan must then rely on them too, or else the two plans could not be compared.
-func (p *planner) savedPlanTrustedResults(n *node, guess *HostPlan) bool {
-	saved := p.e.saved[taskHostItem{n.task.Path, guess.Host, guess.Item}]
-	if saved == nil {
-		return false
-	}
-	if showsDeferral := saved.isDeferred() || slices.ContainsFunc(saved.Changes, saved.isAnnouncedDeletion); showsDeferral {
-		return false
-	}
-	showsGuessedArguments := guess.argumentsGuessed && len(saved.Changes) > 0
-	return saved.isSkipped() || showsGuessedArguments
 }
 
 // errorWillStopRun reports whether the run would meet the error of a guess again, and stop there. The planner can be sure of

@@ -19,7 +19,7 @@ import (
 // Both serve only to plan later tasks. The run uses the real results.
 //
 // A result is partial if it is known for only some hosts or items. Partial results are allowed if considersEarlierTasks is true,
-// which is the normal case. It is false only in a check for drift, and for the saved plan of an older version of pxrun.
+// which is the normal case. It is false only in a check for drift.
 
 // putResults stores both predictions. A task has one plan for each host and for_each item; plans must be grouped by host.
 func (p *planner) putResults(n *node, hosts []string, plans []HostPlan) {

@@ -118,7 +118,7 @@ func (e *Engine) newPlanner(b *book, plan *Plan, results map[string]TaskResult) 
 	p.results.byName = results
 	p.likely.byName = results
 	// A saved plan is compared with one that is made by the same rules.
-	plan.Conditional = !e.cfg.Compare && (e.cfg.Saved == nil || e.cfg.Saved.Conditional)
+	plan.Conditional = !e.cfg.Compare
 	return p
 }
 

@@ -371,9 +371,8 @@ func (b *Rolling) timeLimitReason(began, now time.Time) string {
 
 // Unapproved reports whether it is known that the user has approved no work for this task.
 func (t *target) Unapproved() bool {
-	if t.isPlanning() { // A plan that an older version has saved may lack the task.
-		saved := t.e.cfg.Saved
-		return saved != nil && !slices.ContainsFunc(saved.Tasks, func(p TaskPlan) bool { return p.Step == t.n.task.Path })
+	if t.isPlanning() {
+		return false
 	}
 	h := t.run.approved[t.key]
 	if h == nil { // The task was not planned for this host, for example because it was deferred as a whole.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
@@ -15,9 +17,8 @@ import (
 // saved is the stored form of a plan: what people read, and digests of what it means.
 type saved struct {
 	*Plan
-	Digest      string `json:"digest"`
-	FactsDigest string `json:"facts_digest,omitempty"`
-	planValues
+	Digest string `json:"digest"`
+	planDigests
 }
 
 // Save writes the plan for a later apply. redact takes secrets out of texts; nil means that there are none.
@@ -29,7 +30,7 @@ func (p *Plan) Save(w io.Writer, redact func(string) string) error {
 	if err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
-	if err := enc.Encode(saved{shown, p.Digest(), p.digestWithoutWording(), p.values()}); err != nil {
+	if err := enc.Encode(saved{shown, p.Digest(), p.digests()}); err != nil {
 		return fmt.Errorf("save the plan: %w", err)
 	}
 	return nil
@@ -47,10 +48,26 @@ func LoadPlan(r io.Reader) (*Plan, error) {
 	if s.Digest == "" {
 		return nil, fmt.Errorf("this is not a saved plan: it has no digest")
 	}
-	s.digest, s.factsDigest = s.Digest, s.FactsDigest
-	s.savedValues = s.planValues
-	s.addLegacyCodes()
+	s.digest, s.savedDigests = s.Digest, s.planDigests
+	s.migrate()
 	return s.Plan, nil
+}
+
+// migrate gives the plan of an earlier release today's form. Such a plan says only in words why a task is skipped or refused.
+func (p *Plan) migrate() {
+	for i := range p.Tasks {
+		t := &p.Tasks[i]
+		t.Code = cmp.Or(t.Code, event.LegacyTaskCode(t.Deferred, t.Skipped, ""))
+		for j := range t.Hosts {
+			h := &t.Hosts[j]
+			h.Code = cmp.Or(h.Code, event.LegacyTaskCode(h.Deferred, h.Skipped, h.Condition))
+			event.AddLegacyCodes(h.Refused, nil)
+		}
+	}
+	for _, b := range p.Blocks {
+		event.AddLegacyCodes(b.Refused, nil)
+	}
+	event.AddLegacyCodes(nil, p.Findings)
 }
 
 // redacted is a copy without secrets. The texts of a plan stand in many places, so its JSON form is walked.
@@ -98,7 +115,7 @@ func redactTree(v any, keep []string, redact func(string) string) any {
 }
 
 // Digest identifies a plan with the texts of its changes: two plans of one digest change the same things in the same way.
-// Times are no part of it. To compare plans of different versions of pxrun, use Same.
+// Times are no part of it. To decide whether a saved plan is stale, use Same.
 func (p *Plan) Digest() string {
 	if p.digest != "" {
 		return p.digest
@@ -188,22 +205,12 @@ func (p *Plan) sameCalls(now *Plan) error {
 	return stale
 }
 
-func (p *Plan) hasChangesOf(now *Plan) bool {
-	saved, current := p.values(), now.values()
-	if !saved.canCompare(current) {
-		return p.matchesLegacyDigests(now)
-	}
-	return saved == current || saved == now.alignedWith(p).values()
-}
-
 func (p *Plan) sameChanges(now *Plan) error {
-	if p.hasChangesOf(now) {
+	aligned := now.alignedWith(p)
+	if p.matches(now) || p.matches(aligned) {
 		return nil
 	}
-	now = now.alignedWith(p)
-	if reworded := now.wordedLike(p); p.Digest() != reworded.Digest() {
-		now = reworded // so that rewordings are not listed as differences
-	}
+	now = aligned
 	stale := &StaleError{}
 	differ := func(format string, args ...any) {
 		stale.Differences = append(stale.Differences, fmt.Sprintf(format, args...))
@@ -222,13 +229,16 @@ func (p *Plan) sameChanges(now *Plan) error {
 	}
 	if len(stale.Differences) == 0 {
 		differ("the details of the changes differ")
-		if p.savedValues.KeyID != "" {
+		if p.savedDigests.KeyID != "" {
 			differ("the difference may be in the hidden values of a sensitive task")
 		}
 		expected := now.withEditedHostPlans(func(h *HostPlan) { h.Changes = slices.Concat(h.Changes, h.deferredChanges) }).lines()
 		stale.Differences = append(stale.Differences, linesOnlyIn("expected with the current values:", expected, after)...)
 	}
 	stale.Differences = append(stale.Differences, p.volatileAdvice(now)...)
+	if p.digests().ChangesDigest == "" {
+		differ("the plan was saved by another version of pxrun")
+	}
 	return stale
 }
 

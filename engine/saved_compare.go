@@ -7,33 +7,32 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 )
 
-// Before a saved plan is applied, pxrun makes a new plan and compares the two. This file removes harmless differences before
-// that comparison (alignedWith), and describes real differences for the error message (changedDetails).
-//
-// Values from a volatile read, such as the current time, differ in every plan, and are left out of the compared copy.
-//
-// A plan that an older release has saved has one of two older digests:
-//
-//   - The oldest files have only Plan.Digest, which covers all texts of the changes.
-//   - Later files also have digestWithoutWording. It covers the changes' values, but some of those still contain phrases.
-//
-// If the update has turned "no guest moves" into "no guest migrates", either digest may differ although the work is the same.
-// So the new plan gets two tries: first as it is, and then with the old texts put back.
+// Before a saved plan is applied, pxrun makes a new plan and compares the two in full: the texts and values of all changes.
+// It compares digests, because the file's secrets are redacted. Only what differs in every plan is left out: the values from a
+// volatile read, such as the current time, and the Volatile part of a summary.
 
-// alignedWith returns a copy of the new plan p that agrees with the saved plan wherever versions of pxrun may differ without
-// affecting the approval. It aligns each change, and drops the tasks without changes that the saved plan lacks.
+// alignedWith returns a copy of the new plan p that agrees with the saved plan in the details that do not affect the approval.
+// It aligns each change, and drops the tasks without changes that the saved plan lacks.
 //
 // The comparison cannot simply ignore such details. It uses the saved digest, which covers them, and which cannot be
 // recomputed from a file whose secrets are redacted.
 func (p *Plan) alignedWith(saved *Plan) *Plan {
-	aligned := p.mergedWith(saved, alignChange)
+	savedChanges := saved.changesByKey()
+	aligned := p.withEditedHostPlans(func(h *HostPlan) { h.Changes = slices.Clone(h.Changes) })
+	for _, t := range aligned.Tasks {
+		for _, h := range t.Hosts {
+			for i, c := range h.Changes {
+				h.Changes[i] = alignChange(c, savedChanges[changeKey{t.Step, h.Host, h.Item, c.ID}])
+			}
+		}
+	}
 	aligned.Tasks = slices.DeleteFunc(aligned.Tasks, func(t TaskPlan) bool {
 		return t.changesNothing() && !slices.ContainsFunc(saved.Tasks, func(s TaskPlan) bool { return s.Step == t.Step })
 	})
@@ -57,27 +56,6 @@ func alignChange(c, saved module.Change) module.Change {
 	// The approval covers a change that has lost its risk, such as the removal of a package whose service has stopped since.
 	c.Risk = cmp.Or(c.Risk, saved.Risk)
 	return c
-}
-
-// mergedWith copies p, and merges each change with the matching change of the saved plan, or with a zero change if
-// there is none.
-func (p *Plan) mergedWith(saved *Plan, merge func(now, saved module.Change) module.Change) *Plan {
-	savedChanges := saved.changesByKey()
-	merged := *p
-	merged.digest = "" // It must be computed again.
-	merged.Tasks = nil
-	for _, t := range p.Tasks {
-		t.Hosts = slices.Clone(t.Hosts)
-		for i := range t.Hosts {
-			h := &t.Hosts[i]
-			h.Changes = slices.Clone(h.Changes)
-			for j, c := range h.Changes {
-				h.Changes[j] = merge(c, savedChanges[changeKey{t.Step, h.Host, h.Item, c.ID}])
-			}
-		}
-		merged.Tasks = append(merged.Tasks, t)
-	}
-	return &merged
 }
 
 // changesNothing reports whether a task is OK or skipped on all hosts, and its plan is not deferred to the run.
@@ -130,46 +108,73 @@ func changedDetail(was, now module.Change) string {
 	return "the change is applied differently"
 }
 
-// planValues is a digest of what a plan does, independent of the wording of its messages. A saved plan is stale if a
-// new plan has a different digest.
-//
-// A plan does not show the values of a sensitive task. The digest must cover these hidden values too, without revealing them,
-// so it is then made with the controller's secret key (Config.PlanKey).
-type planValues struct {
-	// ValuesDigest is empty in the files of earlier releases, and if a plan has hidden values but no key.
+// planDigests identify what a plan does. A saved plan is stale if a new plan has other digests.
+type planDigests struct {
+	// ChangesDigest covers everything but the hidden values of sensitive tasks. The files of earlier releases lack it.
+	ChangesDigest string `json:"changes_digest,omitempty"`
+	// ValuesDigest covers the hidden values too. It is made with the controller's secret key (Config.PlanKey), because a plain
+	// digest would let a reader of the file test guesses. KeyID identifies that key, and is empty without such a digest.
 	ValuesDigest string `json:"values_digest,omitempty"`
-	// KeyID identifies the key of a digest that covers the hidden values of sensitive tasks.
-	KeyID string `json:"values_key_id,omitempty"`
+	KeyID        string `json:"values_key_id,omitempty"`
 }
 
-// canCompare reports whether different digests mean different plans. That is not so if they have different keys.
-func (v planValues) canCompare(other planValues) bool {
-	return v.ValuesDigest != "" && other.ValuesDigest != "" && v.KeyID == other.KeyID
-}
-
-// isFromFile relies on the field digest being set only when a plan is loaded.
-func (p *Plan) isFromFile() bool { return p.digest != "" }
-
-// values returns the stored digest of a saved plan, or computes that of a new plan.
-func (p *Plan) values() planValues {
-	if p.isFromFile() {
-		return p.savedValues
+// digests returns the stored digests of a saved plan, or computes those of a new plan.
+func (p *Plan) digests() planDigests {
+	if isFromFile := p.digest != ""; isFromFile {
+		return p.savedDigests
 	}
+	d := planDigests{ChangesDigest: p.withEditedHostPlans((*HostPlan).keepComparedValues).sum(comparedDigest)}
 	hasHidden := false
-	compared := p.withEditedHostPlans(func(h *HostPlan) { // This edits a copy of the plan.
+	revealed := p.withEditedHostPlans(func(h *HostPlan) {
 		hasHidden = hasHidden || len(h.hidden) > 0
-		h.Changes = h.withHiddenValues(h.Changes)
-		h.deferredChanges = h.withHiddenValues(h.deferredChanges) // the likely changes of a deferred task
-		h.keepComparedValues()                                    // Drop the values that differ every time.
+		h.Changes, h.deferredChanges = h.withHiddenValues(h.Changes), h.withHiddenValues(h.deferredChanges)
+		h.keepComparedValues()
 	})
-	digest := compared.sum(changeValuesDigest)
-	switch {
-	case !hasHidden:
-		return planValues{ValuesDigest: digest}
-	case len(p.key) == 0: // a plain digest would let a reader of the file test guesses
-		return planValues{}
+	if hasHidden && len(p.key) > 0 {
+		d.ValuesDigest, d.KeyID = keyedDigest(p.key, "plan values "+revealed.sum(comparedDigest)), keyedDigest(p.key, "plan key ID")
 	}
-	return planValues{ValuesDigest: keyedDigest(p.key, "plan values "+digest), KeyID: keyedDigest(p.key, "plan key ID")}
+	return d
+}
+
+// matches reports whether a new plan does the same as the saved plan p.
+func (p *Plan) matches(now *Plan) bool {
+	saved, current := p.digests(), now.digests()
+	// Another state folder has another key. Sensitive tasks are then compared only by what the plan shows.
+	if saved.KeyID != "" && saved.KeyID == current.KeyID && saved.ValuesDigest != current.ValuesDigest {
+		return false
+	}
+	if saved.ChangesDigest == "" {
+		return p.Digest() == now.Digest() && p.showsAllOf(now)
+	}
+	return saved.ChangesDigest == current.ChangesDigest
+}
+
+// showsAllOf reports whether the new plan depends on nothing but what p shows. That is all that Plan.Digest covers.
+func (p *Plan) showsAllOf(now *Plan) bool {
+	saved := p.changesByKey()
+	for _, t := range now.Tasks {
+		for _, h := range t.Hosts {
+			inputsMayDiffer := func(c module.Change) bool {
+				return c.Inputs != nil && (len(h.possiblyVolatileReads) > 0 || c.Text() != saved[changeKey{t.Step, h.Host, h.Item, c.ID}].Text())
+			}
+			if len(h.deferredChanges) > 0 || (h.isConditional() && !p.Conditional) || slices.ContainsFunc(h.Changes, inputsMayDiffer) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// comparedDigest leaves out what alignChange does too. Alignment alone would not do, because it needs the same paths of tasks,
+// and cannot see the changes of a deferred task.
+func comparedDigest(c module.Change) string {
+	c.Summary = strings.Replace(c.Summary, c.Volatile, "", 1)
+	isForecast := c.Predicted != ""
+	c.Predicted, c.Undoes = "", nil
+	if c.Undo != nil {
+		c.Undo = &module.Undo{Host: c.Undo.Host, Summary: c.Undo.Summary}
+	}
+	return valueDigest([]any{changeDigest(c), isForecast, c.Inputs})
 }
 
 func keyedDigest(key []byte, text string) string {
@@ -178,43 +183,8 @@ func keyedDigest(key []byte, text string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// changeValuesDigest covers what a change does. The order of the values is part of the stored format.
-func changeValuesDigest(c module.Change) string {
-	values := []any{c.ID, c.Host, c.Action, c.Risk, c.Predicted != "", c.Repair, c.Final != "", c.Imperative, c.Group, c.Hook}
-	texts := []string{c.Summary, c.Final}
-	if c.Undo != nil {
-		values = append(values, c.Undo.Host)
-		texts = append(texts, c.Undo.Summary)
-	}
-	// Facts are the values that a change's texts mention. A module of the site or of a third party may not list them, so its
-	// texts are covered instead.
-	if c.Facts == nil {
-		var noFacts any
-		return valueDigest(append(values, c.Before, c.After, noFacts, texts))
-	}
-	keys := legacy.ProseKeys(c) // the keys of Before and After that hold explanations
-	return valueDigest(append(values, withoutProse(c.Before, keys), withoutProse(c.After, keys), c.Facts))
-}
-
-// withoutProse copies Before or After, and empties the explanations under the given keys.
-func withoutProse(values any, keys []string) any {
-	if len(keys) == 0 {
-		return values
-	}
-	fields := fieldsOf(values)
-	for _, key := range keys {
-		if _, isText := fields[key].(string); isText {
-			fields[key] = ""
-		}
-	}
-	return fields
-}
-
 // hiddenValues are what the plan does not show of a change of a sensitive task.
-type hiddenValues struct {
-	before, after any
-	facts         []any
-}
+type hiddenValues struct{ before, after, inputs any }
 
 // keepHiddenValues remembers the values that node.shown removes from changes.
 func (h *HostPlan) keepHiddenValues(n *node, changes []module.Change) {
@@ -225,7 +195,7 @@ func (h *HostPlan) keepHiddenValues(n *node, changes []module.Change) {
 		h.hidden = map[string]*hiddenValues{}
 	}
 	for _, c := range withoutQuestions(changes) {
-		h.hidden[c.ID] = &hiddenValues{before: c.Before, after: c.After, facts: c.Facts}
+		h.hidden[c.ID] = &hiddenValues{before: c.Before, after: c.After, inputs: c.Inputs}
 	}
 }
 
@@ -237,7 +207,7 @@ func (h *HostPlan) withHiddenValues(changes []module.Change) []module.Change {
 	for i := range changes {
 		c := &changes[i]
 		if v := h.hidden[c.ID]; v != nil {
-			c.Before, c.After, c.Facts = v.before, v.after, v.facts
+			c.Before, c.After, c.Inputs = v.before, v.after, v.inputs
 		}
 	}
 	return changes
@@ -275,64 +245,4 @@ func withoutVolatileFields(c module.Change) module.Change {
 		return c
 	}
 	return module.Change{Host: c.Host, Action: c.Action, Risk: c.Risk, Before: c.Before}
-}
-
-// matchesLegacyDigests reports whether newPlan does the same as p, the saved plan.
-func (p *Plan) matchesLegacyDigests(newPlan *Plan) bool {
-	savedDigest := p.digestWithoutWording()
-	if hasOnlyOldestDigest := savedDigest == ""; hasOnlyOldestDigest {
-		return p.Digest() == newPlan.Digest() || p.Digest() == newPlan.wordedLike(p).Digest()
-	}
-	return newPlan.hasDigestWithoutWording(savedDigest) || newPlan.withOldPhrases(p).hasDigestWithoutWording(savedDigest)
-}
-
-// withOldPhrases returns a copy of p with the saved plan's texts, wherever a fixed table of reworded phrases explains the
-// difference.
-func (p *Plan) withOldPhrases(saved *Plan) *Plan {
-	aligned := p.alignedWith(saved) // This removes other harmless differences, such as a new task without changes.
-	return aligned.mergedWith(saved, legacy.WithReleasedPhrases)
-}
-
-// wordedLike goes further than withOldPhrases. It also takes the saved plan's text if both texts mention the same values, as
-// "stop vm 100" and "shut down vm 100" do.
-func (p *Plan) wordedLike(saved *Plan) *Plan {
-	return p.withOldPhrases(saved).mergedWith(saved, legacy.WithSavedWording)
-}
-
-// digestWithoutWording hashes the values of the plan's changes, except the volatile ones, which may differ in every plan.
-// For a saved plan it returns the digest from the file, or "" if the file has none.
-func (p *Plan) digestWithoutWording() string {
-	if p.isFromFile() {
-		return p.factsDigest
-	}
-	withoutVolatileValues := p.withEditedHostPlans((*HostPlan).keepComparedValues)
-	return withoutVolatileValues.legacyDigestOfAllValues()
-}
-
-// hasDigestWithoutWording also accepts the first form of that digest, which included the volatile values.
-func (p *Plan) hasDigestWithoutWording(digest string) bool {
-	return digest == p.digestWithoutWording() || digest == p.legacyDigestOfAllValues()
-}
-
-func (p *Plan) legacyDigestOfAllValues() string {
-	digestOfChange := func(c module.Change) string { return valueDigest(legacy.FactsDigestInput(c)) }
-	return p.sum(digestOfChange)
-}
-
-// addLegacyCodes fills another gap in older files. They say only in words why a task is skipped or refused, whereas a current
-// plan also has a code for each reason. The codes are derived from those words.
-func (p *Plan) addLegacyCodes() {
-	for i := range p.Tasks {
-		t := &p.Tasks[i]
-		t.Code = cmp.Or(t.Code, legacy.TaskCode(t.Deferred, t.Skipped, ""))
-		for j := range t.Hosts {
-			h := &t.Hosts[j]
-			h.Code = cmp.Or(h.Code, legacy.TaskCode(h.Deferred, h.Skipped, h.Condition))
-			legacy.AddRefusalCodes(h.Refused)
-		}
-	}
-	for _, b := range p.Blocks {
-		legacy.AddRefusalCodes(b.Refused)
-	}
-	legacy.AddFindingCodes(p.Findings)
 }

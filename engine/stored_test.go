@@ -25,10 +25,9 @@ func TestStoredFactsDigest(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(text), &now))
 	change := &now.Tasks[0].Hosts[0].Changes[0]
 
-	change.Facts = []any{"issue"}
-	require.Error(t, saved.Same(&now))
-	change.Facts, change.Summary = []any{"motd"}, "other words: 2 of them"
 	require.NoError(t, saved.Same(&now))
+	change.Summary = "change the message of the day"
+	require.ErrorContains(t, saved.Same(&now), "saved by another version")
 }
 
 // The server decides from a saved plan. Older plans lack the field, and must still apply.

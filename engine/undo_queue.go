@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -119,14 +120,12 @@ func (q *undoQueue) startOtherGuests(ctx context.Context) {
 func (e *Engine) runUndoCommand(
 	ctx context.Context, site *inventory.Site, p event.Pending, conn transport.Conn, c transport.Command,
 ) (transport.Result, error) {
-	if isWrittenByUser := p.Undo.Origin != nil; isWrittenByUser {
-		return conn.Run(ctx, c)
-	}
-	c.Script = gueststart.ShortenLegacyWait(c.Script) // An old script might hold up the other undos for four minutes.
 	result, err := conn.Run(ctx, c)
-	lockMessage := gueststart.LegacyLock(c.Script, result)
-	oldScriptFailedOnLock := err == nil && lockMessage != ""
-	if !oldScriptFailedOnLock {
+	if err != nil || result.Exit == 0 {
+		return result, err
+	}
+	lockMessage := p.Undo.UnreportedLock(result.Stderr)
+	if lockMessage == "" {
 		return result, err
 	}
 	if !e.isBackupRunning(ctx, site, p.Undo.Host) {
@@ -157,7 +156,13 @@ func (e *Engine) isBackupRunning(ctx context.Context, site *inventory.Site, name
 		}
 		_, conn := link.conns()
 		uncached := transport.Afresh(ctx)
-		result, err := conn.Run(uncached, gueststart.BackupProbe)
+		result, err := conn.Run(uncached, backupProbe)
 		return err == nil && result.Exit == 0
 	})
+}
+
+// backupProbe succeeds on a node whose list of active tasks has a running backup (vzdump).
+var backupProbe = transport.Command{
+	Argv:    []string{"grep", "-qsE", `^UPID(:[^:]*){4}:vzdump:[^ ]* [01]$`, "/var/log/pve/tasks/active"},
+	Timeout: 30 * time.Second,
 }

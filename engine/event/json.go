@@ -140,7 +140,7 @@ func (e *Event) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, body.Interface()); err != nil {
 		return fmt.Errorf("event %s: %w", h.Type, err)
 	}
-	e.Body = withLegacyCodes(body.Elem().Interface().(Body))
+	e.Body = migrated(body.Elem().Interface().(Body))
 	return nil
 }
 

@@ -47,13 +47,7 @@ func (d *defined[A, O]) Probes(t Target, args any) []Probe {
 }
 
 func (d *defined[A, O]) Plan(ctx context.Context, t Target, args any) ([]Change, error) {
-	changes, err := d.funcs.Plan(ctx, t, *args.(*A))
-	for i := range changes {
-		if d.spec.ExplicitFacts && changes[i].Facts == nil {
-			changes[i].Facts = []any{}
-		}
-	}
-	return changes, err
+	return d.funcs.Plan(ctx, t, *args.(*A))
 }
 
 func (d *defined[A, O]) Read(ctx context.Context, t Target, args any) (any, error) {

@@ -74,9 +74,6 @@ type Spec struct {
 	Replans bool
 	// PinsPackages says that the module upgrades to the exact versions of its run: see PackageKeeper.
 	PinsPackages bool
-	// ExplicitFacts says that no change of the module has a fact only in its texts: see Change.Facts. The texts can then be
-	// reworded without making saved plans stale.
-	ExplicitFacts bool
 	// ItemsAtOnce says that the items of a for_each do not rest on each other, so that several run at once. Each item still
 	// makes its own changes in order. Change.Slots limit what they do at the same time.
 	ItemsAtOnce bool
@@ -143,11 +140,12 @@ type Change struct {
 	AboutHost bool `json:"-"`
 	// Shown, if set, is displayed instead of Summary: a command with its quoting. Saved plans do not digest it.
 	Shown string `json:"shown,omitempty"`
-	// Facts are the values that Summary or Final show and that no other field has, such as a command or a migration's mode.
-	// A saved plan compares them instead of the texts. A string must appear in the text as it is; any other value must be
-	// JSON-able. With nil, and without Spec.ExplicitFacts, the texts themselves are compared.
-	Facts []any `json:"-"`
-	// Prose names the keys of Before and After whose values are explanations. With Facts, their wording is not compared.
+	// Volatile is the part of Summary that drifts while the work stays the same, such as an age. A saved plan compares the rest.
+	Volatile string `json:"-"`
+	// Inputs are JSON-able values that decide what the change does, but that Summary, Before and After do not show in full,
+	// such as a command's environment. A saved plan compares them too.
+	Inputs any `json:"-"`
+	// Prose names the keys of Before and After whose values are explanations. A drift report does not list them as fields.
 	Prose  []string `json:"-"`
 	Action Action   `json:"action"`
 	Risk   Risk     `json:"risk,omitempty"`

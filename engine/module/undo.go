@@ -45,6 +45,7 @@ func (u *Undo) UnmarshalJSON(data []byte) error {
 	if j.Stdin != "" {
 		u.Command.Stdin = []byte(j.Stdin)
 	}
+	u.migrate()
 	return nil
 }
 

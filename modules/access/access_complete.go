@@ -71,7 +71,7 @@ func (a *completeArgs) Survey(ctx context.Context, s rights.Survey) (found []rig
 func accessComplete() module.Module {
 	return module.Define(module.Spec{
 		Name: completeName, Summary: "Revoke all Proxmox VE access that is not declared in the site", Doc: completeDoc,
-		Scope: module.PerCluster, ExplicitFacts: true,
+		Scope: module.PerCluster,
 	}, module.Funcs[completeArgs, struct{}]{Plan: planComplete})
 }
 

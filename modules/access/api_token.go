@@ -81,7 +81,7 @@ func (a *tokenArgs) Validate() error {
 }
 
 func apiToken() module.Module {
-	spec := module.Spec{Summary: "Declare an API token, and deliver its secret", Doc: apiTokenDoc, ExplicitFacts: true}
+	spec := module.Spec{Summary: "Declare an API token, and deliver its secret", Doc: apiTokenDoc}
 	p := reconcile.NewPlanner(tokenKind())
 	return reconcile.DefineWith(spec, p, module.Funcs[tokenArgs, tokenOutputs]{
 		Known: func(_ module.Target, a tokenArgs) tokenOutputs { return tokenOutputs{ID: a.ID} },

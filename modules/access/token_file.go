@@ -96,8 +96,8 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	node := s.Node
 	c := module.Change{
 		ID: fileID(a), Host: node, Action: module.Update, Setting: true, Predicted: s.Forecast, Intent: pathOf(a),
-		Summary: fmt.Sprintf("write the secret of API token %s to %s, with mode 0600", a.ID, path), Facts: []any{a.ID},
-		Apply: func(ctx context.Context, t module.Target) error { return writeFile(ctx, t, node, a) },
+		Summary: fmt.Sprintf("write the secret of API token %s to %s, with mode 0600", a.ID, path),
+		Apply:   func(ctx context.Context, t module.Target) error { return writeFile(ctx, t, node, a) },
 	}
 	if !file.text.Empty() && !file.holds(current) {
 		if !a.ReplaceFile && !module.SituationOf(s.Target).Comparing { // a refusal would hide that the token is gone

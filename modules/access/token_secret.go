@@ -97,7 +97,7 @@ func planRotation(ctx context.Context, s *reconcile.Session, a tokenArgs, curren
 	}
 	return []module.Change{{
 		ID: "api_token_secret/" + a.ID, Host: node, Action: module.Update, Risk: module.RiskDestructive, Setting: true,
-		Summary: "replace the secret of API token " + a.ID + how, Facts: []any{inPlace}, Predicted: s.Forecast,
+		Summary: "replace the secret of API token " + a.ID + how, Predicted: s.Forecast,
 		Final: "the loss of the current secret of API token " + a.ID,
 		Apply: func(ctx context.Context, t module.Target) error {
 			s, err := reconcile.OpenOn(ctx, t, node, "API token "+a.ID)

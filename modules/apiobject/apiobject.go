@@ -109,7 +109,7 @@ type outputs struct {
 
 func apiObject() module.Module {
 	return module.Define(module.Spec{
-		Name: name, Summary: "Manage an object by its Proxmox VE API path, if no other module supports it", Doc: apiObjectDoc, Scope: module.PerCluster, ExplicitFacts: true,
+		Name: name, Summary: "Manage an object by its Proxmox VE API path, if no other module supports it", Doc: apiObjectDoc, Scope: module.PerCluster,
 	}, module.Funcs[args, outputs]{
 		Plan: func(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
 			if onOfflineNode(t, a) {

@@ -55,7 +55,7 @@ func (sdnArgs) Traits() traits.Traits {
 func sdnApply() module.Module {
 	return module.Define(module.Spec{
 		Name: "sdn_apply", Summary: "Apply pending SDN changes on all nodes", Doc: sdnApplyDoc,
-		Scope: module.PerCluster, Risk: module.RiskDisruptive, ExplicitFacts: true,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive,
 	}, module.Funcs[sdnArgs, struct{}]{
 		Probes: func(t module.Target, _ sdnArgs) []module.Probe { return flows.Probes(t) },
 		Plan:   planSDN,

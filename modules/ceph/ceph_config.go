@@ -143,7 +143,6 @@ case $? in 0) ;; 1|2) exit 0;; *) exit 1;; esac
 
 // defineKind makes a module of a kind whose objects the monitors keep. kind gets the world of one plan; nil in an import.
 func defineKind[A any](spec module.Spec, kind func(*world) reconcile.Kind[A]) module.Module {
-	spec.ExplicitFacts = true
 	plan := func(ctx context.Context, t module.Target, w *world, a A) (changes []module.Change, err error) {
 		if k := kind(w); w.answers(k.Noun + " " + t.Task()) {
 			s, err := reconcile.OpenOn(ctx, t, w.actor(), k.Noun)

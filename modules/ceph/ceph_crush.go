@@ -60,7 +60,6 @@ func (a *crushSettings) validate(at string) error {
 func cephCrush() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_crush", Summary: "Place hosts in datacenters, rooms or racks of the CRUSH map", Doc: crushDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args crushSettings) ([]module.Change, error) {
 		return w.done(t, w.crush(args))
 	}))
@@ -111,7 +110,6 @@ func (w *world) crush(a crushSettings) []module.Change {
 	c := module.Change{
 		ID: w.actor() + "/" + kindCrush + "/" + a.Kind, Host: w.actor(), Action: module.Update, Summary: p.summary(), Before: before, After: after,
 		Intent: makes{kind: kindCrush},
-		Facts:  []any{p.kind, p.hosts, p.to},
 	}
 	if len(before) > 0 && !w.mayMove(&c, p, gate) {
 		return nil

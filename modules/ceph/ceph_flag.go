@@ -60,7 +60,6 @@ func (a *flagArgs) Validate() error {
 func cephFlag() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_flag", Summary: "Set or unset a flag such as noout, for the cluster or one node", Doc: flagDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args flagArgs) ([]module.Change, error) {
 		node := strings.Join(args.Node, "")
 		name := strings.TrimSpace("Ceph's flag " + args.Flag + " " + node)

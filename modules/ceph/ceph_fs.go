@@ -58,7 +58,6 @@ func (a *fsArgs) ValidateTask(task string) error { return checkTaskName(a.Name, 
 func cephFS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_fs", Summary: "Create a CephFS", Doc: fsDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, funcs(func(ctx context.Context, t module.Target, args fsArgs) ([]module.Change, error) {
 		name := cmp.Or(args.Name, t.Task())
 		if err := checkPoolName(name); err != nil {

@@ -93,7 +93,6 @@ func (a *initArgs) Validate() error {
 func cephInit() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_init", Summary: "Set up all of Ceph: packages, monitors, managers, OSDs, pools, CephFS, storages", Doc: initDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, installing(func(ctx context.Context, t module.Target, w *world, args initArgs) ([]module.Change, error) {
 		claimDaemons(t, "mon", "present", args.Mons...)
 		claimDaemons(t, "mgr", "present", args.Mgrs...)

@@ -67,7 +67,6 @@ func (a *installArgs) Validate() error { return a.validate() }
 func cephInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_install", Summary: "Install Ceph on nodes in parallel", Doc: installDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, installing(func(ctx context.Context, t module.Target, w *world, args installArgs) ([]module.Change, error) {
 		return w.done(t, w.install(t, hostsOf(t), args.software))
 	}))

@@ -40,8 +40,7 @@ const (
 func cephKeys() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_keys", Summary: "Report insecure Ceph keys, and optionally rotate the daemons' keys", Doc: keysDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args keysArgs) ([]module.Change, error) {
 		if forecast.Of(t).Any() {
 			w.coming = "earlier tasks change the cluster first"

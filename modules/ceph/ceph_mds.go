@@ -47,7 +47,6 @@ func checkMDS(argument string, nodes inventory.Refs) error {
 func cephMDS() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mds", Summary: "Create metadata servers for CephFS", Doc: mdsDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args mdsArgs) ([]module.Change, error) {
 		hosts := inRun(t, args.Nodes)
 		claimDaemons(t, "mds", args.Ensure, hosts...)
@@ -93,7 +92,6 @@ func (w *world) withoutMDS(named inventory.Refs, hosts []string) []module.Change
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMDS, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove metadata server " + id,
 			AboutHost: true,
-			Facts:     []any{id},
 			Before:    map[string]any{"metadata server": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMDS(ctx, t, host, id) },
 		})
 	}

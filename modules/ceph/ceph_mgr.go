@@ -64,7 +64,6 @@ func (a mgrArgs) Validate() error {
 func cephMgr() module.Module {
 	m := module.Define(module.Spec{
 		Name: "ceph_mgr", Summary: "Create Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args mgrArgs) ([]module.Change, error) {
 		for _, name := range args.Modules {
 			claim.Of(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
@@ -147,7 +146,6 @@ func (w *world) withoutManagers(named inventory.Refs, hosts []string) []module.C
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMgr, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove manager " + id,
 			AboutHost: true,
-			Facts:     []any{id},
 			Before:    map[string]any{"manager": id}, Apply: func(ctx context.Context, t module.Target) error { return removeDaemon(ctx, t, host, "mgr", id) },
 		})
 	}

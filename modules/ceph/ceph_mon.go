@@ -45,7 +45,6 @@ func (monArgs) Traits() traits.Traits {
 func cephMon() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_mon", Summary: "Create Ceph monitors, one after the other", Doc: monDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args monArgs) ([]module.Change, error) {
 		hosts := inRun(t, args.Nodes)
 		claimDaemons(t, "mon", args.Ensure, hosts...)
@@ -310,7 +309,6 @@ func (w *world) withoutMonitors(named inventory.Refs, hosts []string) []module.C
 		changes = append(changes, module.Change{
 			ID: host + "/" + kindMon, Host: host, Action: module.Delete, Risk: module.RiskDestructive, Summary: "remove monitor " + id,
 			AboutHost: true,
-			Facts:     []any{id},
 			Intent:    resilience.Edit(func(l *resilience.Layout) { delete(l.Monitors, host) }),
 			Before:    map[string]any{"monitor": id}, Apply: func(ctx context.Context, t module.Target) error { return removeMonitor(ctx, t, host, actor, id) },
 		})

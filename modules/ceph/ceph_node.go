@@ -40,7 +40,7 @@ func (nodeArgs) Traits() traits.Traits {
 func cephNode() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_node", Summary: "Run one Ceph step of replacing or retiring a node", Doc: nodeDoc,
-		Scope: module.PerCluster, Risk: module.RiskDestructive, ExplicitFacts: true, Purpose: module.Procedure,
+		Scope: module.PerCluster, Risk: module.RiskDestructive, Purpose: module.Procedure,
 	}, module.Funcs[nodeArgs, struct{}]{Plan: planNode})
 }
 

@@ -125,7 +125,6 @@ func checkDisks(disks []diskBlock) error {
 func cephOSD() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_osd", Summary: "Create OSDs on disks, or remove them", Doc: osdDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args osdArgs) ([]module.Change, error) {
 		if args.Ensure == replaced {
 			return w.planExchange(ctx, t, args)

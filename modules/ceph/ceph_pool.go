@@ -139,7 +139,6 @@ func (s *poolSettings) validate(at string) error {
 func cephPool() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_pool", Summary: "Create a Ceph pool and manage its settings", Doc: poolDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, funcs(func(ctx context.Context, t module.Target, args poolArgs) ([]module.Change, error) {
 		name := args.Name
 		if name == "" {

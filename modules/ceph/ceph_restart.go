@@ -65,8 +65,7 @@ func cephRestart() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_restart", Summary: "Restart outdated Ceph daemons in a safe order", Doc: restartDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[restartArgs, struct{}]{
 		Probes: func(t module.Target, _ restartArgs) (list []module.Probe) {
 			for _, h := range t.Hosts() {

@@ -45,8 +45,7 @@ func cephUpgradeDaemons() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_upgrade_daemons", Summary: "Restart Ceph's daemons on the newly installed release, in order", Doc: upgradeDaemonsDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, funcs(func(ctx context.Context, t module.Target, args upgradeDaemonsArgs) ([]module.Change, error) {
 		return planUpgrade(ctx, t, args.upgradeArgs, func(u *upgrade) []module.Change { return u.restarts(ctx, t, args) })
 	}))
@@ -128,7 +127,6 @@ func (u *upgrade) restart(batch []ceph.Process, start time.Duration) module.Chan
 	return module.Change{
 		ID: host + "/ceph-restart/" + name, Host: host, Action: module.Update, Risk: module.RiskDisruptive, Final: u.noWayBack(),
 		Summary: fmt.Sprintf("restart %s on %s", listed(batch), host),
-		Facts:   []any{listed(batch), u.step.From, u.step.To},
 		Apply: func(ctx context.Context, t module.Target) error {
 			due, err := u.awaitTurn(ctx, t, batch)
 			if err != nil || len(due) == 0 {

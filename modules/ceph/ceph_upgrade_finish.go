@@ -20,8 +20,7 @@ var upgradeFinishDoc string
 func cephUpgradeFinish() module.Module {
 	return module.Define(module.Spec{
 		Name: "ceph_upgrade_finish", Summary: "Set require_osd_release after all daemons run the new Ceph release", Doc: upgradeFinishDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, funcs(func(ctx context.Context, t module.Target, args upgradeArgs) ([]module.Change, error) {
 		return planUpgrade(ctx, t, args, (*upgrade).finish)
 	}))

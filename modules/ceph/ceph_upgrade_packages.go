@@ -56,9 +56,8 @@ const (
 func cephUpgradePackages() module.Module {
 	return module.Define(module.Spec{
 		Name: string(cephRelease), Summary: "Install Ceph's next release on all nodes, without restarting a daemon", Doc: upgradePackagesDoc, Scope: module.PerCluster,
-		PinsPackages:  true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		PinsPackages: true,
+		Purpose:      module.Procedure,
 	}, module.Funcs[upgradePackagesArgs, cephOut]{
 		Probes: func(t module.Target, _ upgradePackagesArgs) []module.Probe {
 			list := probes(t)
@@ -231,7 +230,7 @@ func (in installer) download(host string, sources []pve.Source) module.Change {
 	renames := repositoryRenames(sources, in.step.To)
 	c := module.Change{
 		ID: host + "/ceph-download", Host: host, Action: module.Update, Group: "download", Summary: fmt.Sprintf("download Ceph %s on %s", in.step.To, host),
-		Facts: []any{in.step.To}, Prepares: true, Interim: true,
+		Prepares: true, Interim: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			if _, err := members.Exec(ctx, t, host, switchRepositories(renames)); err != nil {
 				return fmt.Errorf("%s: cannot switch Ceph's repository: %s", host, said(err))
@@ -276,7 +275,6 @@ func (in installer) installation(host string, s packages.State) module.Change {
 		Before: map[string]any{"ceph": s.Installed["ceph-common"]}, After: map[string]any{"ceph": in.step.To},
 		Final: in.noWayBack(), Undoes: []string{host + "/ceph-download"},
 		Slots: map[string]int{"install Ceph": 1}, // so that a bad package reaches one node
-		Facts: []any{in.step.From},
 		Apply: func(ctx context.Context, t module.Target) error { return in.installOn(ctx, t, host) },
 	}
 }

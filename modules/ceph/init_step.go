@@ -79,8 +79,8 @@ func (w *world) initialise(n networks, mons []string) []module.Change {
 	return w.plan([]module.Change{{
 		ID: host + "/" + kindInit, Host: host, Action: module.Create, Summary: fmt.Sprintf("create the Ceph cluster on network %s", n.Network.Masked()), After: after,
 		Intent: forecast.Several{makes{kind: kindInit}, used, copies{n.Size, n.MinSize}},
-		Facts:  []any{n.Network.Masked().String()}, Impact: module.Impact{On: "Ceph"},
-		Apply: func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
+		Impact: module.Impact{On: "Ceph"},
+		Apply:  func(ctx context.Context, t module.Target) error { return makeCluster(ctx, t, host, argv) },
 	}})
 }
 

@@ -44,7 +44,6 @@ func (w *world) withoutNode(ctx context.Context, t module.Target, args nodeArgs)
 		}
 		add("osds", fmt.Sprintf("purge osd.%s of %s, %s; only the site's tasks can create new OSDs", strings.Join(idWords(own), ", osd."), node, when),
 			func(ctx context.Context, t module.Target) error { return purgeAll(ctx, t, w.From, node, args.Within) })
-		changes[0].Facts = []any{idWords(own)}
 		changes[0] = w.guardKeys(changes[0], "wipe", args.Wipe, own...)
 	}
 	if _, ok := w.Map.Bucket(node); ok {
@@ -77,7 +76,7 @@ func (w *world) emptyNode(ctx context.Context, t module.Target, node string, wit
 			"add another node with OSDs first. To exchange the machine instead, run pxrun apply replace_node --arg node="+node)
 	}
 	return []module.Change{{
-		ID: node + "/ceph-out", Host: w.From, Action: module.Update, Facts: []any{ids},
+		ID: node + "/ceph-out", Host: w.From, Action: module.Update,
 		Summary: fmt.Sprintf("mark osd.%s of %s out, and wait until the other hosts hold every replica", strings.Join(ids, ", osd."), node),
 		Impact:  module.Impact{Excludes: []string{"Ceph's recovery"}},
 		Apply: func(ctx context.Context, t module.Target) error {

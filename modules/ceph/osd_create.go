@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
@@ -72,7 +71,7 @@ func (w *world) create(d disk, m ceph.Match, gate string, upWait time.Duration, 
 	if wipe {
 		c.Summary = fmt.Sprintf("WIPE %s on %s and create an OSD on it", path.Base(d.Device), d.host)
 		c.Risk = module.RiskDestructive
-		c.Before = map[string]any{"destroyed": legacy.StoredDiskContents(strings.Join(contents(m), "; "))}
+		c.Before = map[string]any{"destroyed": strings.Join(contents(m), "; ")}
 	}
 	planned := making{disk: d, serial: m.Disk.Serial, size: m.Disk.Size, wipe: wipe, wait: upWait}
 	if partitions || len(w.local[d.host].OSDsOn(m.Disk)) > 0 {

@@ -166,7 +166,7 @@ func (w *world) planExchange(ctx context.Context, t module.Target, args osdArgs)
 	host, name := x.record.Node, fmt.Sprint("osd.", x.id)
 	step := func(id, summary string, apply func(now *exchange, ctx context.Context, t module.Target) error) module.Change {
 		return module.Change{
-			ID: host + "/" + name + "/" + id, Host: host, AboutHost: true, Action: module.Run, Summary: summary, Facts: []any{x.id, x.record.UUID},
+			ID: host + "/" + name + "/" + id, Host: host, AboutHost: true, Action: module.Run, Summary: summary, Inputs: x.record.UUID,
 			Apply: func(ctx context.Context, t module.Target) error {
 				now, err := surveyExchange(ctx, t, args)
 				if err != nil {
@@ -193,7 +193,7 @@ func (w *world) planExchange(ctx context.Context, t module.Target, args osdArgs)
 		if x.ready && !x.inPlace {
 			planned := x.creation[0]
 			create.Summary, create.Risk, create.Before = planned.Summary, planned.Risk, planned.Before
-			create.Facts = append(create.Facts, x.record.New.Device)
+			create.Inputs = []any{x.record.UUID, x.record.New.Device}
 		}
 		creation = append(creation, create)
 	}

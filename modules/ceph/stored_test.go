@@ -20,5 +20,5 @@ func TestStoredSettings(t *testing.T) {
 	require.Len(t, changes, 2)
 	require.Equal(t, "pve1/ceph-restore/noout", changes[0].ID)
 	require.Equal(t, "pve1/ceph-restore/fs/shared", changes[1].ID)
-	require.Equal(t, []any{[]string{"shared", "2", "true"}}, changes[1].Facts)
+	require.Equal(t, []string{"shared", "2", "true"}, changes[1].Inputs)
 }

@@ -53,7 +53,7 @@ func (s setting) changes(host string) (set, restore module.Change) {
 		}}
 	}
 	set, restore = change("/ceph-set/", s.summary, do), change("/ceph-restore/", s.reverting, undo)
-	set.Facts, restore.Facts = []any{map[string]any{"restores": s.args}}, []any{s.args}
+	set.Inputs, restore.Inputs = s.args, s.args
 	set.Undo = &module.Undo{
 		Host: host, Summary: s.reverting, State: s.state, Command: undo, Anywhere: true, Apart: true,
 		ByHand: s.byHand + "; ceph config-key rm " + ceph.NotePrefix + s.key,

@@ -106,7 +106,7 @@ type acmeModule struct{ module.Module }
 func acme() module.Module {
 	return acmeModule{module.Define(module.Spec{
 		Name: "acme", Summary: "Get the nodes' SSL certificates from an ACME CA such as Let's Encrypt",
-		Doc: acmeDoc, Scope: module.PerCluster, ExplicitFacts: true,
+		Doc: acmeDoc, Scope: module.PerCluster,
 	}, module.Funcs[acmeArgs, struct{}]{Plan: planACME})}
 }
 

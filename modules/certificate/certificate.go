@@ -70,7 +70,7 @@ type certificateModule struct{ module.Module }
 func certificate() module.Module {
 	return certificateModule{module.Define(module.Spec{
 		Name: "certificate", Summary: "Install your own SSL/TLS certificate for a node's web interface and API",
-		Doc: certificateDoc, Scope: module.PerHost, ExplicitFacts: true,
+		Doc: certificateDoc, Scope: module.PerHost,
 	}, module.Funcs[certificateArgs, certificateOutputs]{
 		Plan: planCertificate,
 		Read: func(ctx context.Context, t module.Target, _ certificateArgs) (certificateOutputs, error) {

@@ -90,7 +90,7 @@ func (n *node) orderChange(a acmeArgs, want acmeConfig, why string, limit time.D
 		Apply:   func(ctx context.Context, t module.Target) error { return n.order(ctx, t, a, want, limit) },
 	}
 	if n.custom != nil {
-		c.Facts, c.Summary = []any{n.custom.fingerprint()}, c.Summary+" (replaces "+n.custom.fingerprint()+")"
+		c.Summary += " (replaces " + n.custom.fingerprint() + ")"
 	}
 	return c
 }

@@ -72,7 +72,6 @@ type clusterOut struct {
 func clusterCreate() module.Module {
 	return module.Define(module.Spec{
 		Name: "cluster_create", Summary: "Create a cluster on its first node", Doc: clusterCreateDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[clusterCreateArgs, clusterOut]{
 		Probes: func(t module.Target, _ clusterCreateArgs) []module.Probe { return members.Probes(t) },
 		Plan:   planCreate,
@@ -162,7 +161,6 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		return []module.Change{{
 			ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("finish creating cluster %q: start corosync on %s", name, first),
 			AboutHost: true,
-			Facts:     []any{name},
 			Apply:     func(ctx context.Context, t module.Target) error { return finishCreate(ctx, t, name, first, args) },
 		}}, nil
 	}
@@ -191,9 +189,9 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	return []module.Change{{
 		ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("create cluster %q on %s", name, first),
 		AboutHost: true,
-		Facts:     []any{name}, Predicted: members.NetworkComing(t),
-		After: describeCreate(name, want, args),
-		Apply: func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
+		Predicted: members.NetworkComing(t),
+		After:     describeCreate(name, want, args),
+		Apply:     func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },
 	}}, nil
 }
 

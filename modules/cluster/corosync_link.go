@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -60,7 +59,6 @@ type corosyncLinkOut struct {
 func corosyncLink() module.Module {
 	return module.Define(module.Spec{
 		Name: "corosync_link", Summary: "Add or change corosync links to match the inventory, one at a time", Doc: corosyncLinkDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
 	}, module.Funcs[corosyncLinkArgs, corosyncLinkOut]{
 		Probes: func(t module.Target, _ corosyncLinkArgs) []module.Probe {
 			return append(members.Probes(t), flows.Probes(t)...)
@@ -202,7 +200,6 @@ func (v *linkView) change(w linkWork) module.Change {
 		Before: w.before, After: w.after, Intent: w.edit,
 		Apply: func(ctx context.Context, t module.Target) error { return applyLink(ctx, t, v.args, w) },
 	}
-	legacy.AddProse(&c, []string{"steps"})
 	switch w.kind {
 	case linkAdd:
 		c.Action, c.Risk = module.Create, module.RiskNone

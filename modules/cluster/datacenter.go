@@ -143,7 +143,6 @@ type datacenterOut struct {
 func datacenter() module.Module {
 	return module.Define(module.Spec{
 		Name: "datacenter", Summary: "Set options of datacenter.cfg", Doc: datacenterDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[datacenterArgs, datacenterOut]{
 		Probes: func(t module.Target, _ datacenterArgs) []module.Probe {
 			list := members.Probes(t)
@@ -199,7 +198,7 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	}
 	c := module.Change{
 		ID: "datacenter/options", Host: host, Action: module.Update, Summary: "set datacenter options " + strings.Join(names, ", "), Before: before, After: after,
-		Facts: []any{names}, Intent: diffs,
+		Intent:    diffs,
 		Predicted: v.Coming, Apply: func(ctx context.Context, t module.Target) error { return setDatacenter(ctx, t, host, a) },
 	}
 	if err := gate.Check(ctx, t, v.States, 0, c); err != nil {

@@ -49,8 +49,7 @@ type healthOut struct {
 func healthModule() module.Module {
 	return module.Define(module.Spec{
 		Name: "health", Summary: "Refuse to continue unless the cluster is healthy", Doc: healthDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[healthArgs, healthOut]{
 		Probes: healthProbes,
 		Plan: func(ctx context.Context, t module.Target, args healthArgs) ([]module.Change, error) {

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/inventory"
@@ -74,7 +73,6 @@ func (a *nodeJoinArgs) resumes() bool { return a.Resume == nil || *a.Resume }
 func nodeJoin() module.Module {
 	return module.Define(module.Spec{
 		Name: "node_join", Summary: "Join nodes to the cluster, one at a time", Doc: nodeJoinDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[nodeJoinArgs, clusterOut]{
 		Probes: func(t module.Target, _ nodeJoinArgs) []module.Probe {
 			return slices.Concat(members.Probes(t), flows.Probes(t, members.Peers(t)...), inheritanceProbes(t))
@@ -236,8 +234,6 @@ func (j *joining) change(s joinStep) module.Change {
 		c.After = j.describe(s)
 		wanted, _ := j.wanted.Node(s.host)
 		resilience.Attach(&c, func(l *resilience.Layout) { l.AddNode(s.host, wanted.Votes) })
-		c.Facts = []any{j.cluster}
-		legacy.AddProse(&c, []string{"replaces", "reason"}, s.phase)
 		c.Apply = func(ctx context.Context, t module.Target) error { return run.join(ctx, t, s.host) }
 		keycopy.Guard(&c, keycopy.HostFolder, j.lostKeys[s.host]...)
 	case stepDeviceOff:

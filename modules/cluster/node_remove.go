@@ -59,8 +59,7 @@ type nodeRemoveOut struct {
 func nodeRemove() module.Module {
 	return module.Define(module.Spec{
 		Name: "node_remove", Summary: "Remove a permanently powered-off node and its leftovers from the cluster", Doc: nodeRemoveDoc, Scope: module.PerCluster, Risk: module.RiskDestructive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[nodeRemoveArgs, nodeRemoveOut]{
 		Probes: func(t module.Target, a nodeRemoveArgs) []module.Probe {
 			return slices.DeleteFunc(members.Probes(t), func(p module.Probe) bool { return p.Host == a.Node })
@@ -186,7 +185,6 @@ func (v *removal) changes(actor string) []module.Change {
 	if v.listed {
 		changes = append(changes, module.Change{
 			ID: actor + "/" + removing + node, Host: actor, Action: module.Delete, Risk: module.RiskDestructive, Summary: fmt.Sprintf("remove %s from cluster %q", node, v.cluster),
-			Facts:  []any{v.cluster},
 			Final:  v.replicaLoss(),
 			Intent: forecast.Several{members.Removal(node), resilience.Edit(func(l *resilience.Layout) { l.RemoveNode(node) })},
 			Before: map[string]any{"members": v.conf.Names(), "expected_votes": v.ballot(v.conf.Names()).Expected()},

@@ -111,8 +111,7 @@ func preflight(now func() time.Time) module.Module {
 	return module.Define(module.Spec{
 		Name: "preflight", Summary: "Check the preconditions for forming or running a cluster",
 		Doc: preflightDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[preflightArgs, preflightOut]{
 		Probes: preflightProbes,
 		Plan: func(ctx context.Context, t module.Target, args preflightArgs) ([]module.Change, error) {

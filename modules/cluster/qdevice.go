@@ -76,7 +76,6 @@ type qdeviceOut struct {
 func qdevice() module.Module {
 	return module.Define(module.Spec{
 		Name: "qdevice", Summary: "Add a QDevice, the tie-breaking vote for an even number of nodes", Doc: qdeviceDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[qdeviceArgs, qdeviceOut]{
 		Probes: func(t module.Target, _ qdeviceArgs) []module.Probe {
 			return append(members.Probes(t), flows.Probes(t)...)

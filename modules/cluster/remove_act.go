@@ -93,7 +93,6 @@ func (v *removal) cleaning(actor string, l pve.Leftover) module.Change {
 		id += "-" + l.ID
 	}
 	c := module.Change{ID: actor + "/left-" + id, Host: actor, Action: module.Update, Before: map[string]any{"saw": l.Saw}}
-	c.Facts = []any{node}
 	command := func(argv func(now pve.Leftover) []string) {
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			now, there, err := v.still(ctx, t, actor, l)

@@ -144,7 +144,7 @@ func (r *replacing) migrateStopped(site *guest.Site, g guest.Guest) (module.Chan
 		}
 		argv := []string{g.Kind.Tool(), "migrate", strconv.Itoa(g.ID), to}
 		return module.Change{
-			ID: r.node + "/migrate/" + g.SID(), Host: r.node, Action: module.Update, Facts: []any{g.String()},
+			ID: r.node + "/migrate/" + g.SID(), Host: r.node, Action: module.Update,
 			Summary: fmt.Sprintf("migrate %s, which is stopped, to %s", g, to), Before: r.node, After: to,
 			Apply: func(ctx context.Context, t module.Target) error {
 				job := detached("migrate-stopped-"+strconv.Itoa(g.ID), argv...)
@@ -181,7 +181,7 @@ func (r *replacing) awaitGone(ctx context.Context, t module.Target, name string,
 func (r *replacing) awaitHA(guests []string) module.Change {
 	list := strings.Join(guests, ", ")
 	return module.Change{
-		ID: r.node + "/recovery", Host: r.from, Action: module.Run, Summary: "wait until HA has recovered " + list, Facts: []any{list},
+		ID: r.node + "/recovery", Host: r.from, Action: module.Run, Summary: "wait until HA has recovered " + list,
 		Apply: func(ctx context.Context, t module.Target) error {
 			err := r.awaitGone(ctx, t, "HA has recovered the guests of "+r.node, offWithin, guest.Guest.ByHA)
 			if err != nil && ctx.Err() == nil {
@@ -236,7 +236,7 @@ cat "$1" >"$2" && rm "$1"`, kept)
 // configChange runs a script on the config of a guest, $1, unless its node is back.
 func (r *replacing) configChange(g guest.Guest, script, to string) module.Change {
 	return module.Change{
-		ID: r.node + "/config/" + g.SID(), Host: r.from, Facts: []any{g.String()},
+		ID: r.node + "/config/" + g.SID(), Host: r.from,
 		Apply: func(ctx context.Context, t module.Target) error {
 			if viewRemoval(r.args, r.cluster, remaining(ctx, t, r.node)).online(r.node) {
 				return module.Untouched(errors.New(r.node + " is online again: plan again"))

@@ -73,7 +73,7 @@ type replacementOut struct {
 func replacement(readOwn func(name string) ([]byte, error)) module.Module {
 	return module.Define(module.Spec{
 		Name: "replacement", Summary: "Run one step of replacing or retiring a node", Doc: replacementDoc,
-		Scope: module.PerCluster, Risk: module.RiskDestructive, MayBeAway: true, ExplicitFacts: true, Purpose: module.Procedure,
+		Scope: module.PerCluster, Risk: module.RiskDestructive, MayBeAway: true, Purpose: module.Procedure,
 	}, module.Funcs[replacementArgs, replacementOut]{
 		Plan: func(ctx context.Context, t module.Target, args replacementArgs) ([]module.Change, error) {
 			held.Ends(t)

@@ -42,7 +42,7 @@ type firewallModule struct{ module.Module }
 func All() []module.Module {
 	return []module.Module{firewallModule{module.Define(module.Spec{
 		Name: name, Summary: "Declare the firewall of the cluster, a node or a guest, with lockout protection", Doc: doc,
-		Scope: module.PerCluster, ExplicitFacts: true,
+		Scope: module.PerCluster,
 	}, module.Funcs[args, outputs]{
 		Probes: probes, Plan: plan,
 		Read: func(_ context.Context, _ module.Target, a args) (outputs, error) {

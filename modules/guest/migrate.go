@@ -115,8 +115,7 @@ type migrateOut struct {
 func migrate() module.Module {
 	return module.Define(module.Spec{
 		Name: "migrate", Summary: "Migrate VMs and containers to another node", Doc: migrateDoc, Scope: module.PerCluster, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[migrateArgs, migrateOut]{
 		Probes: func(t module.Target, _ migrateArgs) []module.Probe { return probes(t) },
 		Plan:   planMigrate,

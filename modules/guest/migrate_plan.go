@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -206,15 +205,12 @@ func (w *world) changes(steps []step, args migrateArgs, coming map[int]string) [
 			ID: changeID(g.ID), Host: from, Action: module.Update, Group: "migrate",
 			Slots:   map[string]int{"from " + from: args.Parallel, "to " + s.Target: args.Parallel},
 			Summary: fmt.Sprintf("migrate %s from %s to %s, %s", g, from, s.Target, s.Way),
-			Facts:   []any{g.String(), s.Target, string(s.Way), s.ByHA},
 			Before:  place{Node: from}, After: s.place(args.speed()), Varies: true,
 			Intent: []rolling.Relocation{{Guest: g, To: s.Target, Way: s.Way}},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return s.mover(w.actor, args).Run(ctx, t)
 			},
 		}
-		notes := lists.Map(s.Notes, func(n guest.Reason) guest.Code { return n.Code })
-		legacy.AddProse(&c, []string{"how", "takes", "down"}, guest.FormatBytes(s.RAM), guest.FormatBytes(s.Disk), args.speed(), notes)
 		c.Impact.Migrations = []module.Moved{{Guest: g.String(), From: from, To: s.Target}}
 		for _, n := range s.Notes {
 			if n.Code == guest.PrivateBridge {
@@ -249,7 +245,7 @@ func (s step) place(speed guest.Speed) place {
 		p.Down = "about " + rough(down)
 	}
 	for _, n := range s.Notes {
-		if n.Code != guest.PrivateBridge { // the saved plans of earlier releases compare How, and lack this note
+		if n.Code != guest.PrivateBridge { // that one is a warning
 			p.How += "; " + n.Saw
 		}
 	}

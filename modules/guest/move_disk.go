@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -68,8 +67,7 @@ type moveDiskOut struct {
 func moveDisk() module.Module {
 	return module.Define(module.Spec{
 		Name: "move_disk", Summary: "Move a guest's disk to another storage", Doc: moveDiskDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[moveDiskArgs, moveDiskOut]{
 		Probes: func(t module.Target, _ moveDiskArgs) []module.Probe { return probes(t) },
 		Plan:   planMoveDisk,
@@ -257,14 +255,12 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 	}
 	move := args.withLoss(module.Change{
 		ID: diskID(args), Host: g.Node, Action: module.Update, Summary: fmt.Sprintf("move %s of %s from %s to %s", args.Disk, g, v.Storage, args.Storage),
-		Facts:  []any{args.Disk, g.String(), v.Storage, args.Storage},
 		Before: disk{Volume: v.File, Size: guest.FormatBytes(v.Size)}, After: after, Varies: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			return (&diskMover{actor: w.actor, guest: g, volume: v, args: args}).move(ctx, t)
 		},
 	})
 	move.Impact.Warnings = w.driveMove(g, v, args).warnings()
-	legacy.AddProse(&move, []string{"source", "takes"}, args.DeleteSource || v.CloudInit, args.Bwlimit)
 	if running, _ := w.Runs(g); g.Kind != guest.CT || !running {
 		return []module.Change{move}
 	}
@@ -274,7 +270,6 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 		{
 			ID: diskID(args) + "/stop", Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
 			Summary: fmt.Sprintf("shut down %s while %s is copied%s", g, args.Disk, op.Threat()),
-			Facts:   op.Facts(g.String(), args.Disk),
 			Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 			Undo: &module.Undo{Host: g.Node, Summary: fmt.Sprintf("start %s", g), State: g.String() + " is shut down", Command: transport.Command{
 				Script: guest.StartFunc + `pct status "$1" | grep -q running || start_guest pct "$1"`,
@@ -292,7 +287,6 @@ func (w *world) diskChanges(g guest.Guest, v guest.Volume, args moveDiskArgs) []
 func (w *world) planStart(g guest.Guest, args moveDiskArgs) module.Change {
 	return module.Change{
 		ID: diskID(args) + "/start", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("start %s", g), Undoes: []string{diskID(args) + "/stop"},
-		Facts: []any{g.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return w.startContainer(ctx, t, g) },
 	}
 }

@@ -22,7 +22,6 @@ type step struct {
 	before, after any
 	leaves        any // see effect
 	predicted     string
-	facts         []any
 	// shutsDown marks a step that shuts a guest down. Several of them run at once.
 	shutsDown bool
 	// first waits for what the commands need. nil: nothing.
@@ -97,7 +96,7 @@ func (w *world) changes(steps []step) []module.Change {
 		out[i] = module.Change{
 			ID: "ha/" + s.id, Host: host, Summary: s.summary, Action: s.action, Risk: s.risk, Before: s.before, After: s.after, Predicted: s.predicted,
 			Impact: impact,
-			Facts:  s.facts, Intent: effect{object, s.leaves, s.action == module.Delete},
+			Intent: effect{object, s.leaves, s.action == module.Delete},
 			Apply: func(ctx context.Context, t module.Target) error {
 				if s.first != nil {
 					if err := s.first(ctx, t, host); err != nil {

@@ -88,9 +88,8 @@ type failoverDrillOut struct {
 func failoverDrill(turns *turns) module.Module {
 	return module.Define(module.Spec{
 		Name: "failover_drill", Summary: "Simulate a node failure and measure the failover time of its HA guests", Doc: failoverDrillDoc, Scope: module.PerCluster,
-		Risk:          module.RiskDestructive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Risk:    module.RiskDestructive,
+		Purpose: module.Procedure,
 	}, module.Funcs[failoverDrillArgs, failoverDrillOut]{
 		Plan: func(ctx context.Context, t module.Target, args failoverDrillArgs) ([]module.Change, error) {
 			return planDrill(ctx, t, args, turns)
@@ -336,7 +335,6 @@ func drillChange(args failoverDrillArgs, guests []string, predicted string, turn
 		Undo: undo, Undoes: []string{node + "/drill"},
 		ID: node + "/drill", Host: node, Action: module.Run, Risk: module.RiskDisruptive, Imperative: true, Predicted: predicted,
 		Summary: how + ", measure the failover of its HA guests, then bring the node back online",
-		Facts:   []any{fence},
 		After:   map[string]any{"ha_guests": guests, "target": args.Target.String()},
 		Apply:   func(ctx context.Context, t module.Target) error { return runDrill(ctx, t, args, turns) },
 	}

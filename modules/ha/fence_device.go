@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/inventory"
@@ -66,9 +65,8 @@ type fenceDeviceOut struct {
 func fenceDevice(turns *turns) module.Module {
 	return module.Define(module.Spec{
 		Name: "fence_device", Summary: "Check a node's BMC (IPMI), or switch its power", Doc: fenceDeviceDoc, Scope: module.PerHost, Risk: module.RiskDestructive,
-		MayBeAway:     true,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		MayBeAway: true,
+		Purpose:   module.Check,
 	}, module.Funcs[fenceDeviceArgs, fenceDeviceOut]{
 		Plan: func(ctx context.Context, t module.Target, args fenceDeviceArgs) ([]module.Change, error) {
 			return planFence(ctx, t, args, turns)
@@ -195,7 +193,6 @@ func (d device) cutChange(turns *turns, whose identity) module.Change {
 		ID: d.node + "/power", Host: d.node, Action: module.Run, Summary: summary, Risk: risk, After: after, Imperative: d.args.Power == "cycle",
 		Apply: func(ctx context.Context, t module.Target) error { return d.cut(ctx, t, turns) },
 	}
-	legacy.AddProse(&c, []string{"guests", "proved"}, d.args.Unproved)
 	return c
 }
 
@@ -217,7 +214,6 @@ func (d device) switchOn(turns *turns) module.Change {
 func (d device) revive(turns *turns) module.Change {
 	c := d.switchOn(turns)
 	c.Summary += ", and wait until it rejoins the cluster"
-	c.Facts = []any{true} // it waits for the cluster too
 	apply := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		before := d.before(ctx, t)

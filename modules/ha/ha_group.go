@@ -72,7 +72,6 @@ type haGroupOut struct {
 func haGroup() module.Module {
 	m := module.Define(module.Spec{
 		Name: "ha_group", Summary: "Declare an HA group: the nodes on which its guests run", Doc: haGroupDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[haGroupArgs, haGroupOut]{
 		Probes: func(t module.Target, _ haGroupArgs) []module.Probe { return failoverProbes(t) },
 		Plan:   planGroup,

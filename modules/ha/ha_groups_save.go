@@ -35,8 +35,7 @@ func (groupsSaveArgs) Traits() traits.Traits {
 func haGroupsSave() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_groups_save", Summary: "Save the HA groups before Proxmox VE 9 converts them to rules", Doc: groupsSaveDoc, Scope: module.PerCluster, Serves: true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[groupsSaveArgs, struct{}]{
 		Probes: func(t module.Target, _ groupsSaveArgs) []module.Probe { return conversionProbes(t) },
 		Plan:   planGroupsSave,

@@ -37,8 +37,7 @@ const conversionGate = "HA groups become rules"
 func haMigrated() module.Module {
 	return module.Define(module.Spec{
 		Name: "ha_migrated", Summary: "Wait until Proxmox VE 9 has turned HA groups into rules, and compare them", Doc: migratedDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[migratedArgs, struct{}]{
 		Probes: func(t module.Target, _ migratedArgs) []module.Probe { return conversionProbes(t) },
 		Plan:   planMigrated,
@@ -73,7 +72,7 @@ func planMigrated(ctx context.Context, t module.Target, args migratedArgs) ([]mo
 	}
 	if len(w.Groups) > 0 {
 		unused := unusedGroups(groups)
-		change.Final, change.Facts = conversionLoss(unused), []any{unused}
+		change.Final = conversionLoss(unused)
 	}
 	if w.coming == "" && len(w.Groups) > 0 {
 		if len(w.Resources) == 0 { // the HA manager is idle (CRM.pm, can_get_active)

@@ -71,7 +71,6 @@ type haResourceOut struct {
 func haResource() module.Module {
 	m := module.Define(module.Spec{
 		Name: "ha_resource", Summary: "Put guests under high availability (HA)", Doc: haResourceDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[haResourceArgs, haResourceOut]{
 		Probes: func(t module.Target, _ haResourceArgs) []module.Probe { return failoverProbes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haResourceArgs) ([]module.Change, error) {
@@ -213,7 +212,7 @@ func (w *world) resource(sid string, args haResourceArgs) ([]step, *module.Refus
 		effects := append([]string{"remove " + sid + " from HA", "it keeps running"}, purged...)
 		return []step{{
 			id: sid, action: module.Delete, summary: strings.Join(effects, "; "), before: shownResource(have),
-			facts: []any{purged}, leaves: have,
+			leaves:   have,
 			commands: [][]string{{"remove", sid}}, goal: goal{sid, removed},
 		}}, nil
 	}
@@ -377,11 +376,10 @@ func (w *world) runs(s *step, have, want ha.Resource, args haResourceArgs) {
 	switch {
 	case want.State == "started" && g.Running == "stopped":
 		s.summary += ", which starts it"
-		s.facts = []any{true}
 	case want.Stops() && !have.Stops() && (g.Running == "running" || unasked):
 		op, running := guest.Shutdown{Timeout: args.ShutdownTimeout, Force: args.Force}, guest.Named(g)
 		running.Managed.State = have.State
-		s.summary, s.facts, s.shutsDown = s.summary+", which stops it"+op.Threat(), op.Facts(), true
+		s.summary, s.shutsDown = s.summary+", which stops it"+op.Threat(), true
 		s.risk, s.stops = module.RiskDisruptive, []module.Stop{{Guest: running.String()}}
 		s.first = func(ctx context.Context, t module.Target, _ string) error {
 			return moves.ShutDown(ctx, t, running, op, want.State)

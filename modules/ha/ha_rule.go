@@ -82,7 +82,6 @@ type haRuleOut struct {
 func haRule() module.Module {
 	m := module.Define(module.Spec{
 		Name: "ha_rule", Summary: "Declare an HA affinity rule: keep guests on certain nodes, together or apart", Doc: haRuleDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[haRuleArgs, haRuleOut]{
 		Probes: func(t module.Target, _ haRuleArgs) []module.Probe { return failoverProbes(t) },
 		Plan: func(ctx context.Context, t module.Target, args haRuleArgs) ([]module.Change, error) {

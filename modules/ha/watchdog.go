@@ -52,7 +52,6 @@ type watchdogOut struct {
 func watchdog() module.Module {
 	return module.Define(module.Spec{
 		Name: "watchdog", Summary: "Check the watchdog that fences a node, and choose its kernel module", Doc: watchdogDoc, Scope: module.PerHost,
-		ExplicitFacts: true,
 	}, module.Funcs[watchdogArgs, watchdogOut]{
 		Probes: func(t module.Target, _ watchdogArgs) []module.Probe {
 			return []module.Probe{{Host: t.Host().Name, Command: watchdogProbe}}

@@ -39,8 +39,7 @@ func (a bootReadyArgs) rules(t module.Target) gates.BootRules {
 func bootReady() module.Module {
 	return module.Define(module.Spec{
 		Name: "boot_ready", Summary: "Check that a node is ready for its next reboot, and apply safe repairs", Doc: bootReadyDoc, Serves: true,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[bootReadyArgs, struct{}]{Plan: planBootReady})
 }
 
@@ -49,7 +48,6 @@ func planBootReady(ctx context.Context, t module.Target, args bootReadyArgs) ([]
 	change := module.Change{ID: host + "/boot", Host: host, Action: module.Update, Apply: args.repair}
 	if forecast.Of(t).On(host).Some(func(c forecast.Change) bool { return !c.CacheOnly }) {
 		change.Summary, change.Predicted = "check boot loader, kernel, drivers and NIC names", "earlier tasks change the node first"
-		change.Facts = []any{args.Repair}
 		if args.Repair {
 			change.Summary += ", and apply safe repairs"
 		}

@@ -27,8 +27,7 @@ func (checkArgs) Traits() traits.Traits {
 func majorCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: "major_check", Summary: "Check all nodes for problems that block the upgrade to Proxmox VE 9", Doc: checkDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[checkArgs, struct{}]{Probes: surveyProbes[checkArgs], Plan: planCheck})
 }
 

@@ -33,8 +33,7 @@ func (prepareArgs) Traits() traits.Traits {
 func majorPrepare() module.Module {
 	return module.Define(module.Spec{
 		Name: "major_prepare", Summary: "Back up each node's configuration, and fix obstacles to Proxmox VE 9", Doc: prepareDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[prepareArgs, struct{}]{Probes: surveyProbes[prepareArgs], Plan: planPrepare})
 }
 

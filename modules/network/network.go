@@ -32,7 +32,7 @@ type networkModule struct{ module.Module }
 func nodeNetworks() module.Module {
 	return networkModule{module.Define(module.Spec{
 		Name: "network", Summary: "Declare a node's bridges, bonds, VLANs and addresses, with an automatic revert", Doc: networkDoc,
-		Scope: module.PerHost, Risk: module.RiskDisruptive, InTurn: true, ExplicitFacts: true,
+		Scope: module.PerHost, Risk: module.RiskDisruptive, InTurn: true,
 	}, module.Funcs[networkArgs, struct{}]{
 		Probes: func(t module.Target, _ networkArgs) []module.Probe {
 			own := []module.Probe{{Host: t.Host().Name, Command: guarded.Probe()}, {Host: t.Host().Name, Command: networkProbe()}}

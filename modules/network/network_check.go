@@ -67,8 +67,7 @@ type networkCheckOut struct {
 func networkCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: "network_check", Summary: "Measure the links between the nodes, and check bonds and MTU", Doc: networkCheckDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[networkCheckArgs, networkCheckOut]{
 		Probes: func(t module.Target, _ networkCheckArgs) []module.Probe {
 			var list []module.Probe

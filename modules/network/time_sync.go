@@ -67,7 +67,6 @@ type timeSyncOut struct {
 func timeSync() module.Module {
 	return module.Define(module.Spec{
 		Name: "time_sync", Summary: "Run chrony with the given NTP servers, and check the clock offset", Doc: timeSyncDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[timeSyncArgs, timeSyncOut]{
 		Probes: func(t module.Target, _ timeSyncArgs) []module.Probe {
 			return []module.Probe{{Host: t.Host().Name, Command: timeProbe}}

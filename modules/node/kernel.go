@@ -146,7 +146,6 @@ type kernelModule struct{ module.Module }
 func kernelSettings() module.Module {
 	return kernelModule{module.Define(module.Spec{
 		Name: "kernel", Summary: "Set boot arguments, kernel modules, the ZFS cache limit and a kernel pin", Doc: kernelDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[kernelArgs, struct{}]{
 		Probes: func(t module.Target, a kernelArgs) []module.Probe {
 			want, _ := a.want() // Plan reports the error

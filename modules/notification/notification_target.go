@@ -76,7 +76,7 @@ func target() module.Module {
 		Describe: func(a targetArgs, step reconcile.Step, c *module.Change) {
 			maskCredentials(c.Before)
 			if a.SendTest && step.Action != module.Delete {
-				c.Summary, c.Facts = c.Summary+", and send a test message", []any{"a test message"}
+				c.Summary += ", and send a test message"
 			}
 		},
 		Stores: map[string]func(string) transport.Command{"password": lacksPassword}, After: sendTest,

@@ -250,7 +250,7 @@ func keyLabels(lines []string) string {
 func (p *planning) settingRoot(node string, due []applied.Argument, present []string) module.Change {
 	l, names := p.lifecycle, lists.Map(due, func(a applied.Argument) string { return a.Name })
 	c := module.Change{
-		ID: guestID(p.ID) + "/root", Host: node, Action: module.Update, Facts: []any{l.String()}, Slots: nodeSlots(node),
+		ID: guestID(p.ID) + "/root", Host: node, Action: module.Update, Slots: nodeSlots(node),
 		Summary: fmt.Sprintf("set root's %s in %s", strings.Join(names, " and "), l), Impact: module.Impact{Access: accessKeys},
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error { return l.setRoot(ctx, t, now, due) }),
 	}

@@ -140,7 +140,7 @@ type guestModule[A guestArgs] struct {
 }
 
 func defineGuest[A guestArgs](kind guest.Kind, spec module.Spec) module.Module {
-	spec.Scope, spec.ExplicitFacts, spec.ItemsAtOnce = module.PerCluster, true, true
+	spec.Scope, spec.ItemsAtOnce = module.PerCluster, true
 	known := func(t module.Target, a A) guestOut {
 		l, _ := a.declared(t.Task()) // the plan reports the error
 		return guestOut{ID: l.ID, Name: l.name, SID: guest.Guest{Kind: kind, ID: l.ID}.SID()}

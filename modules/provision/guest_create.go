@@ -59,7 +59,7 @@ func passedDisks(g, before guest.Guest) (disks []string) {
 // still has the ID.
 func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 	l, name := p.lifecycle, p.lifecycle.String()
-	c := module.Change{ID: guestID(p.ID), Action: module.Create, Summary: "create " + name, Facts: []any{name}, Setting: true}
+	c := module.Change{ID: guestID(p.ID), Action: module.Create, Summary: "create " + name, Setting: true}
 	if p.comparing { // later tasks need to know only that it comes
 		c.Intent = guest.Guest{ID: p.ID, Kind: p.kind, Name: l.name, Pool: p.Pool, Node: p.nodes[0], Template: p.template()}
 		c.Apply = func(context.Context, module.Target) error { return errGone }
@@ -102,7 +102,7 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		c.Summary = "wait for the unfinished creation of guest " + strconv.Itoa(p.ID) + "; if that has failed, remove the incomplete guest and " + c.Summary
 		c.Final = fmt.Sprintf("the incomplete guest %d is destroyed if its creation has failed", p.ID)
 	}
-	c.Facts, c.Intent, c.After = append(c.Facts, strings.TrimSpace(o.how), leftover), g, withWholeKeys(p.shown(o.edit))
+	c.Intent, c.After = g, withWholeKeys(p.shown(o.edit))
 	c.Impact.Access, c.Impact.Disks = accessKeys, passedDisks(g, guest.Guest{})
 	c.Slots = p.storageSlots(cmp.Or(o.only, c.Host), storagesOf(g))
 	for _, slot := range o.holds {

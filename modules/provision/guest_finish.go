@@ -237,7 +237,7 @@ func (p *planning) finishing(g guest.Guest, env guestconf.Env, edit guestconf.Ed
 	l := p.lifecycle
 	c := module.Change{
 		ID: sitegate.CreationID(g.ID), Host: g.Node, Action: module.Run, Summary: "configure and start " + g.String(),
-		Facts: []any{g.String(), l.template(), l.State == stateStopped}, Slots: nodeSlots(g.Node),
+		Slots: nodeSlots(g.Node),
 		Apply: func(ctx context.Context, t module.Target) error { return l.finish(ctx, t, env, resumed) },
 	}
 	switch {

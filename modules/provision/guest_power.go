@@ -107,7 +107,7 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 	}
 	l := p.lifecycle
 	c := module.Change{
-		ID: guestID(d.ID) + "/start", Host: d.Node, Action: module.Run, Summary: step.Summary, Facts: []any{d.String()},
+		ID: guestID(d.ID) + "/start", Host: d.Node, Action: module.Run, Summary: step.Summary,
 		Slots: nodeSlots(d.Node), Intent: forecast.Power{Guest: d.ID, Status: stateRunning},
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			return l.switchTo(ctx, t, now.Detail, l.State)
@@ -116,7 +116,6 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 	if p.State == stateStopped {
 		c.ID, c.Risk, c.Impact.Stops = guestID(d.ID)+"/stop", module.RiskDisruptive, []module.Stop{{Guest: d.String()}}
 		c.Intent = forecast.Power{Guest: d.ID, Status: stateStopped}
-		c.Facts = l.shutdown().Facts(c.Facts...)
 	} else {
 		c.Impact.On = d.String()
 	}

@@ -71,7 +71,7 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 		ID: guestID(g.ID), Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive, Summary: "destroy " + g.String(),
 		Intent: forecast.Destroyed(g.ID),
 		Final:  g.String() + " is destroyed with its disks and snapshots, and is removed from HA, replication and backup jobs" + purged,
-		Facts:  []any{g.String()}, Before: lost, Slots: p.storageSlots(g.Node, storagesOf(g)),
+		Before: lost, Slots: p.storageSlots(g.Node, storagesOf(g)),
 		Apply: p.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if now.String() != g.String() { // it may have waited for its turn
 				return fmt.Errorf("%s has become %s: plan again", g, now)
@@ -119,7 +119,7 @@ func removingReplicas(g guest.Guest, jobs []guest.Job) module.Change {
 	}
 	return module.Change{
 		ID: guestID(g.ID) + "/replicas", Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive,
-		Summary: "remove the replicas of " + g.String(), Facts: []any{g.String()}, Before: targets, Apply: apply,
+		Summary: "remove the replicas of " + g.String(), Before: targets, Apply: apply,
 	}
 }
 

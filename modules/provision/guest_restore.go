@@ -112,7 +112,7 @@ func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 		p.forecast = coming
 		g := p.foresee(guestconf.Config{Kind: p.kind}.Clone(p.ID, p.name, ""), cmp.Or(string(p.Node), p.nodes[0]), p.template())
 		return []module.Change{{
-			ID: guestID(p.ID), Action: module.Create, Summary: fmt.Sprintf("restore %s from storage %s", g, from), Facts: []any{g.String(), from},
+			ID: guestID(p.ID), Action: module.Create, Summary: fmt.Sprintf("restore %s from storage %s", g, from),
 			Intent: g, Apply: func(context.Context, module.Target) error { return errGone }, // it is planned again
 		}}, nil
 	}
@@ -337,7 +337,6 @@ func (p *planning) restoreChange(r *restoration, starts, begun bool) module.Chan
 		Host:    g.Node,
 		Action:  module.Create,
 		Summary: summary,
-		Facts:   []any{g.String(), begun},
 		After:   r.shown(),
 		Intent:  g,
 		Group:   "restore",

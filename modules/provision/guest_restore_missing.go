@@ -64,7 +64,7 @@ func (p *planning) awaitsData(g guest.Guest, mark restoreMark) bool {
 // onlyConfiguring reduces the change that finishes a restored guest to its first part: the guest stays stopped and marked.
 func (p *planning) onlyConfiguring(finishing module.Change, g guest.Guest, env guestconf.Env) module.Change {
 	l, c := p.lifecycle, finishing
-	c.ID, c.Facts = guestID(g.ID)+"/configure", []any{g.String()}
+	c.ID = guestID(g.ID) + "/configure"
 	c.Summary = fmt.Sprintf("configure %s, which stays stopped without the data of %s", g, g.MissingData)
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if err := l.awaitTasks(ctx, t); err != nil {

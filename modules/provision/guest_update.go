@@ -156,7 +156,7 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 	case p.template() && !d.Template:
 		changes = append(changes, module.Change{
 			ID: guestID(d.ID) + "/template", Host: d.Node, Action: module.Run, Summary: fmt.Sprintf("make %s a template", d),
-			Final: d.String() + " becomes a template, and can never start again", Facts: []any{d.String()},
+			Final: d.String() + " becomes a template, and can never start again",
 			Apply: p.withGuest(makeTemplate),
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
@@ -193,7 +193,7 @@ func (p *planning) replugging(g guest.Guest, env guestconf.Env, edit guestconf.E
 	l, have, keys := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID]), edit.Unplugged
 	c := module.Change{
 		ID: guestID(g.ID) + "/hotplug", Host: g.Node, Action: module.Update, Imperative: true, Slots: nodeSlots(g.Node),
-		Summary: fmt.Sprintf("try again to hot-plug %s of %s", strings.Join(keys, ", "), g), Facts: []any{g.String(), keys},
+		Summary: fmt.Sprintf("try again to hot-plug %s of %s", strings.Join(keys, ", "), g),
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			return l.write(ctx, t, now.Guest, now.config().Digest, env, now.config().Again(keys))
 		}),
@@ -253,7 +253,7 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 	l, have := p.lifecycle, guestconf.Parse(g.Kind, p.texts[g.ID])
 	c := module.Change{
 		ID: guestID(g.ID), Host: g.Node, Action: module.Update, Before: before, After: after, Slots: nodeSlots(g.Node),
-		Summary: fmt.Sprintf("change %s of %s", strings.Join(names, ", "), g), Facts: []any{g.String()},
+		Summary: fmt.Sprintf("change %s of %s", strings.Join(names, ", "), g),
 		Apply: l.withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if afterStop { // the stop has applied what was pending, and so changed the digest
 				if left, refusals := guestconf.Compare(now.config(), l.want, env); len(refusals) == 0 && within(left, edit) {
@@ -373,7 +373,6 @@ func (p *planning) destroying(g guest.Guest, v guestconf.Volume) module.Change {
 	return module.Change{
 		ID: guestID(g.ID) + "/" + v.Slot, Host: g.Node, Action: module.Delete, Risk: module.RiskDestructive,
 		Summary: fmt.Sprintf("destroy the volume %s of %s", v.ID, g), Final: fmt.Sprintf("the data on %s of %s is lost", v.ID, g),
-		Facts: []any{v.ID, g.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return destroyVolume(ctx, t, g.ID, v) },
 	}
 }
@@ -398,7 +397,6 @@ func (p *planning) restarting(g guest.Guest, env guestconf.Env, resumed bool) mo
 	return module.Change{
 		ID: guestID(g.ID) + "/restart", Host: g.Node, Action: module.Run, Risk: module.RiskDisruptive,
 		Summary: fmt.Sprintf("restart %s, so that its changes take effect%s", g, l.shutdown().Threat()),
-		Facts:   l.shutdown().Facts(g.String()),
 		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}}, Slots: map[string]int{"restart/" + p.t.Task(): 1},
 		Apply: func(ctx context.Context, t module.Target) error { return l.restart(ctx, t, env, resumed) },
 	}
@@ -465,7 +463,7 @@ func (p *planning) planPool(g guest.Guest) ([]module.Change, error) {
 	}
 	c := module.Change{
 		ID: guestID(g.ID) + "/pool", Host: g.Node, Action: module.Update, Summary: fmt.Sprintf("put %s into pool %s", g, pool),
-		Facts: []any{g.String()}, After: map[string]string{"pool": pool},
+		After: map[string]string{"pool": pool},
 		Apply: func(ctx context.Context, t module.Target) error {
 			params := url.Values{"poolid": {pool}, "vms": {strconv.Itoa(g.ID)}, "allow-move": {"1"}}
 			return members.Call(ctx, t, g.Node, api.Call{Method: http.MethodPut, Path: "/pools", Params: params}, nil)

@@ -28,7 +28,7 @@ type imageOut struct {
 func imageModule() module.Module {
 	return module.Define(module.Spec{
 		Name: "image", Summary: "Put a cloud image, ISO, container template or snippet on a storage", Doc: imageDoc,
-		Scope: module.PerCluster, ExplicitFacts: true,
+		Scope: module.PerCluster,
 	}, module.Funcs[imageArgs, imageOut]{
 		Probes: func(t module.Target, _ imageArgs) []module.Probe {
 			return members.ProbesWith(t, storage.Probe())
@@ -261,7 +261,7 @@ func (p imagePlan) writeSnippet(at imagePlace, have imageCopy, o imageOrigin, re
 	c.After = shown(o.text.Reveal(), o.checksum, "(secret)")
 	if have.exists && renewed != "" {
 		c.Summary += "; at the next start, cloud-init sees a new instance and makes new SSH host keys on " + renewed
-		c.Risk, c.Facts = module.RiskDisruptive, []any{renewed}
+		c.Risk = module.RiskDisruptive
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return at.write(ctx, t, o.text) }
 	return c

@@ -103,7 +103,7 @@ type recovery struct {
 func recoveryModule() module.Module {
 	return module.Define(module.Spec{
 		Name: "recovery", Summary: "Run one step of restoring lost guests from their backups", Doc: recoveryDoc,
-		Scope: module.PerCluster, ExplicitFacts: true, Purpose: module.Procedure,
+		Scope: module.PerCluster, Purpose: module.Procedure,
 	}, module.Funcs[recoveryArgs, recoveryOut]{
 		Plan: func(ctx context.Context, t module.Target, a recoveryArgs) ([]module.Change, error) {
 			switch a.Step {

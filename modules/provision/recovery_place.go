@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -50,7 +49,6 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		change := one.restoreChange(restored, why == "", one.begun)
 		if shown, ok := change.After.(map[string]string); ok && why != "" {
 			shown["stays stopped"] = string(why)
-			legacy.AddProse(&change, []string{"stays stopped"})
 		}
 		if why == "" {
 			r.earlier.placed[restored.guest.Node] += restored.guest.Memory

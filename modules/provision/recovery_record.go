@@ -3,7 +3,6 @@ package provision
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -66,10 +65,6 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	}
 	newSources := !maps.Equal(known, record.Sources) && !r.unapproved(held.RecoveryChange)
 	edits, err := r.guards(record, lists.Map(record.Guests, strconv.Itoa)) // a new guest may take a lost ID
-	if r.approvedOther(edits) {                                            // an older version has saved the plan, and guarded less
-		edits, err = r.guards(record, lists.Map(chosen, func(one *candidate) string { return strconv.Itoa(one.ID) }))
-		edits = slices.DeleteFunc(edits, func(e guard) bool { return e.precaution && r.approvedOther([]guard{e}) })
-	}
 	if err != nil || (len(edits)+len(more) == 0 && !newSources) {
 		return nil, err
 	}
@@ -82,7 +77,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 	}
 	asks, storages := len(more) > 0 && !r.OldIsOff, strings.Join(record.Storages, ", ")
 	change := module.Change{
-		ID: held.RecoveryChange, Host: node, Action: module.Create, After: shown, Facts: []any{storages, asks}, Intent: record,
+		ID: held.RecoveryChange, Host: node, Action: module.Create, After: shown, Intent: record,
 		Summary: "prevent backup jobs, pruning and replication from changing the backups on " + storages + ", until recover_complete",
 		Apply: func(ctx context.Context, t module.Target) error {
 			if asks {
@@ -128,19 +123,6 @@ func confirm(ctx context.Context, t module.Target, host, question string) error 
 type guard struct {
 	held.Setting
 	back held.Setting
-	// precaution is a guard against an indirect way to the backups. Older versions have none of these in their plans.
-	precaution bool
-}
-
-// approvedOther reports whether the task has an approved plan, and that lacks one of the guards.
-func (r *recovery) approvedOther(edits []guard) bool {
-	approved := module.SituationOf(r.t).Approved
-	opening := lists.First(approved, func(c module.Change) bool { return c.ID == held.RecoveryChange })
-	var shown map[string]string
-	stored, _ := json.Marshal(opening.After) // it is a map of strings, of one type or another
-	_ = json.Unmarshal(stored, &shown)       // anything else shows no guard
-	missing := func(e guard) bool { return shown[e.Path+" "+e.Option] != e.Value }
-	return len(approved) > 0 && slices.ContainsFunc(edits, missing)
 }
 
 // plain is a string or a number of the API, as text.
@@ -155,16 +137,16 @@ func (p *plain) UnmarshalJSON(text []byte) error {
 // guards are the settings that are still needed, for the storages with the backups and the guests that come back.
 func (r *recovery) guards(record held.Recovery, ids []string) (all []guard, err error) {
 	storages := record.Storages
-	set := func(path, option, was, value string, precaution bool) {
+	set := func(path, option, was, value string) {
 		if was != value {
-			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, held.Setting{Path: path, Option: option, Value: was}, precaution})
+			all = append(all, guard{held.Setting{Path: path, Option: option, Value: value}, held.Setting{Path: path, Option: option, Value: was}})
 		}
 	}
 	recovered := func(id string) bool { return slices.Contains(ids, id) }
 	for _, s := range r.guests.Storages {
 		if slices.Contains(storages, s.ID) {
 			keep := s.Values["prune-backups"] // without any, vzdump.conf decides
-			set(api.Join("/storage", s.ID), "prune-backups", keep, "keep-all=1", keep == "")
+			set(api.Join("/storage", s.ID), "prune-backups", keep, "keep-all=1")
 		}
 	}
 	jobs, err := fetchList[map[string]plain](r.ctx, r.t, []string{r.guests.From}, api.Get("/cluster/backup", nil))
@@ -176,21 +158,20 @@ func (r *recovery) guards(record held.Recovery, ids []string) (all []guard, err 
 			others = lists.AppendNew(others, slices.DeleteFunc(r.existingMembers(pool), recovered)...)
 		}
 		inPool := func(id string) bool { n, _ := strconv.Atoi(id); return r.pools[n] == pool }
-		elsewhere := !slices.Contains(storages, cmp.Or(string(job["storage"]), "local")) // it may be the same datastore
 		switch {
 		case job["enabled"] == "0", job["pool"] != "" && !slices.ContainsFunc(ids, inPool):
 		case (pool != "" || named != "") && len(others) == 0:
-			set(path, "enabled", "1", "0", elsewhere)
+			set(path, "enabled", "1", "0")
 		case pool != "": // Proxmox VE ignores exclusions from a pool, so the job lists the other members instead.
 			if !slices.Equal(others, config.SplitList(named)) {
 				list := held.Setting{Path: path, Option: "vmid", Value: strings.Join(others, ",")}
 				all = append(all, guard{Setting: list, back: held.Setting{Path: path, Option: "pool", Value: pool}})
 			}
 		case named != "" && len(others) < len(config.SplitList(named)):
-			set(path, "vmid", named, strings.Join(others, ","), elsewhere)
+			set(path, "vmid", named, strings.Join(others, ","))
 		case job["all"] == "1", left != "" && named == "":
 			more := lists.Without(ids, config.SplitList(left)...)
-			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","), elsewhere || job["all"] != "1")
+			set(path, "exclude", left, strings.Trim(left+","+strings.Join(more, ","), ","))
 		}
 	}
 	if err != nil {
@@ -199,7 +180,7 @@ func (r *recovery) guards(record held.Recovery, ids []string) (all []guard, err 
 	jobs, err = fetchList[map[string]plain](r.ctx, r.t, []string{r.guests.From}, api.Get("/cluster/replication", nil))
 	for _, job := range jobs { // a replica may be newer than the backup
 		if recovered(string(job["guest"])) && job["disable"] != "1" {
-			set(api.Join("/cluster/replication", string(job["id"])), "disable", "", "1", false)
+			set(api.Join("/cluster/replication", string(job["id"])), "disable", "", "1")
 		}
 	}
 	return all, err
@@ -323,7 +304,7 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 		shown[s.Path+" "+s.Option] = cmp.Or(s.Value, "removed")
 	}
 	return []module.Change{{
-		ID: held.RecoveryChange + "/complete", Host: node, Action: module.Delete, After: shown, Facts: []any{storages},
+		ID: held.RecoveryChange + "/complete", Host: node, Action: module.Delete, After: shown,
 		Summary: "end the recovery: backup jobs, pruning and replication may change the backups on " + storages,
 		Impact: module.Impact{Permanent: fmt.Sprintf("the loss of old backups and replicas of the guests %v: pruning may delete even "+
 			"the backup that a guest was restored from, unless you protect that backup first", record.Guests)},

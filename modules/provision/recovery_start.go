@@ -105,11 +105,11 @@ func (r *recovery) gatesBetween(from, to int) map[int]string {
 
 // planWaits are the delay and the gates between two orders. After a cut, the gates of all earlier orders are asked again.
 func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []module.Change) {
-	wait := func(id, summary string, fact any, apply func(context.Context, module.Target) error) {
-		changes = append(changes, module.Change{ID: id, Action: module.Run, Imperative: true, Summary: summary, Facts: []any{fact}, Apply: apply})
+	wait := func(id, summary string, apply func(context.Context, module.Target) error) {
+		changes = append(changes, module.Change{ID: id, Action: module.Run, Imperative: true, Summary: summary, Apply: apply})
 	}
 	if delay > 0 {
-		wait(fmt.Sprint("delay/", from), fmt.Sprintf("wait for %s, the startup delay of order %d", delay, from), delay,
+		wait(fmt.Sprint("delay/", from), fmt.Sprintf("wait for %s, the startup delay of order %d", delay, from),
 			func(ctx context.Context, t module.Target) error { return t.Sleep(ctx, delay) })
 		changes[0].Shown = fmt.Sprintf("wait for %s, the startup delay of order %d", humanize.Span(delay), from)
 	}
@@ -119,7 +119,7 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 		if name == aPerson {
 			summary = "ask whether the next guests may start"
 		}
-		wait(fmt.Sprint("gate/", order), summary, name, func(ctx context.Context, t module.Target) error {
+		wait(fmt.Sprint("gate/", order), summary, func(ctx context.Context, t module.Target) error {
 			if name == aPerson {
 				return confirm(ctx, t, t.Host().Name, fmt.Sprintf("The guests up to startup order %d are running. Start the next guests?", order))
 			}
@@ -141,7 +141,7 @@ func (r *recovery) releasing(queue *moves.StartQueue, edits *postponedEdits, g g
 	r.alone(&retry, g, "its last config edit", permit.Permission{})
 	c := module.Change{
 		ID: guestID(g.ID) + "/finish", Host: g.Node, Action: module.Run, Summary: fmt.Sprintf("complete the recovery of %s, which stays stopped", g),
-		Facts: []any{g.String()}, Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
+		Group: fmt.Sprint("order ", g.Startup.Rank()), Slots: nodeSlots(g.Node),
 		Apply: func(ctx context.Context, t module.Target) error {
 			err := release(ctx, t)
 			if errors.Is(err, errEditLocked) {

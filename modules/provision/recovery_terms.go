@@ -244,7 +244,7 @@ func (r *recovery) planEarlyTerms() ([]module.Change, error) {
 	r.showTerms()
 	changes := r.planTerms()
 	sequel, knowsApproval := r.t.(watch.Continuation)
-	unapproved := knowsApproval && sequel.Unapproved() // by a plan of a version without terms
+	unapproved := knowsApproval && sequel.Unapproved()
 	if len(changes) == 0 || unapproved || r.needless() {
 		return nil, nil
 	}
@@ -288,7 +288,7 @@ func (r *recovery) planTerms() []module.Change {
 		summary = fmt.Sprintf("change the settings of the recovery from %s to %s", was, shown)
 	}
 	return []module.Change{{
-		ID: termsChange, Host: nodes[0], Action: module.Create, Summary: summary, Facts: []any{shown},
+		ID: termsChange, Host: nodes[0], Action: module.Create, Summary: summary,
 		Intent: next, Setting: true,
 		Apply: func(ctx context.Context, t module.Target) error {
 			for _, node := range nodes { // in turn, since members share the file
@@ -304,7 +304,7 @@ func (r *recovery) planTerms() []module.Change {
 	}}
 }
 
-// unapproved reports whether the task has an approved plan, and that lacks a change. An older version may have saved it.
+// unapproved reports whether the task has an approved plan, and that lacks a change.
 func (r *recovery) unapproved(id string) bool {
 	approved := module.SituationOf(r.t).Approved
 	return len(approved) > 0 && !slices.ContainsFunc(approved, func(c module.Change) bool { return c.ID == id })

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -270,13 +269,6 @@ func TestARecoveryGuardsTheBackupsFirst(t *testing.T) {
 		"the pruning of vzdump.conf": {
 			Given: canned.Read("storages", strings.Replace(storageConfig, "\tprune-backups keep-last=1\n", "", 1)),
 			Does:  "pvesm set pbs --prune-backups keep-all=1",
-		},
-		"no more than an older version has saved": {
-			Given: canned.All(nightly(`"vmid":200,"storage":"alias"`), canned.Approved(module.Change{
-				ID: "recovery", After: map[string]any{"/storage/pbs prune-backups": "keep-all=1"},
-			})),
-			Does:  "keep-all=1",
-			Never: "nightly",
 		},
 		"no job for others": {Given: nightly(`"vmid":100`), Never: "nightly"},
 		"no disabled job":   {Given: nightly(`"vmid":200,"enabled":0`), Never: "nightly"},

@@ -335,7 +335,7 @@ func (r *recovery) recalling(g guest.Guest, from held.Source, w checks.Diagnosis
 		summary += ", and set its HA state to ignored"
 	}
 	return module.Change{
-		ID: guestID(g.ID) + "/withhold", Host: g.Node, Action: module.Run, Facts: []any{g.String(), underHA},
+		ID: guestID(g.ID) + "/withhold", Host: g.Node, Action: module.Run,
 		Summary: summary,
 		Apply: r.of(g.ID).withGuest(func(ctx context.Context, t module.Target, now observed) error {
 			if underHA {

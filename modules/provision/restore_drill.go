@@ -13,7 +13,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
@@ -84,7 +83,7 @@ func restoreDrill() module.Module {
 	all := &drills{turn: make(chan struct{}, 1)}
 	return module.Define(module.Spec{
 		Name: "restore_drill", Summary: "Restore a guest's newest backup as an isolated copy, check it, and remove it",
-		Doc: restoreDrillDoc, Scope: module.PerCluster, ExplicitFacts: true, Purpose: module.Procedure,
+		Doc: restoreDrillDoc, Scope: module.PerCluster, Purpose: module.Procedure,
 	}, module.Funcs[drillArgs, drillOut]{
 		Plan: all.plan,
 		Read: func(_ context.Context, t module.Target, a drillArgs) (drillOut, error) {
@@ -105,7 +104,6 @@ func (all *drills) plan(ctx context.Context, t module.Target, a drillArgs) ([]mo
 		return []module.Change{{
 			ID: fmt.Sprint("restore_drill/", a.Guest), Host: t.Host().Name, Action: module.Run, Imperative: true,
 			Summary:   fmt.Sprintf("restore the newest backup of guest %d as %d, check the copy, and remove it", a.Guest, a.spare()),
-			Facts:     []any{a.Guest, a.spare()},
 			Predicted: predicted + "; now: " + err.Error(),
 		}}, nil
 	}
@@ -142,13 +140,12 @@ func (d *drill) change() module.Change {
 	c := module.Change{
 		ID: d.copy.changeID(), Host: d.copy.node, Action: module.Run, Imperative: true, After: after, Impact: impact,
 		Summary: fmt.Sprintf("restore guest %d as %s on %s without network, check the copy, and remove it", d.Guest, name, d.copy.node),
-		Facts:   []any{name, d.Limit}, Undoes: slices.Compact(undoes),
+		Undoes:  slices.Compact(undoes),
 		Undo: &module.Undo{
 			Host: d.copy.node, Summary: "remove " + name + ", the copy of a restore drill", Command: d.copy.removal(), Apart: true,
 			State: fmt.Sprintf("%s, a copy of guest %d, may be on %s", name, d.Guest, d.copy.node),
 		},
 	}
-	legacy.AddProse(&c, []string{"first_removes"}, stale)
 	return c
 }
 

@@ -72,8 +72,7 @@ func (a gateArgs) ScriptWarnings() []*schema.Error {
 func newGate() module.Module {
 	return module.Define(module.Spec{
 		Name: "gate", Summary: "Run a Lua check that decides whether the run may continue", Doc: gateDoc,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[gateArgs, struct{}]{Plan: planGate})
 }
 
@@ -138,7 +137,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 func (g *question) later(why string) []module.Change {
 	return []module.Change{{
 		ID: g.host + "/gate", Host: g.host, Action: module.Run, Summary: "run the check " + nameOf(g.args.Script), Imperative: true, Asks: true, Predicted: why,
-		Facts: []any{nameOf(g.args.Script)}, Shown: maySend(g.args.HTTP, "run the check "+nameOf(g.args.Script)),
+		Shown: maySend(g.args.HTTP, "run the check "+nameOf(g.args.Script)),
 		Apply: func(ctx context.Context, t module.Target) error {
 			return newQuestion(ctx, t, g.args, g.script).wait(ctx, t)
 		},

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
@@ -133,10 +132,6 @@ func (g *scriptGuest) ageOf(unixTime int64) string {
 	return humanize.Span(module.WallTime(g.c.target).Sub(time.Unix(unixTime, 0)).Round(time.Second))
 }
 
-func stepFacts(d guest.Detail, step *guest.Step) []any {
-	return legacy.AddedFacts(d.String(), step.HAState, step.Facts)
-}
-
 func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, error) {
 	d, err := g.read(ctx)
 	if err != nil {
@@ -147,7 +142,6 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		return nil, err
 	}
 	c := module.Change{ID: d.SID() + "/" + task.name, Host: d.Node, Summary: step.Summary, Action: task.action, Risk: task.risk}
-	c.Facts = stepFacts(d, step)
 	switch task.Operation.(type) {
 	case guest.Shutdown:
 		c.Impact.Stops = []module.Stop{{Guest: d.String()}}

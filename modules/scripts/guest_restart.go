@@ -102,7 +102,6 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 func (task restartTask) change(d guest.Detail, step *guest.Step) module.Change {
 	c := module.Change{
 		ID: d.SID() + "/" + task.name, Host: d.Node, Summary: step.Summary, Action: module.Update, Risk: module.RiskDisruptive,
-		Facts: stepFacts(d, step),
 	}
 	if d.Running() {
 		c.Impact.Stops = []module.Stop{{Guest: d.String()}}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
@@ -43,7 +42,6 @@ func (g *scriptGuest) Run(ctx context.Context, c lua.Command) (out lua.Output, e
 			Change: module.Change{
 				ID: d.SID() + "/run", Host: d.Node, Action: module.Run, Imperative: true, Impact: module.Impact{Opaque: true},
 				Summary: fmt.Sprintf("run in %s: %s", d, OneLine(c)), Shown: whole(fmt.Sprintf("run in %s: ", d), c),
-				Facts: legacy.AddedFacts(d.String(), OneLine(c)),
 			},
 			apply: func(ctx context.Context, a actor) (err error) {
 				if err := g.discardRestarts(ctx, a, d); err != nil {

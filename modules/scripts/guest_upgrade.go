@@ -57,7 +57,7 @@ func (*guestUpgradeArgs) Traits() traits.Traits {
 func newGuestUpgrade() module.Module {
 	return module.Define(module.Spec{
 		Name: "guest_upgrade", Summary: "Install the updates of Debian and Ubuntu guests, one guest at a time", Doc: guestUpgradeDoc,
-		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure, ExplicitFacts: true, Replans: true,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure, Replans: true,
 	}, module.Funcs[guestUpgradeArgs, struct{}]{Plan: planGuestUpgrade})
 }
 
@@ -239,11 +239,12 @@ func planRefresh(all []*guestUpgrade) []module.Change {
 func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 	updates := cmp.Or(humanize.Few(u.state.Updates, 8), "no known updates")
 	c = module.Change{
-		ID: u.changeID(), Host: u.Node, Summary: fmt.Sprintf("upgrade %s: %s", u, updates), Facts: []any{u.String(), u.canSnapshot},
+		ID: u.changeID(), Host: u.Node, Summary: fmt.Sprintf("upgrade %s: %s", u, updates),
 		Action: module.Update, Risk: module.RiskDisruptive, Recurs: true, Apply: u.apply, Invalidates: u.isOutOfTime,
 	}
 	if u.state.AwaitsRefresh {
-		c.Summary += " (package lists " + humanize.Span(u.state.ListAge.Round(time.Minute)) + " old)"
+		c.Volatile = " (package lists " + humanize.Span(u.state.ListAge.Round(time.Minute)) + " old)"
+		c.Summary += c.Volatile
 		c.Predicted = "the refreshed package lists decide what is installed"
 	}
 	if u.mayRollBack() {

@@ -69,7 +69,6 @@ func (a luaArgs) ScriptWarnings() []*schema.Error {
 func newLua() module.Module {
 	return module.Define(module.Spec{
 		Name: "lua", Summary: "Run a Lua script that may change hosts", Doc: luaDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[luaArgs, struct{}]{Plan: planLua})
 }
 
@@ -90,7 +89,6 @@ func planLua(ctx context.Context, t module.Target, a luaArgs) ([]module.Change, 
 	return []module.Change{{
 		ID: host + "/script", Host: host, Action: module.Run, Summary: "run " + filepath.Base(string(a.Script)), Imperative: true,
 		Shown:  maySend(a.HTTP, "run "+filepath.Base(string(a.Script))),
-		Facts:  []any{filepath.Base(string(a.Script))},
 		Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			again := func(ctx context.Context) error { return a.run(ctx, t, script, renewing{}) }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
 )
@@ -74,7 +73,7 @@ func NewCommand(c lua.Command, out *lua.Output) module.Module {
 			host := t.Host().Name
 			return []module.Change{{
 				ID: host + "/run", Host: host, Summary: "run " + OneLine(c), Action: module.Run, Imperative: true,
-				Shown: whole("run ", c), Facts: legacy.AddedFacts(OneLine(c)), Impact: module.Impact{Opaque: true},
+				Shown: whole("run ", c), Impact: module.Impact{Opaque: true},
 				Apply: func(ctx context.Context, t module.Target) (err error) {
 					remote := lua.Remote{Info: lua.HostInfo{Name: host}, Connect: func(ctx context.Context) (transport.Conn, error) { return t.Conn(ctx, host) }}
 					if *out, err = remote.Run(ctx, c); err != nil {

@@ -107,7 +107,7 @@ func (m *scripted) change(t module.Target, args any, v lua.Value) (module.Change
 	before, after := compared(table["before"], table["after"])
 	made := module.Change{
 		ID: c.Host + "/" + c.ID, Host: c.Host, Summary: c.Summary, Action: module.Action(c.Action), Risk: module.Risk(c.Risk),
-		Before: before, After: after, Imperative: c.Imperative, Predicted: c.Predicted, AboutHost: namesHost,
+		Before: before, After: after, Imperative: c.Imperative, Predicted: c.Predicted, AboutHost: namesHost || mentions(c.Summary, c.Host),
 		Shown:  maySend(m.declared.HTTP, c.Summary),
 		Impact: module.Impact{Access: []string{"*"}}, // only the script knows what its values mean
 		Apply:  func(ctx context.Context, t module.Target) error { return m.apply(ctx, t, args, table) },
@@ -155,4 +155,9 @@ func (m *scripted) later(t module.Target, why string) []module.Change {
 		Impact: module.Impact{Opaque: true},
 		Apply:  func(context.Context, module.Target) error { return errors.New("the task must be planned again first") },
 	}}
+}
+
+// mentions reports whether a summary names a host. A site's own module may name it nowhere else.
+func mentions(summary, host string) bool {
+	return slices.Contains(strings.FieldsFunc(summary, func(r rune) bool { return strings.ContainsRune(" ,:;()", r) }), host)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
@@ -112,7 +111,6 @@ func (k runbookUndos) Register(ctx context.Context, u lua.Undo) error {
 	change := module.Change{
 		ID: host + "/undo", Host: host, Action: module.Run, Imperative: true, Summary: "register the undo: " + request.Summary,
 		Shown: whole("register the undo: run ", u.Command),
-		Facts: legacy.AddedFacts(OneLine(u.Command), u.Function, listedValues(u.Values)),
 		Apply: func(ctx context.Context, t module.Target) error { return keeperOf(t).RegisterUndo(ctx, request) },
 	}
 	_, err = k.hands.Perform(ctx, host, "undo", module.Define(undoSpec, module.Funcs[struct{}, struct{}]{

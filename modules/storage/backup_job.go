@@ -130,7 +130,7 @@ type backupJobOut struct {
 
 func backupJob() module.Module {
 	return reconcile.DefineWith(module.Spec{
-		Summary: "Schedule backups, and check that each guest has a recent one", Doc: backupJobDoc, ExplicitFacts: true,
+		Summary: "Schedule backups, and check that each guest has a recent one", Doc: backupJobDoc,
 	}, backupJobs, module.Funcs[backupJobArgs, backupJobOut]{
 		Known: func(t module.Target, a backupJobArgs) backupJobOut { return backupJobOut{ID: cmp.Or(a.ID, t.Task())} },
 		Read:  readBackupJob,

@@ -142,7 +142,6 @@ func localDisk() module.Module {
 	}
 	return module.Define(module.Spec{
 		Name: "local_disk", Summary: "Create a ZFS pool or an LVM thin pool on empty disks of each node", Doc: localDiskDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[localDiskArgs, localDiskOut]{
 		Probes: func(t module.Target, a localDiskArgs) []module.Probe { return diskProbes(t, poolProbe(a.Type)) },
 		Plan:   planLocalDisk,

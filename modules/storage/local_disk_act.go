@@ -62,7 +62,7 @@ func (v *verdict) changes() []module.Change {
 	}
 	c := module.Change{
 		ID: v.host + "/pool/" + a.Pool, Host: v.host, Action: module.Create, Summary: "create " + what, After: shown,
-		Facts: []any{a.Pool, a.Type == zfsPool, a.RAID, a.Disks}, Intent: forecast.Disks{Pool: a.Pool, Names: a.Disks}, Apply: v.create,
+		Intent: forecast.Disks{Pool: a.Pool, Names: a.Disks}, Apply: v.create,
 	}
 	for _, d := range v.disks {
 		c.Impact.Disks = append(c.Impact.Disks, "pool "+a.Pool+": "+path.Base(d.name))
@@ -81,9 +81,9 @@ func (v *verdict) wiping(d poolDisk) module.Change {
 	return module.Change{
 		ID: v.host + "/wipe/" + name, Host: v.host, Action: module.Delete, Risk: module.RiskDestructive,
 		Summary: fmt.Sprintf("WIPE %s (%s) for pool %s", name, d.Describe(), v.args.Pool),
-		Final:   "the data on " + name + " is destroyed", Facts: []any{name, d.Describe(), v.args.Pool},
-		Before: map[string]any{"contents": strings.Join(d.Carries(), "; ")},
-		Apply:  func(ctx context.Context, t module.Target) error { return v.wipe(ctx, t, d) },
+		Final:   "the data on " + name + " is destroyed",
+		Before:  map[string]any{"contents": strings.Join(d.Carries(), "; ")},
+		Apply:   func(ctx context.Context, t module.Target) error { return v.wipe(ctx, t, d) },
 	}
 }
 

@@ -70,7 +70,7 @@ func multipath() module.Module {
 		return out
 	}
 	return module.Define(module.Spec{
-		Name: "multipath", Summary: "Set up multipath for iSCSI LUNs, and verify their paths", Doc: multipathDoc, ExplicitFacts: true,
+		Name: "multipath", Summary: "Set up multipath for iSCSI LUNs, and verify their paths", Doc: multipathDoc,
 	}, module.Funcs[multipathArgs, multipathOut]{
 		Probes: func(t module.Target, _ multipathArgs) []module.Probe {
 			return append(diskProbes(t, multipathProbe), module.Probe{Host: t.Host().Name, Command: multipathPackage.Probe()})
@@ -111,7 +111,7 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 		return nil, nil
 	}
 	c := module.Change{
-		ID: host + "/multipath/paths", Host: host, Action: module.Run, Facts: []any{a.Paths, a.WWIDs},
+		ID: host + "/multipath/paths", Host: host, Action: module.Run,
 		Summary: fmt.Sprintf("reconfigure multipathd and wait for %d active paths to %s", a.Paths, strings.Join(a.WWIDs, ", ")),
 		Apply:   func(ctx context.Context, t module.Target) error { return activateMultipath(ctx, t, a) },
 	}

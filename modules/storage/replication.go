@@ -115,7 +115,6 @@ type replicationOut struct {
 func replication() module.Module {
 	m := module.Define(module.Spec{
 		Name: "replication", Summary: "Declare a ZFS replication job, which copies a guest's disks to another node", Doc: replicationDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[replicationArgs, replicationOut]{
 		Probes: func(t module.Target, _ replicationArgs) []module.Probe { return probes(t) },
 		Plan:   planReplication,
@@ -358,7 +357,6 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 		change.Action, change.After = module.Create, after
 		change.Setting = true // later items must see its number
 		change.Summary = fmt.Sprintf("replicate guest %d from %s to %s (job %s)", a.Guest, d.source, d.target, id)
-		change.Facts = []any{a.Guest}
 		change.Apply = func(ctx context.Context, t module.Target) error { return createReplication(ctx, t, a, id) }
 	case d.job.Removing != "":
 		return nil, module.Refusals{{

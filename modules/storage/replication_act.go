@@ -150,7 +150,6 @@ func (w *world) planNoReplication(t module.Target, a replicationArgs) ([]module.
 	actor := w.Actor([]string{job.Source})
 	return []module.Change{{
 		ID: "replication/" + job.ID, Host: actor, Action: module.Delete, Risk: module.RiskDestructive, Summary: summary,
-		Facts:  []any{job.Removing != ""},
 		Before: map[string]any{"job": job.ID, "source": job.Source, "target": job.Target, "schedule": job.Schedule}, Predicted: w.Coming,
 		Apply: func(ctx context.Context, t module.Target) error { return removeReplication(ctx, t, a, actor, job) },
 	}}, nil

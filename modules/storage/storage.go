@@ -42,7 +42,6 @@ type storageOut struct {
 func storageModule() module.Module {
 	m := module.Define(module.Spec{
 		Name: "storage", Summary: "Add a storage such as NFS, CIFS, iSCSI or PBS, and verify that nodes can use it", Doc: storageDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
 	}, module.Funcs[storageArgs, storageOut]{
 		Probes: storageProbes,
 		Plan:   planStorage,
@@ -266,7 +265,7 @@ func (w *world) planCreation(a storageArgs, actor string) []module.Change {
 	}
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Create, Summary: fmt.Sprintf("add storage %s (%s)", a.ID, describe(a)), After: shown, Predicted: w.forecast,
-		Facts: []any{describe(a)}, Intent: forecast.Storage{ID: a.ID, Options: forecast.Fields{"type": a.Type}.Over(a.wanted())},
+		Intent: forecast.Storage{ID: a.ID, Options: forecast.Fields{"type": a.Type}.Over(a.wanted())},
 		Impact: impact,
 		Apply:  func(ctx context.Context, t module.Target) error { return create(ctx, t, actor, a, w.keyWork(a)) },
 	}}
@@ -304,7 +303,7 @@ func (w *world) planUpdate(a storageArgs, have config.Section, actor string, dif
 	impact.Switch("storage "+a.ID, before["disable"] != "1", after["disable"] != "1")
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Update, Summary: fmt.Sprintf("change %s of storage %s", optionsOf(diffs, stale), a.ID),
-		Facts: []any{stale}, Intent: forecast.Storage{ID: a.ID, Options: fieldsAfter(diffs)},
+		Intent: forecast.Storage{ID: a.ID, Options: fieldsAfter(diffs)},
 		Before: before, After: after, Predicted: w.forecast, Impact: impact,
 		Apply: func(ctx context.Context, t module.Target) error {
 			err := entryUpdate{actor, diffs, stale, key}.apply(ctx, t, a)
@@ -392,7 +391,7 @@ func (w *world) planRemoval(a storageArgs, have config.Section, there bool) ([]m
 	actor := w.Actor(storage.NodesOf(have, w.Nodes))
 	return []module.Change{{
 		ID: "storage/" + a.ID, Host: actor, Action: module.Delete, Summary: fmt.Sprintf("remove the entry of storage %s (%s); its data is kept", a.ID, have.Type),
-		Facts: []any{have.Type}, Intent: forecast.Storage{ID: a.ID},
+		Intent: forecast.Storage{ID: a.ID},
 		Before: have.Values, Predicted: w.Coming,
 		Apply: func(ctx context.Context, t module.Target) error { return remove(ctx, t, actor, a, w.keyWork(a)) },
 	}}, nil

@@ -120,7 +120,7 @@ func zfsDataset() module.Module {
 		Describe: func(a datasetArgs, step reconcile.Step, c *module.Change) {
 			c.Impact.Access = []string{"share*"}
 			if step.Action == module.Delete {
-				c.Before, c.Facts = map[string]any{"type": step.Have["type"]}, []any{a.AllowDestroy}
+				c.Before = map[string]any{"type": step.Have["type"]}
 			} else if step.Want.Values["volsize"] != "" {
 				forecast.Add(c, forecast.Devices)
 			}

@@ -106,7 +106,7 @@ func (a accountArgs) Validate() error {
 
 func newAccount() module.Module {
 	return accountModule{module.Define(module.Spec{
-		Name: "account", Summary: "Declare a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc, ExplicitFacts: true,
+		Name: "account", Summary: "Declare a Linux user with its groups, SSH keys and sudo rule", Doc: accountDoc,
 	}, module.Funcs[accountArgs, struct{}]{
 		Probes: func(t module.Target, a accountArgs) []module.Probe {
 			return probesOf(t, slices.Concat([]transport.Command{login.Probe()}, a.reads(), a.passwordReads())...)
@@ -252,7 +252,7 @@ func (a accountArgs) planUser(host string, s accountState) []module.Change {
 	if s.exists && a.changesUID(s) {
 		c.Impact.Warnings = []string{fmt.Sprintf("files of %s outside its home directory keep the user ID %d", a.Name, s.uid)}
 	}
-	c.Facts, c.Impact.Access = []any{a.Name}, []string{"*"}
+	c.Impact.Access = []string{"*"}
 	c.Apply = func(ctx context.Context, t module.Target) error { return mutate(ctx, t, append(argv, a.Name)...) }
 	return []module.Change{c}
 }
@@ -273,7 +273,7 @@ func (a accountArgs) removal(host string, s accountState) []module.Change {
 	}
 	c := module.Change{
 		ID: host + "/account", Host: host, Summary: fmt.Sprintf("remove the account %s, and keep %s", a.Name, s.home),
-		Action: module.Delete, Risk: module.RiskDisruptive, Facts: []any{a.Name, s.home, a.RemoveHome}, Intent: account(a.Name),
+		Action: module.Delete, Risk: module.RiskDisruptive, Intent: account(a.Name),
 	}
 	argv := []string{"userdel", a.Name}
 	c.Impact.Permanent = "the removal of the account " + a.Name + " with its password and user ID"

@@ -55,7 +55,7 @@ func (a accountArgs) planPassword(ctx context.Context, t module.Target, s accoun
 	line := a.Name + ":" + a.PasswordHash.Reveal() + "\n"
 	return []module.Change{{
 		ID: host.Name + "/password", Host: host.Name, Summary: summary, Action: module.Update, Intent: edit{},
-		After: secret.Masked, Facts: []any{a.Name, map[string]string{"digest": digest}},
+		After: secret.Masked, Inputs: digest,
 		Apply: func(ctx context.Context, t module.Target) error {
 			_, err := run(ctx, t, transport.Command{Argv: []string{"chpasswd", "-e"}, Stdin: []byte(line), Mutates: true})
 			return err

@@ -95,7 +95,7 @@ func (a accountsCompleteArgs) Survey(ctx context.Context, s rights.Survey) (foun
 func newAccountsComplete() module.Module {
 	return module.Define(module.Spec{
 		Name: accountsComplete, Summary: "Remove the Linux accounts, keys and sudo rules that no task declares",
-		Doc: accountsCompleteDoc, ExplicitFacts: true,
+		Doc: accountsCompleteDoc,
 	}, module.Funcs[accountsCompleteArgs, struct{}]{Plan: planAccountsComplete})
 }
 

@@ -138,7 +138,7 @@ type aptRepositoryModule struct{ module.Module }
 
 func newAptRepository() module.Module {
 	return aptRepositoryModule{module.Define(module.Spec{
-		Name: "apt_repository", Summary: "Add a third-party apt repository with its key", Doc: aptRepositoryDoc, ExplicitFacts: true,
+		Name: "apt_repository", Summary: "Add a third-party apt repository with its key", Doc: aptRepositoryDoc,
 	}, module.Funcs[aptRepositoryArgs, struct{}]{
 		Probes: func(t module.Target, a aptRepositoryArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planAptRepository,
@@ -258,7 +258,7 @@ func (a aptRepositoryArgs) removal(c module.Change, s repositoryState, hasKey bo
 	if len(paths) == 0 {
 		return nil
 	}
-	c.Action, c.Summary, c.Facts = module.Delete, "remove "+strings.Join(paths, " and "), []any{paths}
+	c.Action, c.Summary = module.Delete, "remove "+strings.Join(paths, " and ")
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		if err := mutate(ctx, t, append([]string{"rm", "-f"}, paths...)...); err != nil {
 			return err

@@ -27,8 +27,7 @@ func (assertArgs) Traits() traits.Traits {
 func newAssert() module.Module {
 	return module.Define(module.Spec{
 		Name: "assert", Summary: "Refuse to continue unless all conditions are true", Doc: assertDoc,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[assertArgs, struct{}]{Plan: planAssert})
 }
 

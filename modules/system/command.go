@@ -105,7 +105,6 @@ func (a commandArgs) Validate() error {
 func newCommand() module.Module {
 	return module.Define(module.Spec{
 		Name: "command", Summary: "Run a shell command", Doc: commandDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[commandArgs, commandResult]{
 		Probes: func(t module.Target, a commandArgs) []module.Probe { return a.probes(t, a.workplace()) },
 		Plan:   planCommand,
@@ -124,8 +123,8 @@ func planCommand(ctx context.Context, t module.Target, a commandArgs) ([]module.
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts: []any{a.name(), a.workplace().withUser(map[string]any{"run": a.Run, "argv": a.Argv, "env": a.Env, "dir": a.Dir})}, // name may be cut short
-		Shown: a.shown(), Impact: module.Impact{Opaque: true},
+		Inputs: []any{a.Run, a.Argv, a.Env, a.Dir, a.workplace().user},
+		Shown:  a.shown(), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return a.perform(ctx, t, a.workplace().asUser(a.command()), a.Stdin.Sensitive(), a.name(), a.Detach, a.OKExit)
 		},

@@ -48,14 +48,6 @@ func (w workplace) validateUser() error {
 	return nil
 }
 
-// withUser adds the user to the facts of a change. Without one, they stay as earlier releases saved them.
-func (w workplace) withUser(facts map[string]any) map[string]any {
-	if w.user != "" {
-		facts["user"] = w.user
-	}
-	return facts
-}
-
 // needUser refuses a user that is missing. If an earlier task may create the user, coming is the reason for a forecast.
 func (w workplace) needUser(ctx context.Context, t module.Target) (coming string, err error) {
 	if w.user == "" {

@@ -29,8 +29,7 @@ func (debugArgs) Footprint() traits.Footprint { return traits.Footprint{} }
 func newDebug() module.Module {
 	return module.Define(module.Spec{
 		Name: "debug", Summary: "Print a value", Doc: debugDoc,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[debugArgs, struct{}]{
 		Plan: func(context.Context, module.Target, debugArgs) ([]module.Change, error) { return nil, nil },
 	})

@@ -62,11 +62,11 @@ func (e edit) plan(t module.Target, have textFile) ([]module.Change, error) {
 	intent := e
 	intent.path = have.path
 	c := module.Change{
-		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Facts: []any{map[string]string{"validate": e.validate}},
+		ID: host + "/" + e.path, Host: host, Summary: e.summary, Action: module.Update, Inputs: e.validate,
 		Slots: slotOf(host, have.path, have.shared), Intent: intent, Apply: e.apply, Predicted: coming, Impact: impactOfFile(e.path),
 	}
 	if e.statedMode != "" {
-		c.Summary, c.Facts = c.Summary+", with the mode "+string(e.statedMode), append(c.Facts, string(e.statedMode))
+		c.Summary += ", with the mode " + string(e.statedMode)
 	}
 	forecast.Add(&c, &intent)
 	forecast.Add(&c, forecast.Path{File: e.path, Real: have.path, Exact: true})

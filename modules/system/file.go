@@ -146,7 +146,6 @@ func onPmxcfs(p string) bool { return p == "/etc/pve" || strings.HasPrefix(p, "/
 func newFile() module.Module {
 	return module.Define(module.Spec{
 		Name: "file", Summary: "Declare a file, directory or link, with its content, owner and mode", Doc: fileDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[fileArgs, fileResult]{
 		Probes: func(t module.Target, a fileArgs) []module.Probe { return probesOf(t, login.Probe(), a.probe()) },
 		Plan:   planFile,
@@ -199,9 +198,7 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 
 // planPath plans the change of one path, whose present state is have.
 func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.Guard, have state, want content) (_ []module.Change, err error) {
-	facts := map[string]string{"state": a.State}
 	if a.Validator != "" {
-		facts["validate"] = a.Validator
 		if want.size > validateLimit {
 			return nil, fmt.Errorf("%s is too large for validation, which supports up to 1 MiB: remove the \"validate\" argument", a.Path)
 		}
@@ -247,7 +244,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	host := t.Host().Name
 	changes := []module.Change{{
 		ID: host + "/" + a.Path, Host: host, Summary: todo.summary(a), Action: todo.action, Risk: todo.risk,
-		Facts:  []any{a.Target, todo.replace, todo.content, todo.mode, todo.owner, facts},
+		Inputs: []any{a.State, a.Validator},
 		Before: before, After: after, Predicted: coming, Impact: impactOfFile(a.Path),
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, a, have, want) },
 	}}

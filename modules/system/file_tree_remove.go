@@ -116,7 +116,7 @@ func (a fileArgs) planDeletion(ctx context.Context, t module.Target, logins *log
 	}
 	c := module.Change{
 		ID: host + "/" + one.Path, Host: host, Summary: todo.summary(one), Action: module.Delete,
-		Facts: []any{have.size, map[string]string{"state": have.kind}}, Intent: one.intent(have, todo, content{}),
+		Inputs: []any{have.size, have.kind}, Intent: one.intent(have, todo, content{}),
 	}
 	if name == "." { // it stands for the whole tree among what cannot be undone
 		c.Summary = removalOfTree(a.Path)

@@ -147,6 +147,6 @@ func TestSecretScriptShowsOnlyTheNameOfItsInterpreter(t *testing.T) {
 	for first, shown := range map[string]string{"/usr/bin/env bash": "/usr/bin/env bash", "/bin/tool --key=${secret.pw}": "/bin/tool"} {
 		changes := testkit.Plan(t, get(t, "script"), target, `content = "#!`+first+`\necho ${secret.pw}"`)
 		require.Equal(t, "run a secret script by "+shown, changes[0].Shown)
-		require.NotContains(t, fmt.Sprint(changes[0].Facts), "s3cret")
+		require.NotContains(t, fmt.Sprint(changes[0].Inputs), "s3cret")
 	}
 }

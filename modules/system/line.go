@@ -73,7 +73,7 @@ func (a lineArgs) Validate() error {
 
 func newLine() module.Module {
 	return module.Define(module.Spec{
-		Name: "line", Summary: "Add or remove a line or a marked block in a text file", Doc: lineDoc, ExplicitFacts: true,
+		Name: "line", Summary: "Add or remove a line or a marked block in a text file", Doc: lineDoc,
 	}, module.Funcs[lineArgs, struct{}]{
 		Probes: func(t module.Target, a lineArgs) []module.Probe { return probesOf(t, login.Probe(), textProbe(a.Path)) },
 		Plan:   planLine,

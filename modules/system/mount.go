@@ -84,7 +84,6 @@ func (a mountArgs) Validate() error {
 func newMount() module.Module {
 	return module.Define(module.Spec{
 		Name: "mount", Summary: "Keep a file system mounted and listed in /etc/fstab", Doc: mountDoc, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
 	}, module.Funcs[mountArgs, struct{}]{
 		Probes: func(t module.Target, a mountArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planMount,

@@ -100,7 +100,6 @@ func (a packageArgs) checkVersion(field, version string) error {
 func newPackage() module.Module {
 	return module.Define(module.Spec{
 		Name: "package", Summary: "Install or remove Debian packages", Doc: packageDoc, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
 	}, module.Funcs[packageArgs, packageResult]{
 		Probes: func(t module.Target, a packageArgs) []module.Probe {
 			if a.Deb != "" { // the name is not known yet

@@ -46,7 +46,7 @@ func (a packageArgs) resolveDeb(ctx context.Context, t module.Target) (packageAr
 func (a packageArgs) predictDeb(host string, unread error) []module.Change {
 	c := module.Change{
 		ID: host + "/install", Host: host, Summary: "install " + a.Deb, Action: module.Create, Risk: module.RiskDisruptive,
-		Facts: []any{a.Deb, a.Version}, Varies: true, Predicted: unread.Error(),
+		Varies: true, Predicted: unread.Error(),
 		Apply: func(context.Context, module.Target) error { return module.Untouched(unread) },
 	}
 	forecast.Add(&c, forecast.Installs)

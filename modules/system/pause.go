@@ -36,8 +36,7 @@ func (a pauseArgs) Validate() error {
 func newPause() module.Module {
 	return module.Define(module.Spec{
 		Name: "pause", Summary: "Wait for a time, or for a person's approval", Doc: pauseDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[pauseArgs, struct{}]{Plan: planPause})
 }
 
@@ -45,11 +44,9 @@ func planPause(_ context.Context, t module.Target, a pauseArgs) ([]module.Change
 	c := module.Change{ID: "pause", Host: t.Host().Name, Action: module.Run, Imperative: true}
 	if a.Prompt != "" {
 		c.Summary = "ask: " + a.Prompt
-		c.Facts = []any{a.Prompt}
 		c.Apply = func(ctx context.Context, t module.Target) error { return t.Approve(ctx, a.Prompt) }
 	} else {
 		c.Summary, c.Shown = fmt.Sprintf("wait for %s", a.Duration), "wait for "+humanize.Span(a.Duration)
-		c.Facts = []any{a.Duration}
 		c.Apply = func(ctx context.Context, t module.Target) error {
 			saw, end := module.ReportWait(ctx, t, "the pause is over", a.Duration)
 			saw(errors.New("pausing"))

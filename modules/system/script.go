@@ -65,7 +65,6 @@ func (a scriptArgs) Validate() error {
 func newScript() module.Module {
 	return module.Define(module.Spec{
 		Name: "script", Summary: "Run a local script", Doc: scriptDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[scriptArgs, commandResult]{
 		Probes: func(t module.Target, a scriptArgs) []module.Probe { return a.probes(t, a.workplace()) },
 		Plan:   planScript,
@@ -88,8 +87,8 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Facts: []any{a.name(), a.workplace().withUser(map[string]any{"args": a.Args, "interpreter": public.Interpreter, "env": a.Env, "dir": a.Dir})},
-		Shown: public.shown(text), Impact: module.Impact{Opaque: true},
+		Inputs: []any{a.Args, public.Interpreter, a.Env, a.Dir, a.workplace().user},
+		Shown:  public.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return a.perform(ctx, t, a.workplace().asUser(a.command(text)), a.Content.Sensitive(), a.name(), a.Detach, a.OKExit)
 		},

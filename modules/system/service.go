@@ -73,7 +73,6 @@ func (a serviceArgs) needsUnit() bool {
 func newService() module.Module {
 	return module.Define(module.Spec{
 		Name: "service", Summary: "Keep a systemd unit started or stopped, enabled or disabled", Doc: serviceDoc, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
 	}, module.Funcs[serviceArgs, serviceResult]{
 		Probes: func(t module.Target, a serviceArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planService,
@@ -261,7 +260,6 @@ func (a serviceArgs) decide(host string, u unitState) ([]unitStep, error) {
 	add := func(verb string, risk module.Risk, imperative bool, before, after any) {
 		c := module.Change{
 			ID: host + "/" + verb, Host: host, Summary: verb + " " + a.unit(), Action: module.Update, Risk: risk, Imperative: imperative,
-			Facts:  []any{a.unit()},
 			Before: before, After: after,
 			Apply: func(ctx context.Context, t module.Target) error { return a.systemctl(ctx, t, verb, u) },
 		}

@@ -75,7 +75,7 @@ func spelt(value string) string {
 
 func newSysctl() module.Module {
 	return module.Define(module.Spec{
-		Name: "sysctl", Summary: "Set sysctl values, now and for every boot", Doc: sysctlDoc, ExplicitFacts: true,
+		Name: "sysctl", Summary: "Set sysctl values, now and for every boot", Doc: sysctlDoc,
 	}, module.Funcs[sysctlArgs, struct{}]{
 		Probes: func(t module.Target, a sysctlArgs) []module.Probe { return probesOf(t, a.reads()...) },
 		Plan:   planSysctl,

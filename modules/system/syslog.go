@@ -57,7 +57,7 @@ func rsyslogService() serviceArgs {
 
 func newSyslog() module.Module {
 	return module.Define(module.Spec{
-		Name: "syslog", Summary: "Forward a host's log to a remote syslog server", Doc: syslogDoc, ExplicitFacts: true,
+		Name: "syslog", Summary: "Forward a host's log to a remote syslog server", Doc: syslogDoc,
 	}, module.Funcs[syslogArgs, struct{}]{
 		Probes: func(t module.Target, a syslogArgs) []module.Probe {
 			if a.Ensure == "absent" {

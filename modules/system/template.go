@@ -88,7 +88,6 @@ func (a templateArgs) file() fileArgs {
 func newTemplate() module.Module {
 	return module.Define(module.Spec{
 		Name: "template", Summary: "Render a local template to a file on the host", Doc: templateDoc,
-		ExplicitFacts: true,
 	}, module.Funcs[templateArgs, fileResult]{
 		Probes: func(t module.Target, a templateArgs) []module.Probe {
 			return probesOf(t, login.Probe(), a.file().probe())

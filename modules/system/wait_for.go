@@ -59,8 +59,7 @@ const waitLimit = 5 * time.Minute
 func newWaitFor() module.Module {
 	return module.Define(module.Spec{
 		Name: "wait_for", Summary: "Wait until a port, path, service or command meets a condition", Doc: waitForDoc,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[waitForArgs, struct{}]{
 		Probes: func(t module.Target, a waitForArgs) []module.Probe { return probesOf(t, reads(a.looks())...) },
 		Plan:   planWaitFor,
@@ -85,8 +84,8 @@ func (a waitForArgs) waiting(t module.Target, predicted string) []module.Change 
 	host := t.Host().Name
 	return []module.Change{{
 		ID: host + "/wait", Host: host, Summary: "wait until " + a.String(), Action: module.Run,
-		Facts: []any{a.String()}, Predicted: predicted,
-		Apply: func(ctx context.Context, t module.Target) error { return a.wait(ctx, t) },
+		Predicted: predicted,
+		Apply:     func(ctx context.Context, t module.Target) error { return a.wait(ctx, t) },
 	}}
 }
 

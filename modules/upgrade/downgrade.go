@@ -75,9 +75,8 @@ func (a downgradeArgs) asUpgradeArgs() *upgradeArgs {
 func downgrade() module.Module {
 	return module.Define(module.Spec{
 		Name: "downgrade", Summary: "Roll back a host's package upgrade, without needing a repository", Doc: downgradeDoc,
-		Risk:          module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Risk:    module.RiskDisruptive,
+		Purpose: module.Procedure,
 	}, module.Funcs[downgradeArgs, struct{}]{
 		Probes: func(t module.Target, _ downgradeArgs) []module.Probe {
 			return append(packageProbes(t), module.Probe{Host: t.Host().Name, Command: pkgarchive.FullProbe()})
@@ -191,7 +190,6 @@ func (plan rollback) describe(c *module.Change) {
 	if len(parts) > 0 {
 		c.Summary += ": " + strings.Join(parts, ", ")
 	}
-	c.Facts = []any{plan.Runs(), map[string]any{"kernel": plan.Kernel}}
 	for _, touch := range plan.Packages.Touches() { // the parts of the node that the packages affect
 		if touch.Disruptive {
 			c.Impact.Effects = append(c.Impact.Effects, touch.Text)

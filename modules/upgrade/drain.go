@@ -149,8 +149,7 @@ func drain(ownBootID, ownMachine func() string) module.Module {
 	return watchingDrain{module.DefineRoller(module.Spec{
 		Name: "drain", Summary: "Take a node out of service, and migrate its running guests away", Doc: drainDoc,
 		Risk: module.RiskDisruptive, Serves: true, Replans: true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[drainArgs, drainOut]{Plan: d.plan, Read: readDrain}, d.roll)}
 }
 

@@ -251,7 +251,6 @@ func (e emptying) note(l ledger) module.Change {
 	}
 	return module.Change{
 		ID: nodestate.DrainID(e.node), Host: e.node, Action: module.Create, Summary: fmt.Sprintf("record the guests of %s and their targets", e.node) + listed("left running until the node goes down", left),
-		Facts:      []any{left},
 		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
@@ -330,7 +329,6 @@ func (e emptying) maintain(plans []rolling.Plan, enter bool, guests leavingGuest
 		}
 	}
 	c.Summary += listed("restarted by the migration", restarted)
-	c.Facts = []any{restarted}
 	c.Impact.Routine = len(restarted) == 0
 	c.Implied = !enter && len(restarted) == 0
 	f := &evacuation{node: e.node, actor: actor, drain: e, enter: enter, expected: plans}
@@ -357,7 +355,6 @@ func (e emptying) move(t module.Target, g guest.Guest, p rolling.Plan) module.Ch
 		ID: e.id(g), Host: e.node, Action: module.Update, Group: e.node + "/drain",
 		Slots:   map[string]int{"from " + e.node: out, "to " + p.To: max(out/2, 1)},
 		Summary: fmt.Sprintf("migrate %s to %s, %s", g, p.To, p.Way), Before: e.node, After: p.To,
-		Facts:  []any{g.String(), string(p.Way)},
 		Recurs: true, // a guest that was skipped as stopped may run again
 		Apply: func(ctx context.Context, t module.Target) error {
 			m := mover{emptying: e, guest: g, to: p.To, options: p.Options()}
@@ -439,7 +436,7 @@ func (e emptying) stop(g guest.Guest) module.Change {
 		Impact:  module.Impact{Stops: []module.Stop{{Guest: g.String()}}},
 		Slots:   map[string]int{"from " + e.node: max(e.workers, 1)},
 		Summary: fmt.Sprintf("shut down %s until %s is back", g, e.node), Before: "running", After: "stopped",
-		Facts: []any{g.String()}, Recurs: true,
+		Recurs: true,
 		Undo: &module.Undo{Host: e.node, Summary: "start " + g.String(), State: g.String() + " is shut down", Command: e.w.withStartOrder(g, transport.Command{
 			Script: startScript, Argv: e.startArgs(g), Mutates: true, Timeout: shutdownLimit(g, e.args.Shutdown) + startLimit,
 		}), Apart: true, Guest: e.startedHere(g)},

@@ -66,7 +66,6 @@ func (e emptying) planSuspendHA(g guest.Guest) module.Change {
 	return module.Change{
 		ID: suspendHAChangeID(e.node, sid), Host: e.node, Action: module.Update, Before: state, After: haIgnored,
 		Summary: fmt.Sprintf("suspend HA for %s, which stays on %s", g, e.node),
-		Facts:   []any{g.String()},
 		Undo: &module.Undo{
 			Host: e.node, Summary: "resume HA for " + g.String(), State: "HA ignores " + g.String(), Minor: true, Command: restore,
 			Anywhere: true, Apart: true, ByHand: "ha-manager set " + sid + " --state " + state,
@@ -92,7 +91,6 @@ func (f filling) resumeHA(starts []module.Change) (out []module.Change) {
 		out = append(out, module.Change{
 			ID: f.node + "/resume-ha/" + g.SID(), Host: f.node, Action: module.Update, Before: haIgnored, After: f.l.Ignored[g.SID()],
 			Summary: "resume HA for " + g.String(), Undoes: []string{id},
-			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error { return f.restoreHA(ctx, t, g) },
 		})
 	}

@@ -46,8 +46,7 @@ func guestsRunning() module.Module {
 	return lossReporter{module.Define(module.Spec{
 		Name: "guests_running", Summary: "Check that all guests still run, and start guests that the run stopped", Doc: guestsRunningDoc,
 		Scope: module.PerCluster, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[guestsRunningArgs, guestsRunningOut]{
 		Plan: func(ctx context.Context, t module.Target, args guestsRunningArgs) ([]module.Change, error) {
 			if forecast.Of(t).Will(forecast.Drains) {
@@ -315,7 +314,6 @@ func (a guestsRunningArgs) changes(t module.Target, lost []lostGuest) []module.C
 		out = append(out, module.Change{
 			ID: "guests/" + g.SID(), Host: g.Node, Action: module.Update, Group: "guests", Slots: map[string]int{"start on " + g.Node: 2},
 			Summary: fmt.Sprintf("start %s on %s again: it ran before, and %s", g, g.Node, l.cause), Before: "stopped", After: "running",
-			Facts: []any{g.String()},
 			Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 				return startAgain(ctx, t, g, a.Start, onLocked)
 			}).Run,

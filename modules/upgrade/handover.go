@@ -64,9 +64,8 @@ func (a *handoverArgs) Validate() error {
 func handover() module.Module {
 	return module.Define(module.Spec{
 		Name: handoverModule, Summary: "Check that a drained node can safely go down, then wait for manual work", Doc: handoverDoc,
-		Risk:          module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Risk:    module.RiskDisruptive,
+		Purpose: module.Procedure,
 	}, module.Funcs[handoverArgs, struct{}]{Plan: planHandover})
 }
 

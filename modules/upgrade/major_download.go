@@ -82,9 +82,8 @@ func (majorDownloadModule) Traits() traits.Traits {
 func majorDownload() module.Module {
 	return majorDownloadModule{module.Define(module.Spec{
 		Name: "major_download", Summary: "Simulate and download the upgrade to Proxmox VE 9, without installing it", Doc: majorDownloadDoc,
-		Serves:        true, // this task alone is no reason for a rolling block to work on a node
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Serves:  true, // this task alone is no reason for a rolling block to work on a node
+		Purpose: module.Procedure,
 	}, module.Funcs[MajorArgs, struct{}]{
 		Probes: func(t module.Target, _ MajorArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorDownload,

@@ -59,9 +59,8 @@ func (a *majorInstallArgs) Validate() error {
 func majorInstall() module.Module {
 	return module.Define(module.Spec{
 		Name: string(majorUpgrade), Summary: "Switch a node's sources to Proxmox VE 9 and install it", Doc: majorInstallDoc, Risk: module.RiskDisruptive,
-		PinsPackages:  true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		PinsPackages: true,
+		Purpose:      module.Procedure,
 	}, module.Funcs[majorInstallArgs, struct{}]{
 		Probes: func(t module.Target, _ majorInstallArgs) []module.Probe { return aptStateProbes(t) },
 		Plan:   planMajorInstall,
@@ -126,7 +125,6 @@ func (a majorInstallArgs) planRestOfInstallation(t module.Target, s major.AptSta
 	install.Predicted = "the remaining work is known when dpkg has finished"
 	if job, running := s.Live.Running(Job); running { // Job names the detached apt process
 		install.Summary = "wait for the installation of Proxmox VE 9 started by run " + job.Run
-		install.Facts = []any{job.Run}
 	}
 	return oneNodeOnly(t, install, majorCleanUpChange(host))
 }

@@ -120,7 +120,6 @@ func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Cha
 	}
 	return []module.Change{{
 		ID: n.node + "/next-boot", Host: n.node, Action: module.Update, Summary: summary, Implied: true,
-		Facts: []any{afterPinning.IntendedKernel()},
 		Apply: func(ctx context.Context, t module.Target) error { return applyNextBootRepair(ctx, t, n.node, policy) },
 	}}, nil
 }

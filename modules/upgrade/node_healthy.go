@@ -76,8 +76,7 @@ type nodeHealthyOut struct {
 func nodeHealthy() module.Module {
 	return module.Define(module.Spec{
 		Name: "node_healthy", Summary: "Wait until a node is a healthy member of its cluster again", Doc: nodeHealthyDoc, Serves: true,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[nodeHealthyArgs, nodeHealthyOut]{
 		Plan: planHealthy,
 		Read: func(ctx context.Context, t module.Target, args nodeHealthyArgs) (nodeHealthyOut, error) {
@@ -128,7 +127,8 @@ func planHealthy(ctx context.Context, t module.Target, args nodeHealthyArgs) ([]
 	}
 	// The reading is old once the wait is over, so a report of the run does not repeat it.
 	change.Shown, change.Impact.Warnings = change.Summary, []string{"not healthy now: " + namedTexts(bad)}
-	change.Summary = "wait until " + host + " is healthy: " + strings.Join(texts(bad), "; ")
+	change.Volatile = strings.Join(texts(bad), "; ") // such as Ceph's progress, or the offset of a clock
+	change.Summary = "wait until " + host + " is healthy: " + change.Volatile
 	return []module.Change{change}, nil
 }
 

@@ -40,8 +40,7 @@ func (oldCodeArgs) Traits() traits.Traits { return traits.Traits{Topic: traits.S
 func oldCode() module.Module {
 	return module.Define(module.Spec{
 		Name: "old_code", Summary: "Report outdated kernels, services and VM processes", Doc: oldCodeDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[oldCodeArgs, struct{}]{
 		Plan: func(ctx context.Context, t module.Target, _ oldCodeArgs) ([]module.Change, error) {
 			if t.Cluster() == nil {
@@ -113,8 +112,7 @@ func oldCodeRestart() module.Module {
 	return module.Define(module.Spec{
 		Name: "old_code_restart", Summary: "Restart the services or VMs that have outdated processes", Doc: oldCodeRestartDoc,
 		Risk: module.RiskDisruptive, InTurn: true, // one host at a time, and no further host after a failure
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[oldCodeRestartArgs, struct{}]{
 		Probes: func(t module.Target, _ oldCodeRestartArgs) []module.Probe {
 			return []module.Probe{{Host: t.Host().Name, Command: oldcode.Probe}}
@@ -140,7 +138,7 @@ func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartAr
 		return nil, nil
 	}
 	return []module.Change{{
-		ID: host + "/old-vms", Host: host, Action: module.Run, Imperative: true, Facts: []any{outdated.Names()},
+		ID: host + "/old-vms", Host: host, Action: module.Run, Imperative: true,
 		Summary: "switch VMs to the installed QEMU: " + strings.Join(outdated.Names(), ", "),
 		Apply:   func(context.Context, module.Target) error { return nil },
 	}}, nil

@@ -44,7 +44,6 @@ func (e emptying) suspendOnboot(record *ledger) []module.Change {
 		changes = append(changes, module.Change{
 			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
 			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: %s", g, e.node, why),
-			Facts:   []any{g.String()},
 			Undo: &module.Undo{
 				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(),
 				Command: restoreOnbootCommand(g),
@@ -117,7 +116,6 @@ func (f filling) restoreOnboot() []module.Change {
 		id, what := onbootID(f.node, g.SID()), "turn on onboot of "+g.String()+" again"
 		out = append(out, module.Change{
 			ID: id + "/restore", Host: f.node, Action: module.Update, Summary: what, Undoes: []string{id},
-			Facts: []any{g.String()},
 			Apply: func(ctx context.Context, t module.Target) error {
 				return runOn(ctx, t, g.Node, what, restoreOnbootCommand(g))
 			},

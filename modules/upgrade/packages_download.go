@@ -43,9 +43,8 @@ type downloadOut struct {
 func packagesDownload() module.Module {
 	return module.Define(module.Spec{
 		Name: "packages_download", Summary: "Download the package lists and the packages of an upgrade", Doc: downloadDoc,
-		Serves:        true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Serves:  true,
+		Purpose: module.Procedure,
 	}, module.Funcs[downloadArgs, downloadOut]{
 		Probes: func(t module.Target, _ downloadArgs) []module.Probe { return packageProbes(t) },
 		Plan:   planDownload,
@@ -108,8 +107,8 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 		if rs := refused(host, gate, s.Objections(args.limits()).Only("space")); len(rs) > 0 {
 			return nil, rs
 		}
-		c.Summary = fmt.Sprintf("download %s, %s", packages.Count(len(s.Missing)), packages.Bytes(s.Download()))
-		c.Facts = []any{len(s.Missing), s.Download()}
+		c.Volatile = packages.Count(len(s.Missing)) + ", " + packages.Bytes(s.Download()) // apt's cache may fill or be cleaned
+		c.Summary = "download " + c.Volatile
 	case !s.Upgrade.Nothing() && !s.IsDownloaded() && !s.Interrupted:
 		c.Summary = "keep " + packages.Count(len(s.Upgrade.Installs)) + " for the upgrade, even if newer versions are published"
 	default:
@@ -121,7 +120,6 @@ func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s p
 	if s.Terms.Tested != nil && !s.Terms.Pinned {
 		c.Summary, c.Predicted = "download the versions that "+s.Terms.Tested.By+" has tested", testedFirst(s)
 		c.Code = ""
-		c.Facts = []any{s.Terms.Tested.By}
 	}
 	c.Before, c.After = versions(s.Upgrade)
 	c.Varies, c.Impact.Packages = true, packageVersions(s.Upgrade)

@@ -60,7 +60,7 @@ func (a *powerOffArgs) Urgent() bool { return a.Deadline > 0 }
 func powerOff(ownBootID, ownMachine func() string) module.Module {
 	return module.Define(module.Spec{
 		Name: "power_off", Summary: "Record which guests run, shut them down in order, and power off the nodes", Doc: powerOffDoc,
-		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure, ExplicitFacts: true,
+		Scope: module.PerCluster, Risk: module.RiskDisruptive, Purpose: module.Procedure,
 	}, module.Funcs[powerOffArgs, struct{}]{
 		Plan: func(ctx context.Context, t module.Target, args powerOffArgs) ([]module.Change, error) {
 			nodes, err := wholeCluster(t, stopGate)
@@ -141,15 +141,6 @@ func (s *clusterStop) powerOffSummary() string {
 		return "end the run, shut down " + guestList(s.Last) + " and power off " + strings.Join(waves, "; ")
 	}
 	return "end the run and power off " + strings.Join(waves, "; ")
-}
-
-// powerOffFacts returns the values that powerOffSummary shows.
-func (s *clusterStop) powerOffFacts() []any {
-	facts := []any{guestList(s.Last)}
-	for i, nodes := range s.Waves {
-		facts = append(facts, nodes, s.Delay(i))
-	}
-	return facts
 }
 
 func (s *clusterStop) announcePowerOff(t module.Target) {

@@ -110,7 +110,7 @@ func (s *clusterStop) shutDownStep(stage int) module.Change {
 	guests := s.Stages[stage]
 	names := guestList(guests)
 	apply := func(ctx context.Context, t module.Target) error { return s.shutDown(ctx, t, stage) }
-	step := powerStep(s.up[0], stageName(guests), "shut down "+names, apply, names) // a saved plan is compared by the names
+	step := powerStep(s.up[0], stageName(guests), "shut down "+names, apply)
 	step.Impact = stopsOf(guests)
 	return step
 }
@@ -151,7 +151,7 @@ func (s *clusterStop) nextBootSteps(cephState *ceph.Cluster) (steps []module.Cha
 	if guests := slices.Concat(onbootGuests, haGuests); len(guests) > 0 && s.quorate() {
 		names := guestList(guests)
 		summary := "keep onboot and HA from starting " + names + " before cluster_start"
-		steps = append(steps, powerStep(s.up[0], "hold", summary, s.disableAutostarts, names))
+		steps = append(steps, powerStep(s.up[0], "hold", summary, s.disableAutostarts))
 	}
 	if cephState != nil && !slices.Contains(cephState.Map.Flags, "noout") {
 		apply := func(ctx context.Context, t module.Target) error { return s.setNoout(ctx, t, cephState.From) }
@@ -163,7 +163,7 @@ func (s *clusterStop) nextBootSteps(cephState *ceph.Cluster) (steps []module.Cha
 const allNodes = "all nodes, until they are powered on"
 
 func (s *clusterStop) powerOffStep() module.Change {
-	step := powerStep(s.up[0], "off", s.powerOffSummary(), s.powerOff, s.powerOffFacts())
+	step := powerStep(s.up[0], "off", s.powerOffSummary(), s.powerOff)
 	step.Risk = module.RiskDisruptive
 	step.Impact = stopsOf(s.Last)
 	step.Impact.Outages = []string{allNodes}

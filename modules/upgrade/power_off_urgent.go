@@ -45,7 +45,7 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	h := &emergencyStop{clusterStop: s, scheduledBootIDs: map[string]string{}}
 	summary := fmt.Sprintf("shut down all guests and power off %s within %s, even if gates are closed or other runs are active",
 		strings.Join(s.declaredNodes, ", "), humanize.Duration(s.args.Deadline))
-	c := powerStep(s.declaredNodes[0], "deadline", summary, h.stopCluster, s.declaredNodes, s.args.Deadline)
+	c := powerStep(s.declaredNodes[0], "deadline", summary, h.stopCluster)
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	// The timetable costs a read of the cluster, so only a plan that somebody has time to review gets one.
 	skipsReview := module.SituationOf(t).Urgent // false for "pxrun plan"
@@ -53,9 +53,7 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 		s.readAndDecideOrder(ctx, t, urgentTimeout)
 		s.Within = s.args.Deadline
 		c.After = s.timetable()
-		c.Varies = true                              // the stages may differ when the plan is applied
-		c.Prose = []string{"then", "without quorum"} // timetable keys whose text may differ from a saved plan
-		c.Facts = append(c.Facts, s.powerOffFacts())
+		c.Varies = true // the stages may differ when the plan is applied
 	}
 	changes := []module.Change{c}
 	for _, node := range s.declaredNodes {

@@ -41,7 +41,7 @@ const (
 func powerOn() module.Module {
 	return module.Define(module.Spec{
 		Name: "power_on", Summary: "Wake the nodes of a stopped cluster, and wait for them and for quorum", Doc: powerOnDoc,
-		Scope: module.PerCluster, Purpose: module.Procedure, ExplicitFacts: true, Wakes: true,
+		Scope: module.PerCluster, Purpose: module.Procedure, Wakes: true,
 	}, module.Funcs[powerOnArgs, struct{}]{Plan: planPowerOn})
 }
 
@@ -83,7 +83,7 @@ func planPowerOn(ctx context.Context, t module.Target, args powerOnArgs) ([]modu
 		return awaitNodes(ctx, t, nodes, args.Within)
 	}
 	host := slices.Concat(cluster.up, t.Cluster().Nodes)[0] // a reachable node, if there is one
-	change := powerStep(host, "on", summary, apply, strings.Join(cluster.unreachableNodes, ","), strings.Join(scheduled, ","))
+	change := powerStep(host, "on", summary, apply)
 	return []module.Change{change}, nil
 }
 

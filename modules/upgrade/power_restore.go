@@ -45,7 +45,7 @@ func (powerRestoreArgs) Traits() traits.Traits {
 func powerRestore() module.Module {
 	return module.Define(module.Spec{
 		Name: "power_restore", Summary: "Start the guests that ran before power_off, and revert its settings", Doc: powerRestoreDoc,
-		Scope: module.PerCluster, Purpose: module.Procedure, ExplicitFacts: true,
+		Scope: module.PerCluster, Purpose: module.Procedure,
 	}, module.Funcs[powerRestoreArgs, struct{}]{Plan: planPowerRestore})
 }
 
@@ -143,13 +143,13 @@ func (r clusterRestore) startable(g guest.Guest) bool {
 // steps returns the changes of the start in their order.
 func (r clusterRestore) steps() []module.Change {
 	stoppedAt := r.record.Since()
-	verify := r.newStep("close", "verify the cluster start, and remove the shutdown record of "+stoppedAt, r.verifyAndCloseRecord, stoppedAt)
+	verify := r.newStep("close", "verify the cluster start, and remove the shutdown record of "+stoppedAt, r.verifyAndCloseRecord)
 	return slices.Concat(r.cephSteps(), r.haSteps(), r.guestSteps(), r.onbootSteps(), []module.Change{verify})
 }
 
-// newStep returns one change. facts are the values in its summary that the approval covers.
-func (r clusterRestore) newStep(id, summary string, apply func(context.Context, module.Target) error, facts ...any) module.Change {
-	return powerStep(r.site.From, id, summary, apply, facts...)
+// newStep returns one change.
+func (r clusterRestore) newStep(id, summary string, apply func(context.Context, module.Target) error) module.Change {
+	return powerStep(r.site.From, id, summary, apply)
 }
 
 func (r clusterRestore) cephSteps() (changes []module.Change) {
@@ -199,7 +199,7 @@ func (r clusterRestore) haSteps() (changes []module.Change) {
 				Argv: []string{"systemctl", "start", "pve-ha-crm", "pve-ha-lrm"}, Mutates: true, Timeout: 5 * time.Minute,
 			})
 		}
-		changes = append(changes, r.newStep("ha", "start the HA services on "+strings.Join(stopped, ", "), startHA, stopped))
+		changes = append(changes, r.newStep("ha", "start the HA services on "+strings.Join(stopped, ", "), startHA))
 	}
 	if dead := r.args.Dead; len(dead) > 0 && len(r.site.HA.Resources) > 0 {
 		thaw := func(ctx context.Context, t module.Target) error {
@@ -207,7 +207,7 @@ func (r clusterRestore) haSteps() (changes []module.Change) {
 				Script: thawScript, Argv: dead, Mutates: true, Timeout: time.Minute,
 			})
 		}
-		changes = append(changes, r.newStep("dead", "let HA recover the guests of "+strings.Join(dead, ", "), thaw, dead))
+		changes = append(changes, r.newStep("dead", "let HA recover the guests of "+strings.Join(dead, ", "), thaw))
 	}
 	return changes
 }
@@ -226,7 +226,7 @@ func (r clusterRestore) guestSteps() (changes []module.Change) {
 	for _, stage := range power.Stages(r.guestsWhere(r.startable)) {
 		starts := r.queueStarts(queue, stage)
 		startStage := func(ctx context.Context, t module.Target) error { return r.startStage(ctx, t, starts) }
-		changes = append(changes, r.newStep(stageName(stage), "start "+guestList(stage), startStage, guestList(stage)))
+		changes = append(changes, r.newStep(stageName(stage), "start "+guestList(stage), startStage))
 	}
 	return changes
 }
@@ -247,7 +247,7 @@ func (r clusterRestore) onbootSteps() []module.Change {
 		restore := func(ctx context.Context, g guest.Guest) error { return r.restoreOnbootOrShutDown(ctx, t, g) }
 		return onlyWarn(ctx, t, forGuestsByNode(ctx, guests, restore))
 	}
-	return []module.Change{r.newStep("onboot", summary, restoreAll, guestList(guests), guestList(unwanted))}
+	return []module.Change{r.newStep("onboot", summary, restoreAll)}
 }
 
 // onlyWarn makes a failure a warning, unless the run must end.

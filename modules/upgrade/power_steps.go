@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -33,11 +32,10 @@ func wholeCluster(t module.Target, gate string) ([]string, error) {
 }
 
 // powerStep returns one step of a cluster's stop or start. The change is imperative, so apply must verify its own
-// outcome. facts are the values that summary shows, by which a saved plan is compared.
-func powerStep(host, id, summary string, apply func(context.Context, module.Target) error, facts ...any) module.Change {
+// outcome.
+func powerStep(host, id, summary string, apply func(context.Context, module.Target) error) module.Change {
 	return module.Change{
 		ID: "power/" + id, Host: host, Action: module.Run, Summary: summary, Imperative: true, Apply: apply,
-		Facts: legacy.AddedFacts(facts...),
 	}
 }
 

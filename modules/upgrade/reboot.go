@@ -93,8 +93,7 @@ func reboot(ownBootID func() string) module.Module {
 	r := rebooter{ownBootID}
 	return module.Define(module.Spec{
 		Name: "reboot", Summary: "Reboot a node if that is needed and safe, and wait for it to boot", Doc: rebootDoc, Risk: module.RiskDisruptive,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[rebootArgs, rebootOut]{
 		Probes: func(t module.Target, args rebootArgs) []module.Probe {
 			host := t.Host().Name
@@ -386,7 +385,6 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 		c := module.Change{
 			ID: host + "/reboot", Host: host, Action: module.Reboot, Risk: module.RiskDisruptive, Predicted: d.predicted,
 			Summary: "reboot " + host + ": " + strings.Join(d.reasons, "; "),
-			Facts:   []any{len(d.reasons), map[string]any{"running": s.Running, "next": next}},
 			Before:  map[string]any{"kernel": s.Running}, After: map[string]any{"kernel": next},
 			Impact: module.Impact{Stops: d.stops},
 			Apply:  func(ctx context.Context, t module.Target) error { return restart(ctx, t, host, args, d) },
@@ -410,7 +408,6 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			if c.Shown != "" {
 				c.Shown += cycle
 			}
-			c.Facts = append(c.Facts, map[string]any{"power_cycle": true})
 		}
 		changes = append(changes, c)
 	}

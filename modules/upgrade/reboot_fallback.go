@@ -29,7 +29,6 @@ func pinFallbackChange(host string, s start, next string, args rebootArgs) modul
 	return module.Change{
 		ID: host + "/pin", Host: host, Action: module.Update, Prepares: true,
 		Summary: fmt.Sprintf("pin kernel %s for the next boot of %s, and %s for later boots", next, host, s.Running),
-		Facts:   []any{next, s.Running},
 		Undo: &module.Undo{
 			Host: host, State: "a kernel is pinned on " + host, Minor: true,
 			Summary: "remove the kernel pins on " + host + ", unless the new kernel has failed",
@@ -55,7 +54,6 @@ func unpinFallbackChange(host string, stateAtPlan start, args rebootArgs, d deci
 	if planShowsFailure {
 		pins := stateAtPlan.pinned
 		c.Summary = fmt.Sprintf("block kernel %s, which has failed on %s, and stay on %s", pins.New, host, pins.Old)
-		c.Facts = []any{pins.New, pins.Old}
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		stateNow, err := awaitKernelCheck(ctx, t, host, args)

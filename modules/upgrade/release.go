@@ -54,8 +54,7 @@ func release() module.Module {
 	return module.Define(module.Spec{
 		Name: "release", Summary: "Return a drained node to service, and restore its guests, HA and Ceph", Doc: releaseDoc,
 		Risk: module.RiskDisruptive, Serves: true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		Purpose: module.Procedure,
 	}, module.Funcs[releaseArgs, releaseOut]{Plan: planRelease, Read: readRelease})
 }
 
@@ -327,7 +326,6 @@ func (f filling) starts() (out []module.Change, away []string) {
 			out = append(out, module.Change{
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
 				Summary: fmt.Sprintf("start %s on %s: it stopped after its migration", g, g.Node), Before: "stopped", After: "running",
-				Facts: []any{g.String(), g.Node},
 				Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 					return f.startOrRescue(ctx, t, g, onLocked)
 				}).Run,
@@ -361,7 +359,6 @@ func (f filling) starts() (out []module.Change, away []string) {
 			Slots:   map[string]int{"start on " + f.node: f.maxParallelStarts(g)},
 			Summary: "start " + g.String() + " again", Before: "stopped", After: "running",
 			Undoes: []string{f.node + "/drain/" + d.SID, suspendHAChangeID(f.node, d.SID)},
-			Facts:  []any{g.String()},
 			Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
 				return f.start(ctx, t, g, d, onLocked)
 			}).Run,
@@ -422,7 +419,6 @@ func (f filling) comeHome(g guest.Guest) module.Change {
 		Impact:  module.Impact{Routine: true, Stops: f.restartsOf(g), Migrations: []module.Moved{{Guest: g.String(), From: g.Node, To: f.node}}},
 		Slots:   map[string]int{"to " + f.node: f.workers, "from " + g.Node: max(f.workers/2, 1)},
 		Summary: fmt.Sprintf("migrate %s back from %s", g, g.Node), Before: g.Node, After: f.node, Undoes: []string{f.node + "/drain/" + g.SID()},
-		Facts: []any{g.String()},
 		Apply: func(ctx context.Context, t module.Target) error { return f.bringHome(ctx, t, g) },
 	}
 }

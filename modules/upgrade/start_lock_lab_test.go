@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"sync"
@@ -57,7 +58,11 @@ func revertWithEngine(tgt *labkit.Target, changes []module.Change) error {
 	var pending []event.Pending
 	for _, c := range changes {
 		if c.Undo != nil {
-			pending = append(pending, event.Pending{ID: c.ID, Undo: *c.Undo})
+			stored, err := json.Marshal(c.Undo)
+			require.NoError(tgt.TB, err)
+			p := event.Pending{ID: c.ID}
+			require.NoError(tgt.TB, json.Unmarshal(stored, &p.Undo))
+			pending = append(pending, p)
 		}
 	}
 	e := engine.New(engine.Config{

@@ -83,9 +83,8 @@ type upgradeOut struct {
 func upgradePackages() module.Module {
 	return module.Define(module.Spec{
 		Name: string(minorUpgrade), Summary: "Upgrade all packages of a host, and report whether it needs a reboot", Doc: upgradeDoc, Risk: module.RiskDisruptive,
-		PinsPackages:  true,
-		ExplicitFacts: true,
-		Purpose:       module.Procedure,
+		PinsPackages: true,
+		Purpose:      module.Procedure,
 	}, module.Funcs[upgradeArgs, upgradeOut]{
 		Probes: func(t module.Target, _ upgradeArgs) []module.Probe {
 			if b := t.Block(); b != nil && !b.Planning {
@@ -122,7 +121,6 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		c := upgradeChange(t, args, s)
 		c.Summary, c.Predicted = fmt.Sprintf("wait for the upgrade started by run %s", job.Run), "the upgrade is still running"
 		c.Code = ""
-		c.Facts = []any{job.Run}
 		return []module.Change{c}, nil
 	}
 	var changes []module.Change
@@ -228,7 +226,6 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 		after["restart"] = strings.Join(reasons, "; ")
 	}
 	c.Before, c.After, c.Varies, c.Intent = before, after, true, arriving(s.Upgrade)
-	c.Prose = []string{"effects", "restart"}
 	c.Impact = module.Impact{Packages: packageVersions(s.Upgrade), Effects: effects}
 	c.Summary = "upgrade packages: " + s.Upgrade.Count()
 	if m, ok := s.Upgrade.Find("pve-manager"); ok {
@@ -237,7 +234,7 @@ func upgradeChange(t module.Target, args upgradeArgs, s packages.State) module.C
 	if tested := s.Terms.Tested; tested != nil && !s.Terms.Pinned &&
 		(s.EstimatedFromStaging() || s.ListAge > args.MaxAge || refreshPlanned(t, host)) {
 		if c.Predicted = testedFirst(s); s.Upgrade.Nothing() {
-			c.Summary, c.Facts = "upgrade packages to the versions of "+tested.By, []any{tested.By}
+			c.Summary = "upgrade packages to the versions of " + tested.By
 		}
 		return c
 	}

@@ -74,8 +74,7 @@ func (a upgradeCheckArgs) limits() packages.Limits {
 func upgradeCheck() module.Module {
 	return module.Define(module.Spec{
 		Name: checkModule, Summary: "Check that all nodes can be upgraded to the same versions", Doc: upgradeCheckDoc, Scope: module.PerCluster,
-		ExplicitFacts: true,
-		Purpose:       module.Check,
+		Purpose: module.Check,
 	}, module.Funcs[upgradeCheckArgs, struct{}]{
 		Probes: upgradeCheckProbes,
 		Plan:   planUpgradeCheck,

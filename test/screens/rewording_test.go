@@ -7,36 +7,23 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pxrun/pxrun/modules"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-var (
-	// storedSentence matches the display texts of plans and events. A value without a space is a name.
-	storedSentence = regexp.MustCompile(`("(?:summary|shown|predicted|final|deferred|skipped|condition|for|gate|saw|want|fix|` +
-		`override|text|error|reason|later)": ?)"[^"\\ ]* (?:[^"\\]|\\.)*"`)
-	// textDigest matches the digests that would differ in a release with other texts.
-	textDigest = regexp.MustCompile(`("(?:facts_)?digest": )"\w+"`)
-)
+// storedSentence matches the display texts of plans and events. A value without a space is a name.
+var storedSentence = regexp.MustCompile(`("(?:summary|shown|predicted|final|deferred|skipped|condition|for|gate|saw|want|fix|` +
+	`override|text|error|reason|later)": ?)"[^"\\ ]* (?:[^"\\]|\\.)*"`)
 
-// reword replaces all display texts in a saved plan or a journal.
+// reword replaces all display texts in a journal.
 func (s *site) reword(file string) {
 	stored, err := os.ReadFile(file)
 	require.NoError(s.t, err)
 	require.True(s.t, storedSentence.Match(stored))
 	stored = storedSentence.ReplaceAll(stored, []byte(`$1"other words"`))
-	stored = textDigest.ReplaceAll(stored, []byte(`$1"other"`))
 	require.NoError(s.t, os.WriteFile(file, stored, 0o600))
 }
 
-func TestBuiltInModulesDeclareTheirFacts(t *testing.T) {
-	for _, m := range modules.All() {
-		assert.True(t, m.Spec().ExplicitFacts, "saved plans would compare the texts of %s", m.Spec().Name)
-	}
-}
-
-func TestRewordedPlansAndJournalsDecideAsBefore(t *testing.T) {
+func TestARewordedJournalDecidesAsBefore(t *testing.T) {
 	const runbook = `runbook "deploy" {
   hosts = cluster.prod.nodes
   task "file" "token" {
@@ -50,7 +37,6 @@ func TestRewordedPlansAndJournalsDecideAsBefore(t *testing.T) {
 	onLab(t, threeNodes+runbook, func(s *site) {
 		s.run(0, "exec pve1 -- cp /etc/hostname /root/token")
 		s.run(0, "plan deploy --out saved.plan")
-		s.reword("saved.plan")
 		s.run(0, "exec pve1 -- cp /etc/hosts /root/token")
 		s.run(6, "apply saved.plan") // only a hidden value differs
 		s.run(0, "exec pve1 -- cp /etc/hostname /root/token")
@@ -65,7 +51,6 @@ func TestRewordedPlansAndJournalsDecideAsBefore(t *testing.T) {
 
 		for _, name := range []string{"rolling_upgrade", "cluster_stop"} {
 			s.run(0, "plan --out saved.plan "+name)
-			s.reword("saved.plan")
 			s.run(0, "apply saved.plan")
 		}
 	})

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -39,9 +38,6 @@ func suggestedArguments(upgrade *journal.Record) (arguments []string) {
 	for _, e := range upgrade.Events {
 		if done, ok := e.Body.(event.RunDone); ok && done.Summary.Rollback != nil {
 			arguments = slices.Clone(done.Summary.Rollback.Arguments)
-			if len(arguments) == 0 {
-				arguments = legacy.RollbackArguments(done.Summary.Rollback.Flags)
-			}
 		}
 	}
 	if !upgrade.BeganHere() { // a record from the nodes is not trusted

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -36,8 +37,11 @@ func TestARollbackWarnsOfRecordsThatItCannotFetch(t *testing.T) {
 }
 
 func TestRollbackArgumentsAreThoseOfTheAdvisedCommand(t *testing.T) {
-	advised := &rollbacks.Report{Flags: ` --cluster a --arg guests='{"it'\''s":"leave"}' --arg policy=shutdown --arg tagged=/etc`}
-	run := &journal.Record{Events: []event.Event{{Body: event.RunDone{Summary: event.Summary{Rollback: advised}}}}}
+	var done event.Event // of a release that stored only the flags
+	require.NoError(t, json.Unmarshal([]byte(`{"type":"run_done","summary":{"rollback":
+		{"flags":" --cluster a --arg guests='{\"it'\\''s\":\"leave\"}' --arg policy=shutdown --arg tagged=/etc"}}}`), &done))
+	advised := done.Body.(event.RunDone).Summary.Rollback
+	run := &journal.Record{Events: []event.Event{done}}
 	run.Meta = journal.Meta{ID: "01A", Runbook: "own", Holder: "imported", Arguments: []string{"reserve=1"}}
 	require.Equal(t, []string{"run=01A", `guests={"it's":"leave"}`, "policy=shutdown"}, RollbackArguments(run))
 

@@ -70,12 +70,9 @@ func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracke
 	if s.req.Saved != nil {
 		s.plannedAt = s.req.Saved.plan.Created
 	}
-	appliesReviewedPlan := s.req.Saved != nil && !s.req.approvesAnyPlan()
 	tracker := &preview.Tracker{
 		// Whether the script's sleeps are real until it plans its first change.
 		RealSleeps: s.req.Script.Stepwise,
-		// Whether the run will refuse every change that the plan does not show.
-		PlanIsBinding: appliesReviewedPlan && len(s.req.Saved.plan.Incomplete) == 0,
 	}
 	pass.clock = preview.NewClock(tracker, s.plannedAt)
 	return pass, tracker

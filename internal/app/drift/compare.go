@@ -88,9 +88,6 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 				if at.Item = redact(h.Item); spec.Scope == module.PerHost {
 					at.Host = h.Host
 				}
-				if !spec.ExplicitFacts {
-					h.Changes = withNamedHosts(h.Changes)
-				}
 				compared = r.host(at, h, redact) || compared
 			}
 			if compared {
@@ -98,19 +95,6 @@ func (r *Report) Compare(p Planned, redact func(string) string) {
 			}
 		}
 	}
-}
-
-// withNamedHosts sets AboutHost for a site's own module, which may name the host only in its summary.
-func withNamedHosts(changes []module.Change) []module.Change {
-	isSeparator := func(r rune) bool { return strings.ContainsRune(" ,:;()", r) }
-	changes = slices.Clone(changes)
-	for i, c := range changes {
-		words := strings.FieldsFunc(c.Summary, isSeparator)
-		if strings.HasPrefix(c.ID, c.Host+"/") && slices.Contains(words, c.Host) {
-			changes[i].AboutHost = true
-		}
-	}
-	return changes
 }
 
 // SkipOffline notes a node that is not compared because it is off and accepted.

@@ -143,15 +143,6 @@ func TestAFindingIsOneWhileItsTextChangesAndIsNotGoneWhileUnread(t *testing.T) {
 	require.Equal(t, []finding.Finding{later}, news.GoneFindings)
 }
 
-func TestASitesModuleCanNameItsHostInTheSummary(t *testing.T) {
-	changes := withNamedHosts([]module.Change{
-		{ID: "pve1/a", Host: "pve1", Summary: "enrol pve1, with a new key"},
-		{ID: "pve1/b", Host: "pve1", Summary: "enrol pve10"},
-	})
-	require.True(t, changes[0].AboutHost)
-	require.False(t, changes[1].AboutHost)
-}
-
 func reloaded(s State) State {
 	var b schedule.Board
 	s.Store(&b, "n")

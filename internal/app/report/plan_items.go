@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // foldFrom is how many alike items of a for_each make a plan without -v show only what tells them apart.
@@ -53,7 +54,7 @@ func likeness(h engine.HostPlan) string {
 		}
 		key += fmt.Sprint("\x00", c.Action, c.Predicted, compact(c.Before), slices.Sorted(maps.Keys(fields)))
 		if shown += len(fields); i > 0 { // a row has only the text of the first change
-			key += stepText(c, h.Item)
+			key += stepText(c, h.Changes[0], h.Item)
 		}
 	}
 	if shown == 0 {
@@ -62,13 +63,12 @@ func likeness(h engine.HostPlan) string {
 	return key
 }
 
-// stepText is the text of a change without its item, and without the name of the thing that it is about, its first fact.
-func stepText(c module.Change, item string) string {
-	text := eachFor(c.Text(), c.Host)
-	if len(c.Facts) > 0 {
-		text = strings.Replace(text, fmt.Sprint(c.Facts[0]), "", 1)
+// stepText is the text of a change without its item, and without the words of the creation, which name what it is about.
+func stepText(c, creation module.Change, item string) string {
+	words := func(c module.Change) []string {
+		return strings.FieldsFunc(eachFor(eachFor(c.Text(), c.Host), item), func(r rune) bool { return r == ' ' || r == ',' })
 	}
-	return eachFor(text, item)
+	return strings.Join(lists.Without(words(c), words(creation)...), " ")
 }
 
 // plainFields are the values after a change. ok is false unless they are an object whose values fit into a line.

@@ -39,10 +39,6 @@ type Tracker struct {
 	// RealSleeps makes the script's sleeps real until the first change is planned. Up to then, everything that the script
 	// reads is accurate.
 	RealSleeps bool
-	// PlanIsBinding means that the user is applying a saved plan without gaps, so the run refuses any change that it does not show.
-	// The plan may come from an earlier release, which assumed that a change on one machine cannot affect a read on another.
-	// Doubt then assumes the same, so that it adds no gap to that plan.
-	PlanIsBinding bool
 
 	mu               sync.Mutex
 	skipped          skippedEffects // what the planned calls would have changed
@@ -130,8 +126,5 @@ func (t *Tracker) Doubt(r Read) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.hasRead = true
-	if t.PlanIsBinding {
-		r = Read{Source: r.Source, Subject: r.Subject} // drops the fields that extend a read to other machines
-	}
 	return t.skipped.doubt(r)
 }

@@ -40,7 +40,5 @@ func TestAReadIsInDoubtAfterTheChangesThatReachIt(t *testing.T) {
 			}
 		}
 		assert.ElementsMatch(t, c.doubted, doubted, name)
-		tracker.PlanIsBinding = true
-		assert.Empty(t, tracker.Doubt(reads["command"]), name)
 	}
 }

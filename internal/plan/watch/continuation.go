@@ -9,8 +9,7 @@ import "github.com/pxrun/pxrun/engine/module"
 type Continuation interface {
 	// OutOfTime names the time limit of the run, or of its earlier blocks, that has expired. It returns "" if none has.
 	OutOfTime() string
-	// Unapproved reports whether no change of the task would be accepted: the approved plan has none, or the saved plan
-	// is older than the task.
+	// Unapproved reports whether no change of the task would be accepted: the approved plan has none.
 	Unapproved() bool
 }
 

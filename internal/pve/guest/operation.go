@@ -29,8 +29,6 @@ type Step struct {
 	Before, After map[string]string
 	// HAState is set if the command only queues a request: the state in which the HA manager has carried it out.
 	HAState string
-	// Facts are the values that Summary shows besides the guest, After and HAState.
-	Facts []any
 }
 
 func (d Detail) command(verb string, args ...string) []string {
@@ -121,7 +119,7 @@ func (s Shutdown) Decide(d Detail) (*Step, error) {
 		return nil, nil
 	}
 	seconds := strconv.Itoa(int(s.Timeout.Seconds()))
-	step := &Step{Summary: "shut down " + d.String(), Argv: d.command("shutdown", "--timeout", seconds), Facts: s.Facts()}
+	step := &Step{Summary: "shut down " + d.String(), Argv: d.command("shutdown", "--timeout", seconds)}
 	switch {
 	case d.ByHA() && s.Force && d.Kind == VM:
 		step.Summary += " through the HA manager, which powers it off after " + humanize.Duration(s.Timeout)
@@ -143,14 +141,6 @@ func (s Shutdown) Threat() string {
 		return ""
 	}
 	return ", or power it off after " + humanize.Duration(s.Timeout)
-}
-
-// Facts adds the threat to the facts of a change, so that a saved plan without it does not cover it.
-func (s Shutdown) Facts(facts ...any) []any {
-	if s.Force {
-		return append(facts, s.Timeout)
-	}
-	return facts
 }
 
 //go:embed shutdown.sh
@@ -214,7 +204,6 @@ func (s TakeSnapshot) Decide(d Detail) (*Step, error) {
 		return nil, fmt.Errorf("%s: snapshots of containers cannot include memory", d)
 	}
 	step := &Step{Summary: fmt.Sprintf("take snapshot %s of %s", s.Name, d), Argv: d.command("snapshot", s.Name)}
-	step.Facts = []any{s.Name, s.Memory}
 	if s.Description != "" {
 		step.Argv = append(step.Argv, "--description="+s.Description)
 	}
@@ -245,7 +234,7 @@ func (s DeleteSnapshot) Decide(d Detail) (*Step, error) {
 		return nil, nil
 	}
 	return &Step{
-		Summary: fmt.Sprintf("delete snapshot %s of %s", s.Name, d), Argv: d.command("delsnapshot", s.Name), Facts: []any{s.Name},
+		Summary: fmt.Sprintf("delete snapshot %s of %s", s.Name, d), Argv: d.command("delsnapshot", s.Name),
 	}, d.Busy()
 }
 

@@ -39,7 +39,7 @@ func (r Reboot) Decide(d Detail) (*Step, error) {
 		return nil, fmt.Errorf("the HA manager is about to stop %s; see `ha-manager status`", d)
 	}
 	script, args := shutdown.Command(d.Guest, "restart")
-	step := &Step{Summary: "reboot " + d.String() + shutdown.Threat(), Script: printTime + script, Argv: args, Facts: shutdown.Facts()}
+	step := &Step{Summary: "reboot " + d.String() + shutdown.Threat(), Script: printTime + script, Argv: args}
 	if d.ByHA() {
 		step.HAState = "started"
 	}

@@ -39,7 +39,6 @@ func (r Rollback) Decide(d Detail) (*Step, error) {
 		return nil, err
 	}
 	step := &Step{Summary: fmt.Sprintf("roll %s back to snapshot %s", d, r.Name), Script: rollbackScript}
-	step.Facts = []any{r.Name, d.Running(), r.starts(d)}
 	if d.Running() {
 		step.Summary += ", which powers it off"
 	}

@@ -59,7 +59,6 @@ func (s Set) Decide(d Detail) (*Step, error) {
 		step.Argv = append(step.Argv, "--delete="+strings.Join(removed, ","))
 	}
 	step.Summary = fmt.Sprintf("set %s of %s", strings.Join(changed, ", "), d)
-	step.Facts = []any{changed}
 	return step, d.Busy()
 }
 

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
@@ -23,7 +22,7 @@ func (d *decision) ties() {
 		case r.Saw == "":
 		case d.running || t.need == needOwnDevice || t.need == needOwnFolder:
 			r.Look, r.Override = d.show(), permit.List("ignore_options", own)
-			r.Saw, r.Ignorable = legacy.DisplayedTie(r.Saw), true
+			r.Ignorable = true
 			d.m.Reasons = append(d.m.Reasons, r)
 		case t.need != needStop:
 			d.note(r.Code, r.Saw)
@@ -36,7 +35,7 @@ func (d *decision) check(t Tie) Reason {
 	switch t.need {
 	case needUnknown:
 		return Reason{
-			Code: UnknownOption, Saw: "pxrun cannot tell what its option " + t.Option + " needs of a node",
+			Code: UnknownOption, Saw: "pxrun cannot determine whether the guest's option " + t.Option + " works on another node",
 			Want: "options that are known to work on another node", Fix: "check that the option works on the other nodes",
 		}
 	case needOwnDevice:
@@ -60,7 +59,7 @@ func (d *decision) check(t Tie) Reason {
 	to := d.s.Nodes[d.to]
 	isShared := t.need == needPathIfHere && t.Option != "lxc.mount.entry" // shared=1 declares that all nodes have the path
 	return Reason{
-		Code: TargetLacks, Saw: fmt.Sprintf("%s %s, which its option %s needs", d.to, lacks, t.Option),
+		Code: TargetLacks, Saw: fmt.Sprintf("%s %s, which the guest's option %s needs", d.to, lacks, t.Option),
 		Want: "a node that supports the guest's options", Fix: "add the missing resource to the target node, or change the option",
 		MayPass: isShared || to != nil && (to.FilesErr != nil || t.need == needInterface && to.mayConfigure(t.what)),
 	}
@@ -98,14 +97,14 @@ func (d *decision) lacks(t Tie) string {
 	case t.need == needCPUFlag && from.Flags[t.what] && !to.Flags[t.what]:
 		return "lacks the CPU flag " + t.what
 	case t.need == needCPUDesign && from.Model != "" && !sameDesign(from, to):
-		return "does not have the processors of " + d.g.Node
+		return "does not have the same CPU model as " + d.g.Node
 	}
 	return ""
 }
 
 func lacksFile(t Tie, file string, from, to *Node) string {
 	if to.FilesErr != nil {
-		return fmt.Sprintf("could not be asked (%v) for %s", to.FilesErr, file)
+		return fmt.Sprintf("could not be checked (%v) for %s", to.FilesErr, file)
 	}
 	text, there := to.Files[file]
 	_, here := from.Files[file]

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -76,7 +75,7 @@ func Fits(ctx context.Context, g Guest, nodes []*Node, connect func(context.Cont
 		d, to := decision{s: trial, g: g, to: n.Name, m: &Move{}}, trial.Nodes[n.Name]
 		var fit Fit
 		for i, t := range slices.Backward(g.Ties) {
-			if saw := legacy.DisplayedTie(d.check(t).Saw); saw != "" && i < len(own) && to.FilesErr == nil {
+			if saw := d.check(t).Saw; saw != "" && i < len(own) && to.FilesErr == nil {
 				fit.Absent, fit.AbsentName = saw, t.what
 			} else if saw != "" {
 				fit.Lacks, fit.LacksName = saw, t.what

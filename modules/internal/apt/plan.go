@@ -84,7 +84,6 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	}
 	c := module.Change{
 		ID: host + "/" + todo.verb, Host: host, Summary: todo.summary(r), Action: todo.action(r),
-		Facts:  []any{todo.words(), todo.refresh, r.State == Latest},
 		Before: have.versionsOf(todo.names, r.State == Absent), After: todo.wanted, Varies: true, Predicted: coming,
 		Apply: func(ctx context.Context, t module.Target) error { return todo.apply(ctx, t, host, r) },
 	}

@@ -56,9 +56,6 @@ func Guard(c *module.Change, folder string, keys ...Key) {
 	var names []string
 	for _, k := range keys {
 		names = append(names, k.Name)
-		if c.Facts != nil {
-			c.Facts = append(c.Facts, k.Name)
-		}
 	}
 	c.Final = cmp.Or(c.Final, c.Impact.Permanent) // a plan shows only one of the two
 	if c.Final != "" {

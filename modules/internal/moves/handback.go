@@ -31,7 +31,7 @@ func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []mo
 		return nil, state
 	}
 	return []module.Change{{
-		ID: id, Host: g.Node, Action: module.Run, Facts: []any{g.String()},
+		ID: id, Host: g.Node, Action: module.Run,
 		Summary: fmt.Sprintf("restore the HA state of %s to %s: an interrupted shutdown left the state set to ignored", g, state),
 		Apply:   func(ctx context.Context, t module.Target) error { return handBack(ctx, t, g, after, state) },
 	}}, state

@@ -20,7 +20,6 @@ type Outputs struct {
 // Define makes the module of a kind. The name and scope of spec come from the kind.
 func Define[A any](spec module.Spec, k Kind[A]) module.Module {
 	p := NewPlanner(k)
-	spec.ExplicitFacts = true
 	known := func(t module.Target, a A) Outputs {
 		if all, _ := p.Objects(t.Task(), a); len(all) > 0 { // the plan reports the error
 			return Outputs{ID: all[0].Key}

@@ -47,7 +47,6 @@ func Plan(host string, b packages.Boot, misinformed bool, words []string) []modu
 	}
 	return []module.Change{{
 		ID: host + "/rejected", Host: host, Action: module.Update, Summary: strings.Join(parts, "; "),
-		Facts:     []any{lifted, []string{next.Pin}},
 		Implied:   len(lifted) == 0,
 		CacheOnly: len(lifted) == 0 && b.SamePinAndLoader(next),
 		Intent:    PinUpdate{Allow: words},

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/legacy"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/stretchr/testify/assert"
 )
@@ -45,33 +44,5 @@ func TestWhichRejectedVersionsAreNeeded(t *testing.T) {
 		"Suggests: lib (>= 2)":         "[] []",
 	} {
 		assert.Equal(t, want, fmt.Sprint(unmet(record, s)), record)
-	}
-}
-
-func TestPlanMatchesReleasedPlans(t *testing.T) {
-	b := packages.Boot{Running: good, Kernels: []string{good, bad}}
-	b.Initramfs, b.Rejected = b.Kernels, packages.Rejections{packages.RejectKernel(good, bad)}
-	for _, tt := range []struct {
-		boot            packages.Boot
-		allow           []string
-		released, shown string
-	}{
-		{
-			boot:     b,
-			released: "tell apt which versions are rejected; pin kernel " + good + ", since the newer one is rejected",
-			shown:    "update apt's list of blocked versions; pin kernel " + good + ", because the newer kernel is blocked",
-		},
-		{
-			boot: b.WithCorrectedPin(), allow: []string{"kernel"},
-			released: "allow the rejected proxmox-kernel-6.8=6.8.4-1; end pxrun's kernel pin: the next boot uses " + bad,
-			shown:    "unblock proxmox-kernel-6.8=6.8.4-1; remove pxrun's kernel pin: the next boot uses " + bad,
-		},
-	} {
-		if changes := Plan("pve1", tt.boot, true, tt.allow); assert.Len(t, changes, 1) {
-			saved := changes[0]
-			saved.Summary = tt.released
-			assert.Equal(t, tt.released, legacy.WithReleasedPhrases(changes[0], saved).Summary)
-			assert.Equal(t, tt.shown, changes[0].Summary)
-		}
 	}
 }

@@ -29,7 +29,7 @@ func (motdArgs) Footprint() traits.Footprint {
 }
 
 func newMotd() module.Module {
-	spec := module.Spec{Name: "motd", Summary: "Set the login message", Doc: motdPage, ExplicitFacts: true}
+	spec := module.Spec{Name: "motd", Summary: "Set the login message", Doc: motdPage}
 	return module.Define(spec, module.Funcs[motdArgs, struct{}]{Plan: planMotd})
 }
 

@@ -1,4 +1,4 @@
-package gueststart
+package module
 
 import (
 	"testing"
@@ -17,6 +17,6 @@ func TestOnlyAnOldStartFailsOnALegacyLock(t *testing.T) {
 		{`"$1" start "$2"`, "CT is locked (mounted)", ""},
 		{`locked_status=75; start_guest "$1" "$2"`, locked, ""},
 	} {
-		require.Equal(t, c.want, LegacyLock(c.script, transport.Result{Exit: 1, Stderr: []byte(c.stderr)}), c.script)
+		require.Equal(t, c.want, Undo{Command: transport.Command{Script: c.script}}.UnreportedLock([]byte(c.stderr)), c.script)
 	}
 }
