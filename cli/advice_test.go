@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/testkit/advicekit"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/pxrun/pxrun/modules/scripts"
@@ -289,7 +288,7 @@ func (c adviceCheck) arguments(runbook string, task *engine.Task, a adviceText) 
 	if task.AdviseFix == nil { // a task of the site
 		return
 	}
-	refusal := permit.WithFix(&module.Refusal{}, advicekit.Parse(a.text))
+	refusal := module.WithFix(&module.Refusal{}, advicekit.Parse(a.text))
 	shown := task.AdviseFix(refusal)
 	if shown != a.text && !a.isValue {
 		file, _, _ := strings.Cut(a.place, ":")

@@ -93,7 +93,7 @@ func (n *node) overrideAsArgument(override string) string {
 	// Task.Choices makes this translation only for refusals, so wrap the text in one.
 	attribute, _, _ := strings.Cut(override, " = ")
 	assignment := override[len(attribute):]
-	refusal := permit.With(&module.Refusal{}, permit.Attribute(attribute).Then(assignment))
+	refusal := module.WithOverride(&module.Refusal{}, permit.Attribute(attribute).Then(assignment))
 
 	// Choices returns the translated text, followed by an entry for the runbook argument if there is one.
 	choices := n.task.Choices(refusal)

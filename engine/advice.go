@@ -65,7 +65,7 @@ func (n *node) rewriteAdvice(err error) error {
 func (n *node) addWebChoices(all module.Refusals) {
 	for _, r := range all {
 		if r.Choices == nil && n.task.Choices != nil {
-			r.Choices = new(n.task.Choices(r))
+			r.Choices = n.task.Choices(r)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (n *node) rewriteRefusal(r *module.Refusal) {
 // rewriteText returns the runbook's wording of advice that is not part of a refusal.
 func (n *node) rewriteText(advice permit.Permission) string {
 	// AdviseFix takes only refusals, so wrap the advice in one.
-	return n.task.AdviseFix(permit.WithFix(&module.Refusal{}, advice))
+	return n.task.AdviseFix(module.WithFix(&module.Refusal{}, advice))
 }
 
 // rewriteNextSteps returns the old and the new text of each next step in an error, as strings.NewReplacer takes them.

@@ -43,7 +43,7 @@ func TestOverridesAreRewrittenOnce(t *testing.T) {
 
 func TestAnOverrideIsRewrittenFromItsValue(t *testing.T) {
 	refuse := func(context.Context, module.Target, kv) ([]module.Change, error) {
-		return nil, &module.Refusal{Gate: "closed", Fix: "repair", Override: "text", Permission: "value"}
+		return nil, &module.Refusal{Gate: "closed", Fix: "repair", Override: "text", Permission: permit.Text("value")}
 	}
 	w := newWorld("a")
 	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
@@ -64,7 +64,7 @@ func TestEachNextStepIsRewrittenFromItsValue(t *testing.T) {
 	w := newWorld("a")
 	s, _ := w.engine(t).apply(t, w.runbook(task("one", kv{}, func(t *engine.Task) {
 		t.Module = module.Define(module.Spec{Name: "kv", Summary: "fails"}, module.Funcs[kv, kvOut]{Plan: fail})
-		t.AdviseFix = func(r *module.Refusal) string { return "--arg " + permit.FixOf(r).Settings()[0].Attribute }
+		t.AdviseFix = func(r *module.Refusal) string { return "--arg " + module.FixOf(r).Settings()[0].Attribute }
 	})))
 	require.Regexp(t, `(?s)next: --arg one.*next: --arg two.*next: raise three`, s.Steps[0].Hosts[0].Error)
 }

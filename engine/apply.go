@@ -105,7 +105,7 @@ type run struct {
 	failures blockFailures
 	records  []*record
 	crew     *workerPool // may be nil
-	activity sync.Map    // watch.Activity by host
+	activity sync.Map    // module.Activity by host
 	*stopper
 	*state
 

@@ -19,7 +19,7 @@ type attempt struct {
 	readOnly, writable *target
 	// canaryTest is set for a drain that must wait for that test.
 	canaryTest *activeCanaryTest
-	// redrainReason is the Why of the watch.NeedsDrainError that a second drain answers.
+	// redrainReason is the Why of the module.NeedsDrainError that a second drain answers.
 	redrainReason string
 
 	// withoutTimeout is for what the task's time limit must not end: the canary test, and the cleanup after a failure.

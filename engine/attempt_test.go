@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -39,7 +38,7 @@ func prefetching(key string, changes ...module.Change) module.Module {
 // askedInRun returns a check that passes in the plan, and calls ask in the run.
 func askedInRun(ask func(context.Context, module.Target) error) module.Module {
 	return planning(module.Spec{Name: "ask", Purpose: module.Check}, func(ctx context.Context, t module.Target) ([]module.Change, error) {
-		if !module.Performing(t) {
+		if !t.Performing() {
 			return nil, nil
 		}
 		return nil, ask(ctx, t)
@@ -104,7 +103,7 @@ func reoccupied(f *fleet, editDrain ...func(*engine.Task)) *engine.Rolling {
 		}
 		hasStarted = true
 		f.machines["h00"].put("out", "")
-		return module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}})
+		return module.Untouched(&module.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}})
 	}
 	b := f.upgrade(backwards, nil)
 	b.Steps[1].(*engine.Task).Module = prefetching("out", module.Change{ID: "work", Summary: "work", Imperative: true, Apply: work})
@@ -354,7 +353,7 @@ func TestATaskThatNeedsItsBeforeHookIsPlannedAgainAfterIt(t *testing.T) {
 		if folder, _ := getKey(ctx, t, "folder"); folder != "" {
 			return kv{Key: "x", Value: folder}.plan(ctx, t, "a")
 		}
-		if len(module.SituationOf(t).Deferred) == 0 {
+		if len(t.Situation().Deferred) == 0 {
 			return nil, errors.New("there is no folder")
 		}
 		return kv{Key: "x", Value: "forecast"}.plan(ctx, t, "a")
@@ -388,7 +387,7 @@ func TestOnlyADrainThatHasRunIsRepeated(t *testing.T) {
 func TestASkippedDrainDoesNotFailATaskWhoseHostIsEmptyAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTurns(1)
-		refusal := module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}, EmptyAgain: true})
+		refusal := module.Untouched(&module.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}, EmptyAgain: true})
 		refuseOnce := func(context.Context, module.Target) (err error) {
 			err, refusal = refusal, nil
 			return err

@@ -13,7 +13,7 @@ type baseline struct {
 	write transport.Command
 }
 
-// KeepBaseline implements ability.BaselineKeeper.
+// KeepBaseline implements module.Memory.
 func (t *target) KeepBaseline(name, host string, write transport.Command) {
 	t.b.baselines.Store(name, baseline{host, write})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -43,8 +42,8 @@ type book struct {
 	followUps  *followUpState
 	past       *pastWork // nil unless the run is resumed
 	identities identity.Digester
-	findings   *findings           // nil in a Series
-	ledger     *salvage.SetbackLog // nil unless a task keeps going
+	findings   *findings          // nil in a Series
+	ledger     *module.SetbackLog // nil unless a task keeps going
 	// scriptCall is the recorded call of a Lua script from which the tasks come, or nil.
 	scriptCall *replay.Call
 }

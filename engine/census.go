@@ -22,7 +22,7 @@ func (l *censusLog) add(r module.Record) {
 	}
 }
 
-// Censuses implements module.CensusKeeper.
+// Censuses implements module.Upgrade.
 func (t *target) Censuses() []module.Census {
 	var past []module.Census
 	if t.e.cfg.Past != nil {

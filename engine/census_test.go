@@ -19,7 +19,7 @@ func TestCensusesSurviveAResume(t *testing.T) {
 	counting := module.Define(module.Spec{Name: "counting"}, module.Funcs[kv, kvOut]{
 		Plan: func(_ context.Context, t module.Target, _ kv) ([]module.Change, error) {
 			t.Record("a", module.Census{Node: "a", BootID: "new", At: 20})
-			seen = t.(module.CensusKeeper).Censuses()
+			seen = t.Upgrade().Censuses()
 			return nil, nil
 		},
 	})

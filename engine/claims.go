@@ -22,7 +22,7 @@ import (
 //
 // A module may attach two texts to a claim. Fix makes every conflict a mistake. Advice only replaces the general wording.
 
-// Sheet implements claim.Keeper.
+// Sheet implements module.Tasks.
 func (t *target) Sheet() *claim.Sheet { return t.sheet }
 
 // hostObject identifies an object on one host.

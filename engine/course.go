@@ -73,7 +73,7 @@ func (e *Engine) course(ctx context.Context, b *book, t *target, a asked, result
 	return &course, nil
 }
 
-// LastRoll serves watch.RollOf.
+// LastRoll implements module.Upgrade.
 func (t *target) LastRoll() module.Roll {
 	value, _ := t.b.rolls.Load(t.n.block)
 	roll, _ := value.(module.Roll)

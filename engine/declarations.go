@@ -12,7 +12,7 @@ import (
 // cluster, and asks whether a later task will join that node. This file answers by evaluating the arguments of those tasks
 // ahead of time. Errors are ignored here, and are reported when each task is planned.
 
-// SiteTasks implements rights.Informed. It returns the tasks of all runbooks of the site.
+// SiteTasks implements module.Tasks. It returns the tasks of all runbooks of the site.
 // A script's task that revokes undeclared access gets nil, because only a run knows which access the script grants.
 func (t *target) SiteTasks() rights.Site {
 	if _, revokes := t.n.task.Module.NewArgs().(rights.Surveyor); revokes && t.b.scripted {
@@ -21,7 +21,7 @@ func (t *target) SiteTasks() rights.Site {
 	return t.e.cfg.SiteTasks
 }
 
-// Declarations implements depends.Declarer. It yields the name and the arguments of this runbook's tasks, once for each
+// Declarations implements module.Tasks. It yields the name and the arguments of this runbook's tasks, once for each
 // for_each item. wanted selects the modules by the type of their arguments. If host is set, only the tasks on that host count.
 func (t *target) Declarations(host string, wanted func(args any) bool) iter.Seq2[string, any] {
 	results := t.results

@@ -18,13 +18,10 @@ func asPlanned(m module.Module, c module.Change) module.Planned {
 	return traits.Planned(m.Spec().Name, traits.Of(m).Effects, c)
 }
 
-// DeferredEffects tells a module what the deferred tasks before its own task may do. It implements traits.Deferrer.
-func (t *target) DeferredEffects() traits.Effect { return t.deferred.effects }
-
 // deferredModules lists the modules of the deferred tasks so far, and their combined effects.
 type deferredModules struct {
 	names   []string
-	effects traits.Effect
+	effects module.Effect
 }
 
 func (d deferredModules) with(m module.Module) deferredModules {

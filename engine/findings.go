@@ -87,7 +87,7 @@ func (t *target) Found(f finding.Finding) {
 	t.mu.Lock()
 	listed := t.collects
 	t.mu.Unlock()
-	if f = t.emitFinding(f, listed); listed {
+	if f = t.emitFinding(f.Rated(), listed); listed {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.found = append(t.found, f)

@@ -42,7 +42,7 @@ func (t *target) gateCalls(gate *node) (all []gateCall, _ error) {
 	return all, nil
 }
 
-// Gates implements module.Gated. It returns the site's own safety checks for this task, one for each gate, host and
+// Gates implements module.Rules. It returns the site's own safety checks for this task, one for each gate, host and
 // item. One with invalid hosts or items always fails.
 func (t *target) Gates() (all []module.Gate) {
 	gates, err := t.gateNodes()
@@ -80,19 +80,19 @@ func (n *node) newGate(gate *Task) *node {
 	return &node{task: gate, spec: gate.Module.Spec(), index: n.index, guards: n, calls: map[callKey]*call{}}
 }
 
-// Occupy implements sitegate.Queue.
+// Occupy implements module.Rules.
 func (t *target) Occupy(ctx context.Context, slots map[string]int) (leave func(), err error) {
 	defer t.e.dropAllCachedReads() // They may be older than the restart that held the slots.
 	return t.run.occupy(ctx, t.n, module.Change{Slots: slots})
 }
 
-// GateQuestion implements sitegate.Informed.
-func (t *target) GateQuestion(host string) sitegate.Question {
-	q := sitegate.Question{Name: t.n.task.Gate}
+// GateQuestion implements module.Rules.
+func (t *target) GateQuestion(host string) module.GateQuestion {
+	q := module.GateQuestion{Name: t.n.task.Gate}
 	if q.Name != "" && t.n.isInRollingBlock() {
-		q.Moment = sitegate.Back
+		q.Moment = module.Back
 		if t.n.index < t.b.opening(t.n.block) {
-			q.Moment = sitegate.Leaving
+			q.Moment = module.Leaving
 		}
 	}
 	block := cmp.Or(t.n.guards, t.n).block
@@ -120,7 +120,7 @@ func (t *target) checkGates(ctx context.Context, c *call) error {
 		return nil
 	}
 	for _, host := range t.hosts {
-		if err := sitegate.Ask(ctx, t, host.Name, sitegate.Leaving); err != nil {
+		if err := sitegate.Ask(ctx, t, host.Name, module.Leaving); err != nil {
 			return err
 		}
 	}
@@ -150,7 +150,7 @@ func (t *target) recheckClosedGates(ctx context.Context, c *call) (asked bool, e
 			case !slices.Contains(closed, problem.Name()):
 			case t.e.limitAllows(host):
 				asked = true
-				err = sitegate.Ask(ctx, t, host, sitegate.Back)
+				err = sitegate.Ask(ctx, t, host, module.Back)
 			default:
 				err = refuseExcludedCheck(problem)
 			}
@@ -173,7 +173,7 @@ func (t *target) planGatesAfterReturn(c *call, hasChanges bool, owed func(host s
 			ID: h.Name + "/gates", Host: h.Name, Action: module.Run, Summary: "check the site's gates",
 			Imperative: true, Asks: true, Hook: module.After,
 			Apply: func(ctx context.Context, act module.Target) error {
-				return module.Untouched(sitegate.Ask(ctx, act, h.Name, sitegate.Back))
+				return module.Untouched(sitegate.Ask(ctx, act, h.Name, module.Back))
 			},
 		})
 	}

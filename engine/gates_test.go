@@ -53,7 +53,7 @@ func TestAGateThatCannotBeAskedIsClosed(t *testing.T) {
 			t.Timeout = time.Minute
 		},
 		"write after the return": using(askedInRun(func(ctx context.Context, t module.Target) error {
-			if sitegate.QuestionOf(ctx, t, "a").Moment == sitegate.Back {
+			if sitegate.QuestionOf(ctx, t, "a").Moment == module.Back {
 				return write(ctx, t)
 			}
 			return nil

@@ -15,8 +15,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/runbooks"
@@ -122,7 +120,7 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 		}
 	}
 	if a.SingleTask {
-		object := claim.OnHost(t, a.Key)
+		object := module.ClaimOnHost(t, a.Key)
 		object.SingleTask = true
 		object.Set("value", a.Value)
 	}
@@ -131,7 +129,7 @@ func planPut(ctx context.Context, t module.Target, a putArgs) (changes []module.
 		return nil, fmt.Errorf("there is no %s", a.Needs)
 	case have == a.Value:
 	case values["rejected"] == a.Key:
-		rollbacks.NoteRolledBack(t, t.Host().Name)
+		t.Upgrade().NoteRolledBack(t.Host().Name)
 	case a.Value == "":
 		changes = append(changes, setKey(t, a.Key, "", module.Delete))
 	case have == "":
@@ -159,7 +157,7 @@ func planExec(ctx context.Context, t module.Target, a execArgs) ([]module.Change
 	c.Impact.Opaque = true
 	set := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
-		t.(traits.OutputKeeper).KeepOutputs(kvOut{Value: a.Value})
+		t.Output().KeepOutputs(kvOut{Value: a.Value})
 		return set(ctx, t)
 	}
 	return []module.Change{c}, nil

@@ -11,7 +11,7 @@ import (
 	"github.com/sourcegraph/conc"
 )
 
-// HandOver implements module.Attended. It pauses the run until a person confirms that the manual work on a host is
+// HandOver implements module.Outside. It pauses the run until a person confirms that the manual work on a host is
 // done. A process that takes over the run reuses the earlier process's question or confirmation.
 func (t *target) HandOver(ctx context.Context, h module.Handover) error {
 	if !t.mayWrite() || t.e.cfg.Consent == nil { // The task is only being planned, or nobody can be asked.

@@ -196,7 +196,7 @@ func TestAChangeThatWaitedAsksWhetherItMayGoOn(t *testing.T) {
 								interrupts <- struct{}{}
 							}
 							synctest.Wait() // for gates that open
-							said = module.GoOn(ctx, t, "a")
+							said = t.Rules().GoOn(ctx, "a")
 							return said
 						}}}, nil
 					},

@@ -9,7 +9,7 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// HostKeys reads and replaces the trusted SSH keys of hosts. The engine uses it to implement module.Replacer, for
+// HostKeys reads and replaces the trusted SSH keys of hosts. The engine uses it to implement module.Outside, for
 // hosts whose machine has been replaced.
 type HostKeys interface {
 	HostKey(ctx context.Context, h inventory.Host) (transport.HostKey, error)
@@ -18,7 +18,7 @@ type HostKeys interface {
 
 var errNoHostKeys = fmt.Errorf("this run cannot manage host keys: %w", errors.ErrUnsupported)
 
-// HostKey implements module.Replacer.
+// HostKey implements module.Outside.
 func (t *target) HostKey(ctx context.Context, host string) (transport.HostKey, error) {
 	k, err := t.e.links.of(t.b.rb.Site, host)
 	switch {
@@ -30,7 +30,7 @@ func (t *target) HostKey(ctx context.Context, host string) (transport.HostKey, e
 	return t.e.cfg.HostKeys.HostKey(ctx, k.host)
 }
 
-// TrustHostKey implements module.Replacer.
+// TrustHostKey implements module.Outside.
 func (t *target) TrustHostKey(ctx context.Context, host string, key transport.HostKey) error {
 	k, err := t.e.links.of(t.b.rb.Site, host)
 	switch {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -24,7 +23,7 @@ import (
 // blockWatch is the watch of one rolling block. The module of the block's drain task provides it, and an incident is reported as a
 // refusal of that task.
 type blockWatch struct {
-	watch.Watch
+	module.Watch
 	drainTask *node
 	hosts     []string
 	// checkedAfterDrain is the set of the hosts that have passed the check before their first change.
@@ -35,7 +34,7 @@ type blockWatch struct {
 // offers no watch, or if the block has no work to watch.
 func (e *Engine) newBlockWatch(b *book, block *Rolling, hosts []string, results map[string]TaskResult) *blockWatch {
 	drainTask, drainModule := b.roller(block)
-	watcher, canWatch := drainModule.(watch.Keeper)
+	watcher, canWatch := drainModule.(module.Watcher)
 	if _, hasWorkBesidesDrain := b.partsOf(block); !canWatch || !hasWorkBesidesDrain || len(hosts) == 0 {
 		return nil
 	}
@@ -80,12 +79,12 @@ func (w *blockWatch) runCheck(ctx context.Context, t *target, check func(module.
 // isAlertWithoutLease reports whether a record is an alert of a run that has lost its lease. Such an alert may describe the
 // work of the controller that has taken over, for example a reboot.
 func (t *target) isAlertWithoutLease(r module.Record) bool {
-	_, isAlert := r.(watch.Alert)
+	_, isAlert := r.(module.Alert)
 	return isAlert && t.hasLostLease()
 }
 
-// BlockWatch implements watch.Watched, through which a module gets the watch of its task's block.
-func (t *target) BlockWatch() watch.Watch {
+// BlockWatch implements module.Upgrade, through which a module gets the watch of its task's block.
+func (t *target) BlockWatch() module.Watch {
 	if t.isPlanning() {
 		return nil
 	}
@@ -212,7 +211,7 @@ func (g *rolling) endWatch(ctx context.Context) {
 	}
 	ending := g.endingForWatch()
 	err := r.runFinalIncidentCheck(ctx, g.watch, ending)
-	if ending == watch.Complete { // The monitor, which watches during a soak, may have seen an incident that has passed since.
+	if ending == module.BlockComplete { // The monitor, which watches during a soak, may have seen an incident that has passed since.
 		err = cmp.Or(err, g.monitor.incident())
 	}
 	if err == nil {
@@ -226,23 +225,23 @@ func (g *rolling) endWatch(ctx context.Context) {
 	blockState.refuse(err.Error())
 }
 
-func (g *rolling) endingForWatch() watch.Ending {
+func (g *rolling) endingForWatch() module.Ending {
 	blockState := g.w
 	hasStoppedEarly := blockState.reason != ""
 	switch {
 	case len(blockState.failed) > 0:
-		return watch.Failed
+		return module.BlockFailed
 	case !hasStoppedEarly:
-		return watch.Complete
+		return module.BlockComplete
 	case blockState.postponed:
-		return watch.Postponed
+		return module.BlockPostponed
 	default:
-		return watch.Failed
+		return module.BlockFailed
 	}
 }
 
 // runFinalIncidentCheck ends a watch, and keeps its refusals for the summary of the run.
-func (r *run) runFinalIncidentCheck(ctx context.Context, w *blockWatch, how watch.Ending) error {
+func (r *run) runFinalIncidentCheck(ctx context.Context, w *blockWatch, how module.Ending) error {
 	err := w.runCheck(ctx, r.watchTarget(w, ""), func(t module.Target) error { return w.End(ctx, t, how) })
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -263,7 +262,7 @@ func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = r.runFinalIncidentCheck(work, w, watch.Complete)
+		err = r.runFinalIncidentCheck(work, w, module.BlockComplete)
 		release()
 		if err != nil {
 			r.e.tell(ctx, noStep, noHost, event.Warning{Text: err.Error()}) // no task reports this error

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 )
@@ -39,15 +38,15 @@ type watchedRoller struct {
 	watcher *watcher
 }
 
-func (r watchedRoller) Watch(module.Target, []any) watch.Watch { return r.watcher }
+func (r watchedRoller) Watch(module.Target, []any) module.Watch { return r.watcher }
 
-func (w *watcher) EndangersGuests(string) bool                            { return false }
-func (w *watcher) Suspects() map[string]string                            { return w.suspects }
-func (w *watcher) Remaining(context.Context, module.Target) error         { return w.remaining }
-func (w *watcher) Unfinished() bool                                       { return true }
-func (w *watcher) Plan(context.Context, module.Target) error              { return w.look() }
-func (w *watcher) Poll(context.Context, module.Target) error              { return w.look() }
-func (w *watcher) End(context.Context, module.Target, watch.Ending) error { return w.look() }
+func (w *watcher) EndangersGuests(string) bool                             { return false }
+func (w *watcher) Suspects() map[string]string                             { return w.suspects }
+func (w *watcher) Remaining(context.Context, module.Target) error          { return w.remaining }
+func (w *watcher) Unfinished() bool                                        { return true }
+func (w *watcher) Plan(context.Context, module.Target) error               { return w.look() }
+func (w *watcher) Poll(context.Context, module.Target) error               { return w.look() }
+func (w *watcher) End(context.Context, module.Target, module.Ending) error { return w.look() }
 func (w *watcher) BeforeHost(context.Context, module.Target) ([]string, error) {
 	return w.finish, w.look()
 }
@@ -113,7 +112,7 @@ func TestARunStopsWatchingWhenItLosesItsLease(t *testing.T) {
 							synctest.Wait()
 						}
 						looks++
-						target.Record("", watch.Alert{Names: []string{"unread:h00"}, MayPass: true})
+						target.Record("", module.Alert{Names: []string{"unread:h00"}, MayPass: true})
 						if err := target.Sleep(ctx, time.Minute); err != nil {
 							return err
 						}
@@ -127,7 +126,7 @@ func TestARunStopsWatchingWhenItLosesItsLease(t *testing.T) {
 				_, err := g.apply(t, f.runbook(b))
 				require.ErrorIs(t, err, errTakenOver)
 				require.Equal(t, c.looks, looks)
-				require.Len(t, bodies[watch.Alert](g.rec), c.lostAfter)
+				require.Len(t, bodies[module.Alert](g.rec), c.lostAfter)
 				require.Equal(t, []string{"h00 out=1"}, f.turns())
 			})
 		})
@@ -229,7 +228,7 @@ func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {
 					if c.occupied {
 						f.machines["h00"].put("out", "")
 					}
-					return module.Untouched(&watch.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}, EmptyAgain: c.passed})
+					return module.Untouched(&module.NeedsDrainError{Cause: module.Refusals{{Gate: "empty"}}, EmptyAgain: c.passed})
 				}
 				b.Steps[1].(*engine.Task).Module = module.Define(module.Spec{Name: "work", Summary: "work"}, module.Funcs[kv, kvOut]{
 					Plan: func(context.Context, module.Target, kv) ([]module.Change, error) {

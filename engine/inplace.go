@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
 // Suppose that the only update for a host is a new text editor. That does not disturb its guests, so a rolling upgrade may
@@ -45,7 +44,7 @@ func (t *target) KeepInPlace(host string) {
 }
 
 // recordInPlace makes decisions binding, and writes the new ones to the journal. The caller must hold e.packages.mu.
-func (e *Engine) recordInPlace(ctx context.Context, decisions ...expect.InPlace) {
+func (e *Engine) recordInPlace(ctx context.Context, decisions ...module.InPlace) {
 	for _, decision := range decisions {
 		if !slices.Contains(e.packages.inPlace, decision) {
 			e.packages.inPlace = append(e.packages.inPlace, decision)
@@ -70,10 +69,10 @@ func (t *target) staysInPlace(host string) bool {
 
 // inPlaceRecord returns the value that says "the drain task of the current rolling block does not drain this host".
 // It is the zero value if there is no such task.
-func (t *target) inPlaceRecord(host string) expect.InPlace {
+func (t *target) inPlaceRecord(host string) module.InPlace {
 	drain := t.b.drainTaskOf(t.n.block)
 	if drain == nil {
-		return expect.InPlace{}
+		return module.InPlace{}
 	}
-	return expect.InPlace{Task: drain.task.Path, Node: host}
+	return module.InPlace{Task: drain.task.Path, Node: host}
 }

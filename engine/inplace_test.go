@@ -5,7 +5,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 )
@@ -29,7 +28,7 @@ func TestWhetherATaskRunsLater(t *testing.T) {
 	} {
 		b := &book{nodes: []*node{tt.other}, byName: map[string]*inventory.Host{"a": {Name: "a"}}}
 		asking := &target{e: &Engine{links: &links{}}, b: b, n: &node{index: 1}}
-		require.Equal(t, tt.runs, expect.RunsLater(asking, "restart", "a"), name)
+		require.Equal(t, tt.runs, asking.Tasks().RunsLater("restart", "a"), name)
 	}
 }
 
@@ -41,6 +40,6 @@ func TestWhetherATaskRunsEarlierInTheBlock(t *testing.T) {
 		other.spec.Name = "drain"
 		other.task = &Task{}
 		asking := &target{b: &book{nodes: []*node{other}}, n: &node{block: own, index: 1}}
-		require.Equal(t, name == "earlier", expect.RunsEarlierInBlock(asking, "drain", "a"), name)
+		require.Equal(t, name == "earlier", asking.Tasks().RunsEarlierInBlock("drain", "a"), name)
 	}
 }

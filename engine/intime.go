@@ -94,7 +94,7 @@ func (f forecast) tell(c *module.Course) {
 	case len(f.late) == 0:
 	case len(f.late) == len(c.Order):
 		fix := permit.Attribute("stop_after").After("set a longer time window or a higher ").Then(", or start at another time")
-		c.Refusals = append(c.Refusals, permit.WithFix(&module.Refusal{
+		c.Refusals = append(c.Refusals, module.WithFix(&module.Refusal{
 			Host: f.late[0], Gate: "the window is too short", Saw: fmt.Sprintf("the host needs about %s, and %s", minutes(c.Takes[f.late[0]]), f.ends),
 			Want: "time for at least one host",
 		}, fix))

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -82,17 +81,17 @@ func (r *run) bindingPlanFailure(n *node, subject string, item *Item) error {
 // initSetbacks creates the list of setbacks if any task uses keep_going.
 func (b *book) initSetbacks() {
 	if slices.ContainsFunc(b.nodes, (*node).keepsGoing) {
-		b.ledger = &salvage.SetbackLog{}
+		b.ledger = &module.SetbackLog{}
 	}
 }
 
 // setbacks returns the failures that the run has continued past. It is nil unless a task uses keep_going.
-func (b *book) setbacks() *salvage.SetbackLog { return b.ledger }
+func (b *book) setbacks() *module.SetbackLog { return b.ledger }
 
 func (b *book) usesKeepGoing() bool { return b.setbacks() != nil }
 
-// SetbackLog implements salvage.Keeper.
-func (t *target) SetbackLog() *salvage.SetbackLog { return t.b.ledger }
+// SetbackLog implements module.Memory.
+func (t *target) SetbackLog() *module.SetbackLog { return t.b.ledger }
 
 // partialError is the failure of independent changes, after all others of the task were made.
 type partialError struct{ error }
@@ -108,7 +107,7 @@ func failsAlone(c module.Change, err error) bool { return c.Independent && isFai
 func (b *book) recordSetback(n *node, s Scope, status event.Status, why string) {
 	args, value := n.argumentsOf(s)
 	label := cmp.Or(n.task.Label, n.task.Name)
-	setback := salvage.Setback{
+	setback := module.Setback{
 		Subject:       "task " + strings.TrimPrefix(n.task.Path, b.rb.Name+"/"),
 		Why:           why,
 		Failed:        status != event.Refused,
@@ -155,7 +154,7 @@ func (r *run) setbackError() *RunError {
 	}
 	status := event.Refused
 	hasChangedAnything := r.b.findings.changesBegun.Load() > 0
-	if hasChangedAnything || slices.ContainsFunc(all, func(s salvage.Setback) bool { return s.Failed }) {
+	if hasChangedAnything || slices.ContainsFunc(all, func(s module.Setback) bool { return s.Failed }) {
 		status = event.Failed
 	}
 	var subjects []string
@@ -175,18 +174,18 @@ func (b *book) checkDependencies(n *node, s Scope) error {
 }
 
 // failedDependency returns the setback of something that the task needs, or nil.
-func (b *book) failedDependency(n *node, s Scope) *salvage.Setback {
+func (b *book) failedDependency(n *node, s Scope) *module.Setback {
 	if !n.keepsGoing() || s.Host == nil {
 		return nil
 	}
 	if g := s.Host.Guest; g != nil && b.setbacks().Guest(g.ID) != nil {
 		return b.setbacks().Guest(g.ID)
 	}
-	return b.setbacks().Find(func(failed salvage.Setback) bool { return b.dependsOnSetback(n, s, failed) })
+	return b.setbacks().Find(func(failed module.Setback) bool { return b.dependsOnSetback(n, s, failed) })
 }
 
 // dependsOnSetback reports whether a task uses the result of an earlier task that has failed, or names one of its paths.
-func (b *book) dependsOnSetback(n *node, s Scope, failed salvage.Setback) bool {
+func (b *book) dependsOnSetback(n *node, s Scope, failed module.Setback) bool {
 	earlier := b.byPath(failed.Task)
 	concernsOtherHost := failed.Host != "" && failed.Host != s.Host.Name && !n.isClusterWide() // A cluster-wide task needs all hosts.
 	if earlier == nil || earlier.index >= n.index || concernsOtherHost {
@@ -227,13 +226,13 @@ func (b *book) refuseRiskAfterSetback(n *node, changes []module.Change) error {
 }
 
 // setbackThatForbids returns the setback because of which task n must not make the change, or nil.
-func (b *book) setbackThatForbids(n *node, c module.Change) *salvage.Setback {
+func (b *book) setbackThatForbids(n *node, c module.Change) *module.Setback {
 	mayDestroy := c.Risk == module.RiskDestructive || c.Impact.Opaque // Opaque marks the user's own commands.
 	disruptsGuests := c.Risk == module.RiskDisruptive && !b.setbacks().NoGuestRunsYet.Load()
 	if !mayDestroy && !disruptsGuests {
 		return nil
 	}
-	return b.setbacks().Find(func(setback salvage.Setback) bool {
+	return b.setbacks().Find(func(setback module.Setback) bool {
 		earlier := b.byPath(setback.Task)
 		if earlier == nil || earlier.index > n.index {
 			return false
@@ -319,7 +318,7 @@ func (b *book) keepsGoingPast(block *Rolling) bool {
 
 // rollAndKeepGoing runs a rolling block of case 2, and reports whether the run continues.
 func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, onlyHosts []string) bool {
-	ofBlock := func(s salvage.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
+	ofBlock := func(s module.Setback) bool { return s.Task != "" && r.b.byPath(s.Task).block == block }
 	if r.b.setbacks().Find(ofBlock) != nil { // Skip a block that has already failed in the plan.
 		return true
 	}
@@ -331,7 +330,7 @@ func (r *run) rollAndKeepGoing(ctx context.Context, block *Rolling, onlyHosts []
 	if r.failure == nil || r.failure.postponed { // The block was stopped or postponed, which ends the run.
 		return false
 	}
-	r.b.setbacks().Add(salvage.Setback{Subject: "rolling " + block.Name, Why: oneLineReason(nil, r.failure.Reason), Failed: true})
+	r.b.setbacks().Add(module.Setback{Subject: "rolling " + block.Name, Why: oneLineReason(nil, r.failure.Reason), Failed: true})
 	r.failure = nil // The setback replaces the failure, which would end the run.
 	return true
 }

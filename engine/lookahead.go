@@ -3,7 +3,7 @@ package engine
 import "slices"
 
 // A module's plan may depend on the other tasks of the runbook. For example, the drain module wants to know whether a later task
-// will restart Ceph's daemons on a host. It asks through expect.Lookahead, which this file implements. t.n is the task that asks.
+// will restart Ceph's daemons on a host. It asks through module.Tasks, which this file implements. t.n is the task that asks.
 
 // RunsLater reports whether a later task may run the named module on a host.
 func (t *target) RunsLater(moduleName, host string) bool {

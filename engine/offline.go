@@ -92,7 +92,7 @@ func (b *book) isOffline(host string) bool {
 	return slices.ContainsFunc(b.offline, func(o offlineNode) bool { return o.name == host })
 }
 
-// OfflineNodes implements offline.Informed.
+// OfflineNodes implements module.Rules.
 func (t *target) OfflineNodes() []string {
 	return lists.Map(t.b.offline, func(o offlineNode) string { return o.name })
 }

@@ -30,7 +30,7 @@ type commandOutput struct {
 	unchanged bool
 }
 
-// KeepOutputs implements traits.OutputKeeper.
+// KeepOutputs implements module.Output.
 func (t *target) KeepOutputs(outputs any) {
 	if t.output == nil { // Nobody collects outputs, as in most plans.
 		return
@@ -41,7 +41,7 @@ func (t *target) KeepOutputs(outputs any) {
 	}
 }
 
-// OutputsUsed implements traits.OutputKeeper.
+// OutputsUsed implements module.Output.
 func (t *target) OutputsUsed() bool { return t.n.outputsUsed() }
 
 func (n *node) outputsUsed() bool {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
 // A run installs exactly the package versions that its plan has shown, even if a repository gets newer ones meanwhile:
@@ -19,21 +18,21 @@ import (
 //  3. The task that installs them asks for PinnedPackages.
 //
 // A set is the list of versions that one task installs on one host.
-// The exported methods implement module.PackageKeeper. Their parameter installer is the name of the installing module.
+// The exported methods implement module.Upgrade. Their parameter installer is the name of the installing module.
 
 // packagePins holds the sets that the run may install. inPlace lists the nodes that the run upgrades without a drain.
 type packagePins struct {
 	mu sync.Mutex
 	event.Packages
-	inPlace []expect.InPlace
-	stays   []expect.Stays
+	inPlace []module.InPlace
+	stays   []module.Stays
 }
 
 // proposedPackages holds the versions that a plan shows, until the approval pins them. packagePins.mu guards it.
 type proposedPackages struct {
 	sets     map[event.TaskHost][]module.Version
-	inPlace  []expect.InPlace
-	stays    []expect.Stays
+	inPlace  []module.InPlace
+	stays    []module.Stays
 	approved bool
 }
 

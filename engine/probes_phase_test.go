@@ -20,7 +20,7 @@ func TestARunDoesNotInheritTheProbesOfItsPlan(t *testing.T) {
 			return a.probes(t.Host().Name)
 		},
 		Plan: func(ctx context.Context, t module.Target, a kv) ([]module.Change, error) {
-			if module.Performing(t) {
+			if t.Performing() {
 				running.Store(true)
 			}
 			return a.plan(ctx, t, t.Host().Name)

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -155,7 +154,7 @@ func (e *Engine) excludeUnreachableNodes(ctx context.Context, b *book) {
 		}
 		e.links.exclude(away)
 		why := strings.TrimPrefix(transport.Explain(err), host+": ")
-		b.setbacks().Add(salvage.Setback{Subject: "node " + host, Node: host, Why: oneLineReason(nil, why), Failed: true})
+		b.setbacks().Add(module.Setback{Subject: "node " + host, Node: host, Why: oneLineReason(nil, why), Failed: true})
 		e.tell(ctx, noStep, host, event.Warning{Text: "the recovery continues without this node: " + why})
 	}
 	b.removeHostsFromTasks(isExcluded)
@@ -193,7 +192,7 @@ func groupRecoveryChoices(choices []module.Choice, refusal *module.Refusal) (opt
 		}
 		current.settings = append(current.settings, setting)
 		if choice.Override { // The setting overrides a safety check, so that check's remark replaces the heading.
-			current.text = cmp.Or(permit.OverrideOf(refusal).Remark(), current.text)
+			current.text = cmp.Or(module.OverrideOf(refusal).Remark(), current.text)
 		}
 	}
 	return options

@@ -11,7 +11,7 @@ import (
 )
 
 // Redialer opens new connections to a host after a network change, possibly at a new address. The engine uses it to
-// implement module.Redialer, with the methods of target below. An empty address always means the host's current one.
+// implement module.Outside, with the methods of target below. An empty address always means the host's current one.
 type Redialer interface {
 	// DialAnew opens an additional connection, which the caller closes.
 	DialAnew(ctx context.Context, h inventory.Host, address string) (transport.Conn, error)

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // Suppose that a rolling block has drained pve1, and that somebody starts a guest there before the upgrade begins. The upgrade
@@ -23,7 +23,7 @@ func (s assignment) attemptWithRedrain(ctx context.Context, item *Item, o *outco
 			return err
 		}
 		err := s.n.rewriteAdvice(s.newAttempt(item, o).perform(ctx))
-		refusal, needsDrain := errors.AsType[*watch.NeedsDrainError](err)
+		refusal, needsDrain := errors.AsType[*module.NeedsDrainError](err)
 		if !needsDrain || !s.n.isInRollingBlock() || redrains == maxRedrains {
 			return err
 		}

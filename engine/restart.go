@@ -24,7 +24,7 @@ type Restarter interface {
 	HandOver()
 }
 
-// CanRestart implements module.Restartable.
+// CanRestart implements module.Outside.
 func (t *target) CanRestart(ctx context.Context) error {
 	if t.e.cfg.Restarter == nil {
 		return module.ErrNoRestart
@@ -32,7 +32,7 @@ func (t *target) CanRestart(ctx context.Context) error {
 	return t.e.cfg.Restarter.Check(ctx)
 }
 
-// Restart implements module.Restartable.
+// Restart implements module.Outside.
 func (t *target) Restart(ctx context.Context, machine string, requestReboot func() error) error {
 	if !t.mayWrite() {
 		return fmt.Errorf("%s cannot be rebooted while planning", machine)

@@ -25,7 +25,7 @@ import (
 // that the earlier tasks had at the time.
 //
 // Planning a file again is harmless, but running a command again may not be. The kind of a task follows from its footprint, which
-// depends on its arguments. The file modules learn of earlier work through ability.Resumed, so that they can save a copy before
+// depends on its arguments. The file modules learn of earlier work through module.Memory, so that they can save a copy before
 // they write or remove a file for the second time.
 
 // pastWork is what a resume knows about the earlier processes of its run. It is nil if the run is not resumed.

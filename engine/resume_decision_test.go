@@ -31,7 +31,7 @@ func siteWithUndo(t *testing.T, req undo.Request) *site {
 		changes, err := planExec(ctx, t, a)
 		for i, c := range changes {
 			changes[i].Apply = func(ctx context.Context, t module.Target) error {
-				if err := t.(undo.Keeper).RegisterUndo(ctx, req); err != nil {
+				if err := t.Undos().RegisterUndo(ctx, req); err != nil {
 					return err
 				}
 				return c.Apply(ctx, t)

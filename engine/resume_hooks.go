@@ -128,7 +128,7 @@ func (w *pastWork) isFailedHookToRetry(n *node, host string) bool {
 	return hasFailed && !wasRunByRelease
 }
 
-// NoteRolledBack implements rollbacks.Informed. A module calls it if another run has rolled back this run's upgrade of a host.
+// NoteRolledBack implements module.Upgrade. A module calls it if another run has rolled back this run's upgrade of a host.
 func (t *target) NoteRolledBack(host string) {
 	if t.b.past != nil {
 		t.b.past.rolledBack.add(host)

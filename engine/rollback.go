@@ -26,7 +26,7 @@ import (
 //
 // The block's rollback steps are a second run, which shares the upgrade's engine, journal and lease. Nobody is asked for
 // approval, because the upgrade's plan has announced the rollback. The user gets only the upgrade's summary, with the outcome
-// added. Modules learn that they are part of a rollback through rollbacks.Informed.
+// added. Modules learn that they are part of a rollback through module.Upgrade.
 
 // rollback holds a run's state for an automatic rollback. Both the upgrade's run and the second run have one.
 type rollback struct {

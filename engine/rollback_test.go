@@ -84,7 +84,7 @@ func TestWhatARunRollsBack(t *testing.T) {
 				var back []string
 				b.Rollback = []engine.Step{block("back", &watcher{from: 99, remaining: c.remaining},
 					doing(c.refused, func(target module.Target, host string) error {
-						assert.True(t, rollbacks.MayBlockVersionsOn(target, "h00") && rollbacks.MayBlockVersionsOn(target, "h01"))
+						assert.True(t, target.Upgrade().InRun("h00") && target.Upgrade().InRun("h01"))
 						back = append(back, host)
 						return c.failure
 					}))}

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -246,7 +245,7 @@ func (g *rolling) stepsFor(host string) []Step {
 func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial module.Trial) turn {
 	r, start := g.r, g.r.e.cfg.Clock.Now()
 	orphans := r.e.orphanedUndos(r.b, g.b, host, r.undos.listPending())
-	endWork := r.beginActivity(host, watch.Working)
+	endWork := r.beginActivity(host, module.Working)
 	ok := r.steps(ctx, steps, []string{host})
 	endWork()
 	if _, out := r.droppedAt(host); out || r.cutShort(g.b, host) {

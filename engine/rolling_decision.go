@@ -32,7 +32,7 @@ import (
 // resume. Only before its first host does a block wait for its hours. A takeover is a resume that no person has started.
 //
 // Tasks that continue an upgrade after its block, such as the restart of Ceph's daemons, must respect the same limits and
-// approval. They ask through watch.Continuation.
+// approval. They ask through module.Rules.
 
 // rollingSnapshot holds all inputs of the decision.
 type rollingSnapshot struct {
@@ -341,7 +341,7 @@ func (t *target) OutOfTime() string {
 	return ""
 }
 
-// SpareTime implements watch.Timed.
+// SpareTime implements module.Rules.
 func (t *target) SpareTime() time.Duration {
 	if t.isPlanning() || t.block == nil {
 		return 0

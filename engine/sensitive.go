@@ -13,7 +13,7 @@ import (
 // Secrets is the redactor of the run.
 func (t *target) Secrets() *secret.Redactor { return t.e.cfg.Secrets }
 
-// Sensitive implements secret.Task.
+// Sensitive implements module.Output.
 func (t *target) Sensitive() bool { return t.n.task.Sensitive }
 
 // conceal hides the text of an error of a sensitive task, which may quote output in any form. Refusals and connection

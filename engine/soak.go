@@ -7,7 +7,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -63,7 +62,7 @@ type soakMonitor struct {
 }
 
 func newSoakMonitor(r *run, b *Rolling, w *blockWatch) *soakMonitor {
-	m := &soakMonitor{run: r, every: watch.PollInterval(b.Soak, r.e.cfg.Rehearsal)}
+	m := &soakMonitor{run: r, every: module.PollInterval(b.Soak, r.e.cfg.Rehearsal)}
 	if b.Soak > 0 {
 		m.watch = w
 	}

@@ -5,19 +5,19 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 )
 
 // A drain decides from estimates whether a container migrates or stays on its node. The estimates change as the run goes on, so
 // this file remembers the decisions. They are approved and guarded like those of inplace.go. The methods implement
-// expect.StayKeeper for the drain task.
+// module.Upgrade for the drain task.
 
 // DecideStays proposes decisions, or records them at once if the plan is already approved.
 func (t *target) DecideStays(stay, migrate []int) {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
-	decision := expect.Stays{Task: t.n.task.Path, Stay: stay, Migrate: migrate}
+	decision := module.Stays{Task: t.n.task.Path, Stay: stay, Migrate: migrate}
 	if proposal := &t.b.proposed; proposal.approved {
 		t.e.recordStays(context.Background(), decision)
 	} else {
@@ -26,7 +26,7 @@ func (t *target) DecideStays(stay, migrate []int) {
 }
 
 // recordStays makes decisions binding, and writes those that have changed to the journal. The caller must hold e.packages.mu.
-func (e *Engine) recordStays(ctx context.Context, decisions ...expect.Stays) {
+func (e *Engine) recordStays(ctx context.Context, decisions ...module.Stays) {
 	for _, decision := range decisions {
 		if !slices.ContainsFunc(e.packages.stays, decision.Equal) {
 			e.packages.stays = decision.Replace(e.packages.stays)
@@ -36,10 +36,10 @@ func (e *Engine) recordStays(ctx context.Context, decisions ...expect.Stays) {
 }
 
 // DecidedStays returns the binding decisions. A block that has begun without any was approved with all containers migrating.
-func (t *target) DecidedStays() (decided expect.Stays, open bool) {
+func (t *target) DecidedStays() (decided module.Stays, open bool) {
 	t.e.packages.mu.Lock()
 	defer t.e.packages.mu.Unlock()
-	if decided, found := lists.Find(t.e.packages.stays, func(s expect.Stays) bool { return s.Task == t.n.task.Path }); found {
+	if decided, found := lists.Find(t.e.packages.stays, func(s module.Stays) bool { return s.Task == t.n.task.Path }); found {
 		return decided, true
 	}
 	if t.n.block == nil {

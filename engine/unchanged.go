@@ -8,7 +8,7 @@ import (
 // follow-ups, such as a restart, are pending. But changed_when may decide afterwards that the command has changed nothing, for
 // example because it printed "already up to date". This file then keeps the command from counting, and withdraws the note.
 
-// ReportUnchanged implements traits.UnchangedReporter. A module calls it when changed_when has turned out false.
+// ReportUnchanged implements module.Output. A module calls it when changed_when has turned out false.
 func (t *target) ReportUnchanged() {
 	if collectsOutput := t.output != nil; collectsOutput {
 		t.output.unchanged = true

@@ -33,7 +33,7 @@ func (u undoing) PayUndo(_ context.Context, _ module.Target, o undo.Origin) erro
 func (u undoing) apply(ctx context.Context, t module.Target) error {
 	for _, name := range u.functions {
 		origin := undo.Origin{Kind: undo.Function, Key: name, Function: name, Always: u.always}
-		if err := t.(undo.Keeper).RegisterUndo(ctx, undo.Request{Origin: origin, Summary: name}); err != nil {
+		if err := t.Undos().RegisterUndo(ctx, undo.Request{Origin: origin, Summary: name}); err != nil {
 			return err
 		}
 	}

@@ -51,7 +51,7 @@ func readingOf(failure error) (reading string, gates []string) {
 	return reading, slices.Compact(slices.Clone(gates))
 }
 
-// ReportWait implements module.WaitReporter, for a module that polls by itself. The module calls onFailure after each failed
+// ReportWait implements module.Output, for a module that polls by itself. The module calls onFailure after each failed
 // check, and end when the wait is over.
 func (t *target) ReportWait(ctx context.Context, name string, limit time.Duration) (onFailure func(error), end func(error)) {
 	began := t.e.cfg.Clock.Now()

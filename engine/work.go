@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/prose"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/inventory"
@@ -170,7 +169,7 @@ func (r *run) works(ctx context.Context, block *Rolling, hosts []string) map[str
 		work.Go(func() {
 			w := &hostWork{}
 			if finished := r.e.finishedBefore(r.b, block, host); weighs || (finished && len(p.work) > 0) {
-				w = r.work1(expect.WithOnlyWork(ctx), p, host, finished)
+				w = r.work1(module.WithOnlyWork(ctx), p, host, finished)
 			}
 			mu.Lock()
 			defer mu.Unlock()

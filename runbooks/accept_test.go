@@ -45,7 +45,7 @@ func TestDiagnosticsOfAcceptBlocks(t *testing.T) {
 }
 
 func TestTheAcceptBlockOfARemedyLoads(t *testing.T) {
-	refused := module.Refusals{permit.With(&module.Refusal{}, permit.Accept("zfs:pve1:tank+2"))}
+	refused := module.Refusals{module.WithOverride(&module.Refusal{}, permit.Accept("zfs:pve1:tank+2"))}
 	text := remedy.Merge(refused, nil, remedy.Invocation{Cluster: "lab"}).Site
 	doc, problems := loadFiles(t, map[string]string{"site.hcl": acceptingSite + text}, runbooks.Options{})
 	require.Empty(t, problems)

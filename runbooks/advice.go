@@ -123,11 +123,11 @@ func outermostArgument(passed map[string]string, argument string) string {
 
 // rewriteFix translates the fix in the refusal of a built-in task.
 func (a advice) rewriteFix(r *module.Refusal) string {
-	return a.translate(r.Fix, permit.FixOf(r).Settings())
+	return a.translate(r.Fix, module.FixOf(r).Settings())
 }
 
 func (a advice) rewriteOverride(r *module.Refusal) string {
-	return a.translate(r.Override, permit.OverrideOf(r).Settings())
+	return a.translate(r.Override, module.OverrideOf(r).Settings())
 }
 
 // translate rewrites the settings in a piece of advice. Each setting s is the substring original[s.From:s.To].
@@ -173,8 +173,8 @@ func (a advice) knownSettings(settings []permit.Setting) []permit.Setting {
 func (a advice) choices(r *module.Refusal) []module.Choice {
 	a.asFlags = false // The texts say "hurry = true", and not "--arg hurry=true".
 	preferred := a.preferredSettings(r)
-	fixes := a.choicesIn(r.Fix, permit.FixOf(r).Settings(), nil)
-	overrides := a.choicesIn(r.Override, permit.OverrideOf(r).Settings(), preferred)
+	fixes := a.choicesIn(r.Fix, module.FixOf(r).Settings(), nil)
+	overrides := a.choicesIn(r.Override, module.OverrideOf(r).Settings(), preferred)
 	for i := range overrides {
 		overrides[i].Override = true
 	}
@@ -184,7 +184,7 @@ func (a advice) choices(r *module.Refusal) []module.Choice {
 // preferredSettings selects the settings for the command that pxrun suggests after a refusal. An override may list
 // alternatives, as in "set A, or else set B and C". The first one that such a command can offer is preferred.
 func (a advice) preferredSettings(r *module.Refusal) []permit.Setting {
-	return remedy.FirstOfferable(permit.OverrideOf(r).Settings(), a.userCanSet)
+	return remedy.FirstOfferable(module.OverrideOf(r).Settings(), a.userCanSet)
 }
 
 // choicesIn returns the choices for one piece of advice. settings are those that its text mentions.

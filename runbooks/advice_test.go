@@ -122,7 +122,7 @@ runbook "site" {
 		{Text: `reboot = "never" if it is safe; or checks = ["a, or b"]; or hold = ["a"]`, Override: true},
 		{Text: "restart", Override: true, Arguments: "restart=never", Kind: "mode"},
 		{Text: "checks", Override: true, Arguments: `checks=["a, or b", "ha"]`, Kind: "ignore"},
-	}, task.Choices(permit.With(
+	}, task.Choices(module.WithOverride(
 		refusalWithFix("repair it, or a longer wait"),
 		advicekit.Parse(`mode = "never" if it is safe; or ignore = ["a, or b"]; or hold = ["a"]`),
 	)))
@@ -140,7 +140,7 @@ runbook "site" {
 	require.Equal(t, module.Choice{
 		Text: "guests", Override: true, Kind: "shutdown", Preferred: true,
 		Arguments: `guests={ "101" = "shutdown", "100" = "restart_container" }`,
-	}, task.Choices(permit.With(&module.Refusal{}, advicekit.Parse(`guests = { "101" = "shutdown", "100" = "restart_container" }`)))[1])
+	}, task.Choices(module.WithOverride(&module.Refusal{}, advicekit.Parse(`guests = { "101" = "shutdown", "100" = "restart_container" }`)))[1])
 }
 
 func TestAnOverrideThatIsAValueIsNotParsed(t *testing.T) {
@@ -154,7 +154,7 @@ runbook "site" {
     guests = arg.policies
   }
 }`)
-	r := permit.With(&module.Refusal{}, permit.Join(", or ",
+	r := module.WithOverride(&module.Refusal{}, permit.Join(", or ",
 		permit.Set("wipe", "new").After(`wipe = "old" is outdated: `), permit.Map("guests", "100", "leave")))
 	require.Equal(t, []module.Choice{
 		{Text: `wipe = "old" is outdated: erase = "new", or policies = { "100" = "leave" }`, Override: true},
@@ -163,14 +163,14 @@ runbook "site" {
 	}, task.Choices(r))
 
 	drain := findTask(upgradeSteps(t, "", runbooks.Options{CommandLine: true}), "evacuate")
-	r = permit.With(&module.Refusal{}, permit.Join(", or ",
+	r = module.WithOverride(&module.Refusal{}, permit.Join(", or ",
 		permit.Set("mode", "new").After(`mode = "old" is outdated: `), permit.Map("guests", "100", "leave")))
 	require.Equal(t, `mode = "old" is outdated: --arg drain=new or --arg guests='{ "100" = "leave" }'`, drain.AdviseOverride(r))
 }
 
 func TestAFixThatIsAValueIsNotParsed(t *testing.T) {
 	task := findTask(upgradeSteps(t, "", runbooks.Options{}), "verify")
-	r := permit.WithFix(&module.Refusal{}, permit.Attribute("ceph_within").After("ceph_stalled: increase "))
+	r := module.WithFix(&module.Refusal{}, permit.Attribute("ceph_within").After("ceph_stalled: increase "))
 	require.Equal(t, "ceph_stalled: increase healthy_within", task.AdviseFix(r))
 	r.Fix = "ceph_within; or " + r.Fix + "; then resume"
 	require.Equal(t, "ceph_within; or ceph_stalled: increase healthy_within; then resume", task.AdviseFix(r))
@@ -183,5 +183,5 @@ func TestABuiltInRunbookFindsNoArgumentInText(t *testing.T) {
 }
 
 func refusalWithFix(text string) *module.Refusal {
-	return permit.WithFix(&module.Refusal{}, advicekit.Parse(text))
+	return module.WithFix(&module.Refusal{}, advicekit.Parse(text))
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
@@ -101,8 +100,8 @@ type History struct {
 	Packages Packages        // the versions that bind the run
 	Terms    Terms
 	Rollback rollbacks.History
-	InPlace  []expect.InPlace // the nodes that the run must not drain
-	Stays    []expect.Stays   // the containers that stay on their nodes, for each drain task
+	InPlace  []module.InPlace // the nodes that the run must not drain
+	Stays    []module.Stays   // the containers that stay on their nodes, for each drain task
 	// Addresses are those to which changes may have moved hosts, by host name.
 	Addresses map[string]string
 	// KeyLogins are the hosts whose latest login needed only a key.
@@ -182,9 +181,9 @@ func (f *Folding) Add(e Event) {
 	f.closeSettledCommands(e)
 	h.Rollback = h.Rollback.With(e.Host, e.Body)
 	switch b := e.Body.(type) {
-	case expect.InPlace:
+	case module.InPlace:
 		h.InPlace = append(h.InPlace, b)
-	case expect.Stays:
+	case module.Stays:
 		h.Stays = b.Replace(h.Stays)
 	case RunStarted:
 		if h.Started.IsZero() {

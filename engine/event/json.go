@@ -10,13 +10,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/undo"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // kinds are all bodies, in the order in which docs/reference/events.md tells them.
@@ -32,7 +29,7 @@ var kinds = []Body{
 	StageStarted{}, StageDone{}, replay.Batch{},
 	module.Moved{}, module.Downtime{}, module.Votes{}, module.Reading{}, module.Version{}, module.Phase{}, module.KeptFile{}, module.Census{}, module.RebootCheck{}, module.NodeDown{},
 	module.PackageSet{}, module.TestedPackages{}, module.VersionCheck{}, rollbacks.Installing{}, rollbacks.Report{},
-	rollbacks.Restoring{}, expect.InPlace{}, expect.Stays{}, watch.Alert{}, guestpatch.Row{},
+	rollbacks.Restoring{}, module.InPlace{}, module.Stays{}, module.Alert{}, module.PatchedGuest{},
 	Interrupted{}, HandedOver{}, RunDone{},
 }
 

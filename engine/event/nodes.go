@@ -3,7 +3,7 @@ package event
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/plan/expect"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 )
 
@@ -16,7 +16,7 @@ func (f *Folding) updateNodeStates(e Event) {
 	case StepStarted:
 		nodes.StartStep(e.Step, b.Module)
 	case ChangeStarted:
-		withoutDrain := slices.ContainsFunc(f.h.InPlace, func(p expect.InPlace) bool { return p.Node == b.Change.Host })
+		withoutDrain := slices.ContainsFunc(f.h.InPlace, func(p module.InPlace) bool { return p.Node == b.Change.Host })
 		nodes.StartChange(e.Run, e.Step, b.Change, withoutDrain)
 	case ChangeDone:
 		nodes.EndChange(e.Step, e.Host, b.ID, nodestate.Ending{

@@ -30,7 +30,7 @@ var (
 		"event.Output":        "Stream",
 		"event.Paused":        "Releases",
 		"finding.Finding":     "State Severity",
-		"guestpatch.Row":      "Guest Result",
+		"module.PatchedGuest": "Guest Result",
 		"module.Census":       "BootID",
 		"module.Change":       "Group Undoes",
 		"module.Downtime":     "Guest How",

@@ -22,7 +22,7 @@ var identifiers = strings.Fields(`Code ID Host Hosts Node Order About Of Block S
 	Restoring.Upgrades HostDone.Handled Option.Kind Node.Down Node.WentDown Node.Restarted Node.ResumeFlags
 	Work.Item Check.State Check.Identity Decision.Reason Choice.Occasion Identities
 	Check.Checksum Fingerprint.Arguments Fingerprint.Path Fingerprint.State Entry.SkippedKey Command.Task Command.Item Command.Arguments
-	Command.Receipt Receipt.Boot Entry.Path Chosen.NewCall FailedTask Row.Result`)
+	Command.Receipt Receipt.Boot Entry.Path Chosen.NewCall FailedTask PatchedGuest.Result`)
 
 // eachString visits every text of a value, and creates what is empty on the way.
 func eachString(v reflect.Value, field string, visit func(field string, v reflect.Value)) {

@@ -14,6 +14,3 @@ type Census struct {
 
 // Kind names the record.
 func (Census) Kind() string { return "census" }
-
-// CensusKeeper is a Target that returns every Census of its run, oldest first, including those from before a resume.
-type CensusKeeper interface{ Censuses() []Census }

@@ -1,7 +1,6 @@
 package module
 
 import (
-	"context"
 	"errors"
 	"time"
 )
@@ -15,19 +14,8 @@ type Handover struct {
 	RemindEvery time.Duration
 }
 
-// Attended is a Target that can wait for a person.
-type Attended interface {
-	// HandOver returns nil only when somebody has confirmed that the work is done. It has no time limit.
-	HandOver(ctx context.Context, h Handover) error
-}
-
 // ErrUnattended says that no person can answer.
 var ErrUnattended = errors.New("this run cannot prompt for approval")
 
-// HandOver waits for a person, if the target can.
-func HandOver(ctx context.Context, t Target, h Handover) error {
-	if a, ok := t.(Attended); ok {
-		return a.HandOver(ctx, h)
-	}
-	return ErrUnattended
-}
+// ErrNoRestart is the answer for a run that has no way to continue after a restart of its own machine.
+var ErrNoRestart = errors.New("this kind of run cannot be resumed automatically")

@@ -13,20 +13,14 @@ const (
 	AcrossSettings
 )
 
-// Memory is an optional interface of a Target, with which tasks share what they have read and parsed. During planning, a value
-// does not age. During a run, it expires after a few seconds.
-type Memory interface {
-	Remember(key string, lifetime Lifetime, read func() (any, error)) (any, error)
-}
-
 // Remember returns the value of a key, and calls read if there is none. Errors are not cached. The value is shared and must not
-// be modified. Do not use it to poll for a change, because it would return the old value.
+// be modified. Do not use it to poll for a change, because it would return the old value. During planning, a value does not age.
+// During a run, it expires after a few seconds. An import, which has no target, passes nil and always reads.
 func Remember[T any](t Target, key string, lifetime Lifetime, read func() (T, error)) (T, error) {
-	m, ok := t.(Memory)
-	if !ok {
+	if t == nil {
 		return read()
 	}
-	v, err := m.Remember(key, lifetime, func() (any, error) { return read() })
+	v, err := t.Memory().Remember(key, lifetime, func() (any, error) { return read() })
 	value, _ := v.(T)
 	return value, err
 }

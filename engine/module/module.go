@@ -9,10 +9,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/undo"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/inventory"
 )
 
 // Scope says how often a task of the module runs.
@@ -72,7 +70,7 @@ type Spec struct {
 	// Replans says that new work can turn up while the module's changes are made, such as a guest that starts on a node being drained.
 	// If the plan that should prove them holds other changes, those are made too, a limited number of times.
 	Replans bool
-	// PinsPackages says that the module upgrades to the exact versions of its run: see PackageKeeper.
+	// PinsPackages says that the module upgrades to the exact versions of its run: see Upgrade.PinPackages.
 	PinsPackages bool
 	// ItemsAtOnce says that the items of a for_each do not rest on each other, so that several run at once. Each item still
 	// makes its own changes in order. Change.Slots limit what they do at the same time.
@@ -247,52 +245,21 @@ type Undo struct {
 	Origin *undo.Origin
 }
 
-// Target is what a module acts on and with. The engine makes one for each task and host.
-type Target interface {
-	// Host is the host of a PerHost module, and the first of Hosts otherwise.
-	Host() inventory.Host
-	// Hosts are the hosts of the task that are still in the run. For a PerHost module it is the one host.
-	Hosts() []inventory.Host
-	// Site is the whole inventory.
-	Site() *inventory.Site
-	// Cluster is the cluster that the runbook is for; nil if none.
-	Cluster() *inventory.Cluster
-	// Selected reports whether a host may be changed: --limit leaves hosts out. They may be read all the same.
-	Selected(host string) bool
-	// Conn returns the connection to any host of the site, by its name. It may dial.
-	Conn(ctx context.Context, host string) (transport.Conn, error)
-	// Planned lists the changes that earlier tasks of this plan would make but have not made. Empty while applying.
-	Planned() []Planned
-	// Task is the name of the task, its second label, with the key of for_each left out.
-	Task() string
-	// Run is the id of the run; "" while planning without one.
-	Run() string
-	// Detach runs a command on a host in a way that outlives the connection, follows it to its end, and finds it again
-	// if an earlier run started the same job: see Job. It always counts as mutating.
-	Detach(ctx context.Context, host string, j Job) (transport.Result, error)
-	// WaitFor polls a condition until it holds.
-	WaitFor(ctx context.Context, c Condition) error
-	// Log reports a line about the host to the user's log; Warn reports something that the user should know.
-	Log(host, line string)
-	Warn(host, text string)
-	// Keep hands over a value that is shown only once, such as a new API token. It is stored, never printed.
-	Keep(name string, v secret.String)
-	// Sleep waits on the engine's clock.
-	Sleep(ctx context.Context, d time.Duration) error
-	// Record hands over what was measured or done, for the report.
-	Record(host string, r Record)
-	// Block is the rolling block that the task stands in; nil if none.
-	Block() *Block
-	// Approve asks the person at the terminal a yes/no question. Without one it returns an error that says how to
-	// answer beforehand.
-	Approve(ctx context.Context, question string) error
-}
-
 // Planned is a change of an earlier task, with the module that planned it.
 type Planned struct {
 	Module string
+	// Effects are those of the module.
+	Effects Effect
 	Change
 }
+
+// Effect is a bit set of the actions that a task may perform, such as a reboot. The engine only passes it on. Package
+// modules/internal/forecast defines the bits.
+type Effect uint32
+
+// EverythingOn returns a wildcard for Change.Undoes that matches all pending undos of a host. A replacement uses it, because
+// the temporary changes of the old machine have disappeared with it.
+func EverythingOn(host string) string { return host + "/*" }
 
 // Job is a command that may outlast the connection. It runs as a transient systemd unit.
 type Job struct {

@@ -33,19 +33,3 @@ func (PackageSet) Kind() string { return "package_set" }
 
 // Kind names the record.
 func (TestedPackages) Kind() string { return "tested_packages" }
-
-// PackageKeeper is an optional interface of a Target. It pins the package versions of a run, also across a resume.
-//
-// installer is the name of a module. The versions bind the host's first task with that module, starting at the calling task.
-// For example, a download task passes "upgrade" to pin the versions that the later upgrade task installs.
-type PackageKeeper interface {
-	// PinnedPackages returns the set of a host, and whether it has one.
-	PinnedPackages(installer, host string) ([]Version, bool)
-	// PinPackages records the sets of some hosts at once. During planning, they take effect only when the plan is approved.
-	PinPackages(installer string, byHost map[string][]Version)
-	// NextModule returns which of the given modules runs next on a host, starting at the calling task; "" if none does.
-	// A download uses it to find out whether the installer comes before any task that changes the repositories.
-	NextModule(host string, among ...string) string
-	// TestedPackages is nil if the run is not bound to another cluster.
-	TestedPackages() *TestedPackages
-}

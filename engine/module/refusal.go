@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"strings"
+
+	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // Refusal is a gate's no: going on would not be safe, or cannot be proved to be. It has an exit code of its own. A
@@ -24,12 +26,12 @@ type Refusal struct {
 	Decision string `json:"decision,omitempty"`
 	// Guest, if set, is the guest that Saw begins with: "ct 200 (dns)". A plan shows alike refusals of several guests as one.
 	Guest string `json:"guest,omitempty"`
-	// Choices are Fix and Override for a page; the engine sets them. The pointer keeps a Refusal comparable.
-	Choices *[]Choice `json:"choices,omitempty"`
-	// Permission is Override as a permit.Permission, or nil. It is untyped because package permit imports this one.
-	Permission any `json:"-"`
-	// Advice is Fix as a permit.Permission, if Fix names the module's arguments.
-	Advice any `json:"-"`
+	// Choices are Fix and Override for a page; the engine sets them.
+	Choices []Choice `json:"choices,omitempty"`
+	// Permission is Override with the settings that it names: see Offer.
+	Permission permit.Permission `json:"-"`
+	// Advice is the same for Fix: see WithFix.
+	Advice permit.Permission `json:"-"`
 	// Code identifies the kind of refusal for programs, whatever the wording. It may be empty.
 	Code string `json:"reason_code,omitempty"`
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,4 +32,17 @@ func TestRefusalAsJSON(t *testing.T) {
 		require.NoError(t, json.Unmarshal(data, &back))
 		require.Equal(t, r, back)
 	}
+}
+
+func TestARefusalHoldsItsPermission(t *testing.T) {
+	r := module.WithOverride(&module.Refusal{}, permit.Join(", ", permit.Set("a", 1), permit.List("b", 2)))
+
+	stored, err := json.Marshal(r)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"gate": "", "override": "a = 1, b = [2]"}`, string(stored))
+
+	require.Len(t, module.OverrideOf(r).Settings(), 2)
+
+	r.Override = "c = 3"
+	require.Equal(t, permit.Text("c = 3"), module.OverrideOf(r))
 }

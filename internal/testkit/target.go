@@ -12,11 +12,14 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// Target stands in for the engine. Its clock is its own: waits take no time.
+// Target stands in for the engine. Its clock is its own: waits take no time. Its fields configure what the groups of
+// module.Target answer.
 type Target struct {
 	TB      testing.TB
 	Of      inventory.Host
@@ -34,7 +37,43 @@ type Target struct {
 	// OnDetach replaces running a detached job through the connection.
 	OnDetach func(host string, j module.Job) (transport.Result, error)
 
+	// The plan is being carried out if RunID is set. Performs and Previews overrule that.
+	Performs, Previews bool
+	Situated           module.Situation
+	Accepted           []string // the names of accepted problems
+	Offline            []string
+	SiteGates          []module.Gate
+	Spare              time.Duration
+
+	Peers       []string // the hosts of the task, if they are more than Hosts
+	Conditional bool
+	Declared    map[string]any // the arguments of the runbook's tasks, by name
+	AllTasks    rights.Site
+
+	Cache    *sync.Map // of Remember; with nil, each call reads
+	Begun    []string  // the IDs of the changes that earlier attempts have begun
+	Setbacks *module.SetbackLog
+
+	IsSensitive bool
+	Redactor    *secret.Redactor
+	UsesOutputs bool
+	Outputs     any // what the task has passed to KeepOutputs
+
+	Key transport.HostKey // that the hosts show; without one, they do not answer
+	// OnConfirm is Answer for Outside.Confirm.
+	OnConfirm func(question string) error
+	// OnDial may refuse a new login.
+	OnDial func() error
+
+	InRollback  bool
+	InPlace     []string // the nodes that are not drained
+	KeepsCensus bool     // Censuses returns what was recorded
+	Watch       module.Watch
+	Activities  map[string]module.Activity
+
 	mu       sync.Mutex
+	counters sync.Map
+	findings []finding.Finding
 	elapsed  time.Duration
 	logs     []string
 	warnings []string

@@ -101,7 +101,7 @@ func without(list, other string) []string {
 // overridable names the override of a refusal. Other errors, and nil, stay as they are.
 func overridable(err error, override permit.Permission) error {
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok {
-		permit.Offer(refusal, override)
+		module.Offer(refusal, override)
 	}
 	return err
 }

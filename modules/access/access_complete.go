@@ -83,7 +83,7 @@ func planComplete(ctx context.Context, t module.Target, a completeArgs) ([]modul
 	if err != nil {
 		return nil, err
 	}
-	survey, err := rights.SurveyOf(t, s.Conn)
+	survey, err := module.SurveyOf(t, s.Conn)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func planComplete(ctx context.Context, t module.Target, a completeArgs) ([]modul
 	extras := undeclared(st, append(a.tasks(survey), own))
 	for _, e := range extras {
 		if e.Doubt != "" {
-			rights.ReportDoubt(t, "", e.Right, e.holder)
+			module.ReportDoubt(t, "", e.Right, e.holder)
 		}
 	}
 	changes, err := revoke(ctx, *s, st, lists.Filter(extras, extra.Revocable))

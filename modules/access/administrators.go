@@ -25,7 +25,7 @@ func (g Guard) allowed() []string { return g.AllowLast }
 func keepAdministrators[A interface{ allowed() []string }](
 	ctx context.Context, s *reconcile.Session, a A, changes []module.Change,
 ) ([]module.Change, error) {
-	if module.SituationOf(s.Target).Comparing { // a refusal would hide that somebody has become an administrator
+	if s.Target.Situation().Comparing { // a refusal would hide that somebody has become an administrator
 		return changes, nil
 	}
 	if !slices.ContainsFunc(changes, mayTakeRights) || len(changes) == 1 && removesBystander(ctx, s, changes[0]) {
@@ -36,7 +36,7 @@ func keepAdministrators[A interface{ allowed() []string }](
 		return nil, err
 	}
 	own := forecast.Own(0, changes...)
-	after, now := before.after(own), module.WallTime(s.Target).Unix()
+	after, now := before.after(own), s.Target.WallTime().Unix()
 	lost, none := lockout(before, after, now)
 	if beside := forecast.Beside(s.Target); len(lost) == 0 && beside.Any() { // these may come first
 		before = before.after(beside)

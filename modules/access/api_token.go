@@ -132,7 +132,7 @@ func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step rec
 		return err
 	}
 	isSeparated := cmp.Or(step.Want.Values["privsep"], step.Have["privsep"]) != "0"
-	if isSeparated && !module.Performing(s.Target) {
+	if isSeparated && !s.Target.Performing() {
 		if err := warnOfNoRights(ctx, s, a.ID); err != nil {
 			return err
 		}

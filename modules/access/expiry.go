@@ -93,9 +93,9 @@ func sendExpiry(params url.Values) {
 
 // refuseExpired refuses to create what could never be used. An expiry that has passed and is not declared is a finding.
 func refuseExpired(s *reconcile.Session, step reconcile.Step) error {
-	now := module.WallTime(s.Target).Unix()
+	now := s.Target.WallTime().Unix()
 	if _, declared := step.Want.Values["expire"]; !declared && !step.Want.Absent && validUntil(step.Have) < now {
-		finding.Report(s.Target, finding.Finding{
+		s.Target.Output().Found(finding.Finding{
 			Subject: step.Want.Key, State: finding.Disabled,
 			Text: step.Want.Key + " expired on " + step.Have["expire"], Fix: `set expires = "never" to remove the expiry`,
 		})

@@ -86,7 +86,7 @@ func pool() module.Module {
 		Claim: func(t module.Target, o claim.Object, want object.Object) claim.Object {
 			for _, id := range (object.Field{}).Elements(want.Values["vms"]) {
 				if !want.Absent {
-					claim.Guest(t, id).Set("pool", want.Key)
+					module.ClaimGuest(t, id).Set("pool", want.Key)
 				}
 			}
 			return o

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -66,7 +65,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	if path == "" {
 		return nil, nil
 	}
-	if outside.DoorOf(s.Target).LeaveOut("write the secret of API token " + a.ID + " to " + path) {
+	if s.Target.Outside().LeaveOut("write the secret of API token " + a.ID + " to " + path) {
 		s.Target.Warn(s.Node, "a rehearsal neither checks nor writes "+path)
 		return nil, nil
 	}
@@ -100,7 +99,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 		Apply:   func(ctx context.Context, t module.Target) error { return writeFile(ctx, t, node, a) },
 	}
 	if !file.text.Empty() && !file.holds(current) {
-		if !a.ReplaceFile && !module.SituationOf(s.Target).Comparing { // a refusal would hide that the token is gone
+		if !a.ReplaceFile && !s.Target.Situation().Comparing { // a refusal would hide that the token is gone
 			return nil, overridable(s.Refuse(path+" contains something other than the token's secret", "a file with the token's secret, or no file",
 				"remove the file if it is outdated, or correct secret_file"), permit.Set("replace_file", true))
 		}

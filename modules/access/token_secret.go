@@ -33,7 +33,7 @@ done <` + tokenFile})
 		err = fmt.Errorf("%s: %s has no secret for %s: remove the token and add it again", s.Node, tokenFile, id)
 	}
 	value := secret.New(out)
-	if known := module.SecretsOf(s.Target); known != nil && err == nil {
+	if known := s.Target.Output().Secrets(); known != nil && err == nil {
 		known.Add(value)
 	}
 	return value, err

@@ -58,17 +58,11 @@ func TestWhatACompleteListRevokes(t *testing.T) {
 	}
 }
 
-// inEmptySite is a target whose site declares nothing.
-type inEmptySite struct{ *canned.Target }
-
-func (inEmptySite) SiteTasks() rights.Site {
-	return func([]string, ...string) rights.Tasks { return nil }
-}
-
 func TestACompleteListIsGuarded(t *testing.T) {
 	plan := func(a completeArgs, facts ...canned.Fact) ([]module.Change, error) {
 		s := populated(t, append(facts, canned.Says(groups.Path, "[]"))...)
-		return planComplete(t.Context(), inEmptySite{s.Target.(*canned.Target)}, a)
+		s.Target.(*canned.Target).AllTasks = func([]string, ...string) rights.Tasks { return nil }
+		return planComplete(t.Context(), s.Target, a)
 	}
 	_, err := plan(completeArgs{})
 	require.ErrorContains(t, err, "the last administrator")

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -176,7 +175,7 @@ func proveFlows(ctx context.Context, t module.Target, a args, c module.Change) e
 
 // onOfflineNode reports whether the object belongs to a node that the run skips.
 func onOfflineNode(t module.Target, a args) bool {
-	return slices.ContainsFunc(offline.Nodes(t), func(node string) bool { return strings.HasPrefix(a.Path, "/nodes/"+node+"/") })
+	return slices.ContainsFunc(t.Rules().OfflineNodes(), func(node string) bool { return strings.HasPrefix(a.Path, "/nodes/"+node+"/") })
 }
 
 // open goes to the node that a path names: through another, pvesh would pass secrets on as arguments.

@@ -38,7 +38,7 @@ func claimed(t module.Target, o claim.Object, want object.Object) claim.Object {
 		members.ClaimPower(t, sid, want.Values["state"])
 	}
 	if m := firewallPath.FindStringSubmatch(want.Key); m != nil {
-		scope := claim.Of(t, "/firewall/"+cmp.Or(m[2], m[1]), o.Name)
+		scope := module.Claim(t, "/firewall/"+cmp.Or(m[2], m[1]), o.Name)
 		scope.Hidden = true
 		scope.Part("rules and options", path.Base(want.Key), "", func(by claim.Claim) bool {
 			return by.Part == "" && mentions(by.Value, want) == want.Absent

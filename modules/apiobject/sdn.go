@@ -74,12 +74,12 @@ func planSDN(ctx context.Context, t module.Target, a sdnArgs) ([]module.Change, 
 	pending := conf.pending
 	// While the plan is carried out, the engine refuses what has become pending since: these paths are the change's fields.
 	foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(pending)), func(path string) bool {
-		return module.Performing(t) || slices.Contains(a.Include, path) || module.Noted(t, declared+path)
+		return t.Performing() || slices.Contains(a.Include, path) || module.Noted(t, declared+path)
 	})
 	if len(foreign) > 0 {
 		refusal := s.Refuse("changes are pending that no earlier task declares: "+strings.Join(foreign, ", "),
 			"only the site's own changes", "apply or revert the pending changes under Datacenter > SDN")
-		permit.Offer(refusal, permit.List("include_pending", slices.Concat(a.Include, foreign)...))
+		module.Offer(refusal, permit.List("include_pending", slices.Concat(a.Include, foreign)...))
 		return nil, refusal
 	}
 	for earlier := range forecast.Of(t).All() {
@@ -156,7 +156,7 @@ func nodesBehind(ctx context.Context, s *reconcile.Session, view *members.View, 
 		case errors.Is(err, errUnconfigured), ofZone && zone.status == "pending" && s.Target.Selected(node):
 			behind = append(behind, node)
 		case err != nil && view.Coming == "":
-			finding.Report(s.Target, finding.Finding{Subject: "SDN", Host: node, State: finding.Failing, Text: err.Error()})
+			s.Target.Output().Found(finding.Finding{Subject: "SDN", Host: node, State: finding.Failing, Text: err.Error()})
 		}
 	}
 	return behind
@@ -177,7 +177,7 @@ func inspectNode(ctx context.Context, s *reconcile.Session, node string, conf sd
 	if !n.frr && conf.routesOn(node) {
 		n.frr = mayInstall(s.Target, node, frrPackages...) // then a reload that skipped FRR must be repeated
 		if !n.frr {
-			finding.Report(s.Target, finding.Finding{
+			s.Target.Output().Found(finding.Finding{
 				Subject: "SDN routing", Host: node, State: finding.Pending, Text: node + lacksFRR, Fix: installFRR,
 			})
 		}
@@ -193,7 +193,7 @@ func inspectNode(ctx context.Context, s *reconcile.Session, node string, conf sd
 
 // prefetchPending lets the read of findPending travel with that of the first object of each list.
 func prefetchPending(ctx context.Context, s *reconcile.Session, path string) {
-	if !isPendingKind(path) || module.Performing(s.Target) {
+	if !isPendingKind(path) || s.Target.Performing() {
 		return
 	}
 	list := sdn + "/" + listOf(path)
@@ -219,7 +219,7 @@ func findPending(ctx context.Context, s *reconcile.Session, path string) error {
 		return nil
 	}
 	if conf.pending[path] != "" {
-		finding.Report(s.Target, finding.Finding{
+		s.Target.Output().Found(finding.Finding{
 			Subject: path, State: finding.Pending, Text: path + " is pending", Fix: "apply it with an sdn_apply task",
 		})
 	}

@@ -235,7 +235,7 @@ func (w *world) resolveSetting(ctx context.Context, s *reconcile.Session, have o
 	}
 	for _, other := range slices.Sorted(maps.Keys(inFile)) {
 		if normal, _ := o.Normal(inFile[other]); normal != value { // an invalid one differs too
-			finding.Report(s.Target, finding.Finding{
+			s.Target.Output().Found(finding.Finding{
 				Subject: "Ceph setting " + want.Key, State: finding.Overruled, Fix: "remove the setting from /etc/pve/ceph.conf, and restart the daemons",
 				Text: fmt.Sprintf("%s for %s is overridden by section [%s] of /etc/pve/ceph.conf", name, who, other),
 			})

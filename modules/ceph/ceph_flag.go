@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -63,7 +62,7 @@ func cephFlag() module.Module {
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args flagArgs) ([]module.Change, error) {
 		node := strings.Join(args.Node, "")
 		name := strings.TrimSpace("Ceph's flag " + args.Flag + " " + node)
-		claim.Of(t, name, name).Ensure(args.Ensure)
+		module.Claim(t, name, name).Ensure(args.Ensure)
 		changes := w.flag(args)
 		if len(changes) > 0 && args.Ensure == "absent" {
 			if yes, err := held.Back(ctx, t, changes[0].Summary, held.Flag(args.Flag, node)); yes || err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -66,7 +65,7 @@ func cephMgr() module.Module {
 		Name: "ceph_mgr", Summary: "Create Ceph managers", Doc: mgrDoc, Scope: module.PerCluster,
 	}, onWorld(func(ctx context.Context, t module.Target, w *world, args mgrArgs) ([]module.Change, error) {
 		for _, name := range args.Modules {
-			claim.Of(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
+			module.Claim(t, mgrModules.Path+"/"+name, mgrModules.Noun+" "+name).Ensure("present")
 		}
 		hosts := inRun(t, args.Nodes)
 		claimDaemons(t, "mgr", args.Ensure, hosts...)

@@ -155,10 +155,7 @@ func (w *world) wipeOld(ctx context.Context, t module.Target, node string, permi
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		what := strings.Join(slices.Sorted(maps.Values(groups)), "; ")
 		if !permitted {
-			err := module.ErrUnattended
-			if person, ok := t.(module.Replacer); ok {
-				err = person.Confirm(ctx, node, fmt.Sprintf("%s still has the data of its removed OSDs: %s. Erase these disks?", node, what))
-			}
+			err := t.Outside().Confirm(ctx, node, fmt.Sprintf("%s still has the data of its removed OSDs: %s. Erase these disks?", node, what))
 			if err != nil {
 				return module.Untouched(fmt.Errorf("the disks were not erased, so they cannot become OSDs: %w", err))
 			}

@@ -376,7 +376,7 @@ func (w *world) refuseDisk(d disk, m ceph.Match, gate string) {
 		saw = fmt.Sprintf("%s (%s): %s", m.Disk.Path, m.Disk.Describe(), saw)
 	}
 	refusal := w.refuse(d.host, gate, saw, want, m.Look, fix)
-	permit.Offer(refusal, override)
+	module.Offer(refusal, override)
 }
 
 // strays tells of OSDs that are allocated and belong to no host: what creations that failed leave behind.

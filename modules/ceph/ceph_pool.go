@@ -279,7 +279,7 @@ func (w *world) settings(name string, s poolSettings) []module.Change {
 				refusal := w.refuse("", fmt.Sprintf("change pool %s", part),
 					fmt.Sprintf("%s is %v, but the runbook specifies %v", d.Option, d.Before, d.After),
 					"no reduction in redundancy", "ceph osd pool ls detail", "")
-				permit.Offer(refusal, permit.List("lower", d.Option).Then(" in the pool"))
+				module.Offer(refusal, permit.List("lower", d.Option).Then(" in the pool"))
 			}
 		}
 		if len(diff) == 0 {

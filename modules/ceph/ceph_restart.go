@@ -16,11 +16,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -140,8 +138,8 @@ func (g *glance) foresee(earlier forecast.Earlier) {
 			g.coming = cmp.Or(g.coming, versions["ceph-"+kind])
 		}
 	}
-	for c, reboot := range forecast.Each[expect.Reboot](earlier) {
-		if c.Predicted == "" || reboot.Likelihood == expect.Certain {
+	for c, reboot := range forecast.Each[module.PlannedReboot](earlier) {
+		if c.Predicted == "" || reboot.Likelihood == module.RebootCertain {
 			g.reboots, g.old, g.unsure = true, nil, false
 		}
 	}
@@ -185,7 +183,7 @@ func ahead(t module.Target) bool {
 
 // possibleRestarts stands for restarts that cannot be listed yet.
 func (a restartArgs) possibleRestarts(t module.Target, condition string) []module.Change {
-	if watch.HeldBack(t) != "" {
+	if module.HeldBack(t) != "" {
 		return nil
 	}
 	if a.Soak > 0 && len(t.Cluster().Nodes) > 1 {
@@ -203,7 +201,7 @@ func reportObstacle(t module.Target, err error) {
 	if refusals, ok := errors.AsType[module.Refusals](err); ok {
 		why, fix = refusals[0].Saw, refusals[0].Fix
 	}
-	finding.Report(t, finding.Finding{
+	t.Output().Found(finding.Finding{
 		Subject: "Ceph's daemons", State: finding.Outdated,
 		Text: fmt.Sprintf("Ceph's daemons are not restarted: %s", why), Fix: cmp.Or(fix, oldcode.Ceph.Command()),
 	})

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -98,7 +97,7 @@ func (u *upgrade) restarts(ctx context.Context, t module.Target, args upgradeDae
 		return len(u.local[host].Daemons) == 0 || len(u.step.Missing(u.local[host].Packages)) == 0
 	})
 	if len(behind) > 0 {
-		return u.blocked(changes, checks.Diagnosis{
+		return u.blocked(changes, module.Diagnosis{
 			Saw: u.step.To + " is not installed on " + strings.Join(behind, ", "), Want: "the new packages on all nodes", Look: "dpkg -l 'ceph*'", Fix: "put ceph_upgrade_packages before this task",
 		})
 	}
@@ -106,7 +105,7 @@ func (u *upgrade) restarts(ctx context.Context, t module.Target, args upgradeDae
 }
 
 // blocked makes changes a forecast that rests on an earlier task, which may be only planned, or refused. They refuse to be applied.
-func (u *upgrade) blocked(changes []module.Change, o checks.Diagnosis) []module.Change {
+func (u *upgrade) blocked(changes []module.Change, o module.Diagnosis) []module.Change {
 	changes[0].Predicted = o.Saw + " until an earlier task has run"
 	for i := range changes {
 		changes[i].Apply = func(context.Context, module.Target) error { return module.Untouched(o.Refusal("", u.gate)) }
@@ -135,13 +134,13 @@ func (u *upgrade) restart(batch []ceph.Process, start time.Duration) module.Chan
 			if err := u.watch.BeforeChange(ctx, t, host); err != nil {
 				return module.Untouched(err)
 			}
-			if err := sitegate.Ask(ctx, t, host, sitegate.Leaving); err != nil { // a soak may have passed since the last check
+			if err := sitegate.Ask(ctx, t, host, module.Leaving); err != nil { // a soak may have passed since the last check
 				return module.Untouched(err)
 			}
 			if err := u.restartNow(ctx, t, host, due, start); err != nil {
 				return err
 			}
-			return sitegate.Ask(ctx, t, host, sitegate.Back)
+			return sitegate.Ask(ctx, t, host, module.Back)
 		},
 	}
 }

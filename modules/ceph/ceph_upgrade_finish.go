@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 )
 
@@ -40,14 +38,14 @@ func (u *upgrade) finish() []module.Change {
 			if err := u.awaitHealthy(ctx, t); err != nil {
 				return module.Untouched(err)
 			}
-			if err := u.watch.End(ctx, t, watch.Complete); err != nil {
+			if err := u.watch.End(ctx, t, module.BlockComplete); err != nil {
 				return module.Untouched(err)
 			}
 			return tell(ctx, t, u.admin, requireRelease(to, u.running.Map)...)
 		},
 	}}
 	if old := u.running.Outdated(to); len(old) > 0 {
-		return u.blocked(changes, checks.Diagnosis{
+		return u.blocked(changes, module.Diagnosis{
 			Saw: fmt.Sprintf("%s still runs %s", old[0], old[0].Version), Want: "all daemons on " + to, Look: "ceph versions", Fix: "put ceph_upgrade_daemons before this task",
 		})
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -193,18 +192,18 @@ func (in installer) stock(ctx context.Context, t module.Target, host string, s p
 	return err
 }
 
-func updatesFirst(saw string) checks.Diagnosis {
-	return checks.Diagnosis{Saw: saw, Want: "a node that is up to date", Look: "apt list --upgradable", Fix: "run pxrun release, then pxrun apply rolling_upgrade"}
+func updatesFirst(saw string) module.Diagnosis {
+	return module.Diagnosis{Saw: saw, Want: "a node that is up to date", Look: "apt list --upgradable", Fix: "run pxrun release, then pxrun apply rolling_upgrade"}
 }
 
-func (in installer) judgeOffer(s packages.State) *checks.Diagnosis {
+func (in installer) judgeOffer(s packages.State) *module.Diagnosis {
 	if s.Unknown != "" {
-		return &checks.Diagnosis{Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulation without an error", Look: "apt-get -s dist-upgrade"}
+		return &module.Diagnosis{Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulation without an error", Look: "apt-get -s dist-upgrade"}
 	}
 	for _, name := range in.step.Missing(s.Installed) {
 		c, _ := s.Upgrade.Find(name)
 		if !in.step.Includes(name, c.To) {
-			return &checks.Diagnosis{
+			return &module.Diagnosis{
 				Saw: fmt.Sprintf("apt would not upgrade %s to %s", name, in.step.To), Want: "all Ceph packages available",
 				Look: "apt-cache policy " + name + "; apt-mark showhold", Fix: "remove the apt holds and pins from Ceph's packages, and check that the repository has " + in.step.To,
 			}

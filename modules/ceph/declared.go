@@ -24,7 +24,7 @@ const keepOneTask = "delete the task that makes the removal. If the removal is i
 // claimDaemons claims that daemons exist, or do not. names are nodes, or the IDs of OSDs.
 func claimDaemons(t module.Target, kind, ensure string, names ...string) {
 	for _, name := range names {
-		o := claim.Of(t, "/ceph/"+kind+"/"+name, kind+"."+name)
+		o := module.Claim(t, "/ceph/"+kind+"/"+name, kind+"."+name)
 		o.Fix = keepOneTask
 		o.Ensure(ensure)
 	}
@@ -44,7 +44,7 @@ func claimPool(t module.Target, name, ensure string, s poolSettings) {
 }
 
 func poolObject(t module.Target, name string) claim.Object {
-	return claim.Of(t, "/ceph/pool/"+name, "Ceph pool "+name)
+	return module.Claim(t, "/ceph/pool/"+name, "Ceph pool "+name)
 }
 
 // claimDisks claims the OSDs that are on the disks of a task, also on nodes outside this run.
@@ -67,11 +67,11 @@ func (w *world) osdOn(host, device string) (id int, found bool) {
 
 // declaringTasks are the site's tasks of ceph_init, and those of an object's own module that do not remove the object.
 func declaringTasks(t module.Target, hosts []string, ownModule string) rights.Tasks {
-	site, ok := t.(rights.Informed)
-	if !ok || site.SiteTasks() == nil {
+	site := t.Tasks().SiteTasks()
+	if site == nil {
 		return nil
 	}
-	return lists.Filter(site.SiteTasks()(hosts, "ceph_init", ownModule), func(task rights.Task) bool { return !task.Off && !task.Absent() })
+	return lists.Filter(site(hosts, "ceph_init", ownModule), func(task rights.Task) bool { return !task.Off && !task.Absent() })
 }
 
 // refuseDeclared refuses a removal if one of the site's tasks declares the object.

@@ -61,8 +61,8 @@ func (w *world) reportUnlisted(t module.Target, kind, argument string, listed in
 		return
 	}
 	var tasks []rights.Task
-	if site, ok := t.(rights.Informed); ok && site.SiteTasks() != nil {
-		tasks = site.SiteTasks()(w.nodes, "ceph_"+kind)
+	if site := t.Tasks().SiteTasks(); site != nil {
+		tasks = site(w.nodes, "ceph_"+kind)
 	}
 	for _, host := range hostsOf(t) {
 		covers := func(task rights.Task) bool { return !task.Off && (!task.Gives("nodes") || task.Has("nodes", host)) }

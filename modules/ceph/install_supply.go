@@ -111,7 +111,7 @@ func (w *world) checkSupply(t module.Target, host, gate string, s software) {
 			"a client of "+s.Version+" or older", "dpkg-query -W ceph-common", "set the argument \"version\" to the client's release")
 		return
 	}
-	if module.SituationOf(t).Comparing {
+	if t.Situation().Comparing {
 		return
 	}
 	mayGetLogin := apt.MayBeMended(t, host, "/etc/subscription")

@@ -1,7 +1,6 @@
 package ceph
 
 import (
-	"iter"
 	"testing"
 	"testing/synctest"
 
@@ -49,24 +48,17 @@ func TestAnInstallationThatMustFailIsRefused(t *testing.T) {
 	})
 }
 
-// choosing is a target whose runbook names a release in another task.
-type choosing struct{ *testkit.Target }
-
-func (choosing) Declarations(string, func(any) bool) iter.Seq2[string, any] {
-	return func(yield func(string, any) bool) { yield("packages", software{Version: "squid", Repository: "test"}) }
-}
-
 func TestANewClusterGetsTheReleaseThatAnotherTaskNames(t *testing.T) {
 	s := newSite(t, "pve1")
 	s.nodes["pve1"].release = "9.2.11"
 	w, err := look(t.Context(), s.target())
 	require.NoError(t, err)
-	require.Equal(t, "squid", w.release(choosing{s.target()}, "test"))
+	require.Equal(t, "squid", w.release(choosing(s.target()), "test"))
 }
 
 func TestTheRepositoryFollowsAnotherTask(t *testing.T) {
 	s := newSite(t, "pve1")
-	require.Equal(t, "test", declaredRepository(choosing{s.target()}, "pve1"))
+	require.Equal(t, "test", declaredRepository(choosing(s.target()), "pve1"))
 	require.Equal(t, "enterprise", declaredRepository(s.target(), "pve1"))
 }
 
@@ -110,4 +102,10 @@ func TestOnlyAClusterWithoutOSDsForcesItsRelease(t *testing.T) {
 	const force = "--yes-i-really-mean-it"
 	require.Contains(t, requireRelease("squid", &ceph.OSDMap{}), force)
 	require.NotContains(t, requireRelease("squid", &ceph.OSDMap{OSDs: []ceph.OSD{{}}}), force)
+}
+
+// choosing gives a runbook a task that chooses a release and a repository.
+func choosing(t *testkit.Target) *testkit.Target {
+	t.Declared = map[string]any{"packages": software{Version: "squid", Repository: "test"}}
+	return t
 }

@@ -12,7 +12,7 @@ import (
 // earlier releases did not consider locations.
 func (w *world) chooseNodes(t module.Target, kind string, crush *crushSettings, existing, candidates []string, count int) []string {
 	approved := lists.Filter(candidates, func(node string) bool {
-		return slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool { return c.ID == node+"/"+kind })
+		return slices.ContainsFunc(t.Situation().Approved, func(c module.Change) bool { return c.ID == node+"/"+kind })
 	})
 	if len(approved) >= count {
 		return approved[:count]

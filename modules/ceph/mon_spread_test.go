@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/resilience"
 	"github.com/stretchr/testify/require"
@@ -27,15 +28,8 @@ func TestNewMonitorsAreSpread(t *testing.T) {
 	}
 }
 
-type approvedTarget struct {
-	module.Target
-	approved []module.Change
-}
-
-func (a approvedTarget) Situation() module.Situation { return module.Situation{Approved: a.approved} }
-
 func TestASavedPlanKeepsItsMonitors(t *testing.T) {
 	crush := &crushSettings{Kind: "room", Hosts: map[inventory.Ref]string{"a1": "a", "a2": "a", "b1": "b"}}
-	target := approvedTarget{approved: []module.Change{{ID: "a1/ceph-mon"}, {ID: "a2/ceph-mon"}}}
+	target := &testkit.Target{Situated: module.Situation{Approved: []module.Change{{ID: "a1/ceph-mon"}, {ID: "a2/ceph-mon"}}}}
 	require.Equal(t, []string{"a1", "a2"}, new(world).chooseNodes(target, kindMon, crush, nil, []string{"a1", "a2", "b1"}, 2))
 }

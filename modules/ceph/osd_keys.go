@@ -44,7 +44,7 @@ func (w *world) guardKeys(c module.Change, argument string, permitted bool, osds
 		if !permitted {
 			refusal := w.refuse("", "remove "+name, "this change would delete "+key.Name,
 				"permission to delete the key, because the disk cannot be read without the key", "ceph config-key exists "+o.KeyName(), "")
-			permit.Offer(refusal, permit.Set(argument, true).Then(", which keeps a copy in "+keycopy.ClusterFolder))
+			module.Offer(refusal, permit.Set(argument, true).Then(", which keeps a copy in "+keycopy.ClusterFolder))
 		}
 	}
 	if len(lost) == 0 {

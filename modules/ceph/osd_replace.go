@@ -274,7 +274,7 @@ func (x *exchange) awaitDisk(ctx context.Context, t module.Target) error {
 	if x.ready {
 		return nil
 	}
-	module.Tell(t, host, fmt.Sprintf("replace the disk of osd.%d in %s now: %s. If the node must be powered off for that, "+
+	t.Output().Tell(host, fmt.Sprintf("replace the disk of osd.%d in %s now: %s. If the node must be powered off for that, "+
 		"interrupt this run, use pxrun maintenance %[2]s, and then resume. If the disk is not at fault, or the new disk is an OSD already, "+
 		"repeat the command with --arg device= and the disk's name", x.id, host, x.describeOld()))
 	return module.Untouched(t.WaitFor(ctx, module.Condition{

@@ -57,7 +57,7 @@ func (x *exchange) chooseDisk() {
 		*chosen = empty[0]
 	case len(empty) > 1:
 		refusal := x.refuse(x.record.Node, x.gate, "the node has several empty disks: "+strings.Join(empty, ", "), "one new disk", "lsblk -o +MODEL,SERIAL", "")
-		permit.Offer(refusal, permit.Set("device", empty[0]).Then(", or name one of the other disks"))
+		module.Offer(refusal, permit.Set("device", empty[0]).Then(", or name one of the other disks"))
 	case x.exists && !oldIsThere:
 		x.refuseDisks(x.withData) // one of them has probably taken its place
 	}
@@ -101,7 +101,7 @@ func (x *exchange) refuseDisks(withData []string) {
 		m := x.match(name)
 		refusal := x.refuse(x.record.Node, x.gate, fmt.Sprintf("%s (%s) is not empty: %s", name, m.Disk.Describe(), m.Saw),
 			"an empty disk", m.Look, "insert an empty disk")
-		permit.Offer(refusal, permission(m, x.args.Wipe))
+		module.Offer(refusal, permission(m, x.args.Wipe))
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
@@ -48,7 +47,7 @@ func (p *pointUpdate) plan(ctx context.Context, t module.Target) ([]module.Chang
 		return nil, err
 	}
 	p.begun = len(p.running.Notes) > 0
-	if why := watch.HeldBack(t); why != "" && len(p.outdated) > 0 {
+	if why := module.HeldBack(t); why != "" && len(p.outdated) > 0 {
 		reportObstacle(t, errors.New(why))
 		p.outdated = nil // settings are still restored
 	}
@@ -124,36 +123,36 @@ type hosted struct {
 }
 
 // judgePoint says why no daemon may restart. unasked says that the restarts only follow other work.
-func judgePoint(all []hosted, release string, unasked bool) *checks.Diagnosis {
+func judgePoint(all []hosted, release string, unasked bool) *module.Diagnosis {
 	const look = "ceph versions; dpkg -l 'ceph*'"
 	for _, d := range all {
 		next := ceph.ReleaseOf(d.installed)
 		switch {
 		case d.installed == "":
-			return &checks.Diagnosis{
+			return &module.Diagnosis{
 				Saw: fmt.Sprintf("ceph-%s is not completely installed on %s", d.Kind, d.host), Want: "a finished installation",
 				Look: look, Fix: "pxrun apply rolling_upgrade",
 			}
 		case ceph.TooNew(d.installed):
 			return ceph.Newer(d.installed)
 		case next != release || ceph.ReleaseOf(d.Version) != release:
-			return &checks.Diagnosis{
+			return &module.Diagnosis{
 				Saw:  fmt.Sprintf("a Ceph release upgrade is unfinished: %s runs %s, but %s has %s installed", d, d.Version, d.host, d.installed),
 				Want: "the same release installed and running", Look: look, Fix: "pxrun apply ceph_upgrade --arg to=" + max(next, release),
 			}
 		case d.installed != all[0].installed:
-			return &checks.Diagnosis{
+			return &module.Diagnosis{
 				Saw:  fmt.Sprintf("%s has Ceph %s, and %s has %s", all[0].host, all[0].installed, d.host, d.installed),
 				Want: "the same version on all nodes with daemons", Look: look,
 				Fix: "remove any apt hold on the Ceph packages, then upgrade all nodes, without --limit: pxrun apply rolling_upgrade",
 			}
 		case d.old && !d.selected:
-			return &checks.Diagnosis{
+			return &module.Diagnosis{
 				Saw: d.host + " is not part of this run", Want: "a run that includes all nodes with outdated daemons, because the restart order is cluster-wide",
 				Look: look, Fix: "without --limit: " + oldcode.Ceph.Command(),
 			}
 		case unasked && pve.CompareVersions(d.installed, d.Version) < 0:
-			return &checks.Diagnosis{
+			return &module.Diagnosis{
 				Saw: fmt.Sprintf("%s would be downgraded from %s to %s", d, d.Version, d.installed), Want: "a newer version",
 				Look: look, Fix: "if that is intended: " + oldcode.Ceph.Command(),
 			}
@@ -177,7 +176,7 @@ func (p *pointUpdate) judgeNow(ctx context.Context, t module.Target) {
 // settle gives Ceph time to get over the last node, and returns its health.
 func (p *pointUpdate) settle(ctx context.Context, t module.Target) *gates.CephFacts {
 	before := p.lastHealth()
-	if !module.Performing(t) || p.unhealthy(before) == "" {
+	if !t.Performing() || p.unhealthy(before) == "" {
 		return before
 	}
 	brief := *p.upgrade
@@ -209,10 +208,10 @@ func (p *pointUpdate) warnOfCosts() {
 func (p *pointUpdate) guard(t module.Target, changes []module.Change) {
 	last := len(changes) - 1
 	for i := range changes[:last] {
-		changes[i].Invalidates = func() bool { return len(p.outdated) > 0 && watch.HeldBack(t) != "" }
+		changes[i].Invalidates = func() bool { return len(p.outdated) > 0 && module.HeldBack(t) != "" }
 	}
 	changes[last].Apply = members.InOrder(changes[last].Apply, func(ctx context.Context, t module.Target) error {
-		return p.watch.End(ctx, t, watch.Postponed) // the record of an unfinished update of the nodes stays
+		return p.watch.End(ctx, t, module.BlockPostponed) // the record of an unfinished update of the nodes stays
 	})
 }
 

@@ -321,7 +321,7 @@ func (w *world) withoutPool(name string, args poolArgs) []module.Change {
 		if args.Destroy != name {
 			refusal := w.refuse("", gate, fmt.Sprintf("the pool exists, and the argument \"destroy\" is %q", args.Destroy),
 				"the argument \"destroy\" set to the pool's name, to confirm the loss of all its data", "ceph df; rbd -p "+part+" ls", "")
-			permit.Offer(refusal, permit.Set("destroy", name))
+			module.Offer(refusal, permit.Set("destroy", name))
 			return nil
 		}
 		if user := w.usedBy(part, name); user != "" {

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -98,7 +97,7 @@ func (u *upgrade) foreignNoout() bool { return u.running.Map.Has("noout") && !u.
 
 // watchCluster checks for incidents and Ceph's health during a soak. The time in which Ceph is unhealthy does not count.
 func (u *upgrade) watchCluster(ctx context.Context, t module.Target, length time.Duration) error {
-	every := watch.PollInterval(length, module.SituationOf(t).Rehearsal)
+	every := module.PollInterval(length, t.Situation().Rehearsal)
 	for left := length; left > 0; left -= every {
 		if err := t.Sleep(ctx, min(left, every)); err != nil {
 			return err

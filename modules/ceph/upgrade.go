@@ -146,7 +146,7 @@ func (u *upgrade) locate() {
 	}
 }
 
-func (u *upgrade) object(host string, o *checks.Diagnosis) {
+func (u *upgrade) object(host string, o *module.Diagnosis) {
 	if o != nil {
 		u.refusals.Add(o.Refusal(host, u.gate))
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/inventory"
@@ -61,7 +60,7 @@ type world struct {
 	findings []finding.Finding
 	refusals module.Refusals
 	errs     []error
-	ledger   *salvage.SetbackLog
+	ledger   *module.SetbackLog
 }
 
 type warning struct{ host, text string }
@@ -92,7 +91,7 @@ func look(ctx context.Context, t module.Target) (*world, error) {
 		Cluster: &ceph.Cluster{}, earlier: forecast.Of(t), will: planned(forecast.Of(t)),
 		uses: map[string]func() (*inuse.Host, error){}, promised: map[*ceph.Disk]int64{},
 	}
-	w.ledger = salvage.Of(t)
+	w.ledger = t.Memory().SetbackLog()
 	w.limit = sync.OnceValues(func() (int, error) { return w.readLimit(ctx, t) })
 	states := members.ForeseeNetwork(t, pve.ReadCluster(ctx, w.nodes, pve.Options{}, t.Conn))
 	for _, s := range states {
@@ -355,7 +354,7 @@ func (w *world) done(t module.Target, changes []module.Change) ([]module.Change,
 		t.Warn(x.host, x.text)
 	}
 	for _, f := range w.findings {
-		finding.Report(t, f)
+		t.Output().Found(f)
 	}
 	if len(w.errs) > 0 {
 		return nil, errors.Join(w.errs...)

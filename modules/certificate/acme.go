@@ -18,8 +18,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -123,7 +121,7 @@ func (acmeModule) Declares(t module.Target, args any) (ids []string) {
 }
 
 func planACME(ctx context.Context, t module.Target, a acmeArgs) (changes []module.Change, err error) {
-	claim.Of(t, "ACME", "ACME").Arguments(a, "domains")
+	module.Claim(t, "ACME", "ACME").Arguments(a, "domains")
 	a.Account = cmp.Or(a.Account, t.Task())
 	s, err := reconcile.Open(ctx, t, "ACME account "+a.Account)
 	if err != nil {
@@ -251,8 +249,8 @@ func (n *node) planACME(ctx context.Context, t module.Target, a acmeArgs) (chang
 	case !n.serves(n.custom, a.Allow):
 		return append(changes, n.restartChange("acme_restart/"+n.name, n.custom, a.Allow)), nil
 	default:
-		if end := n.custom[0].NotAfter; module.WallTime(t).After(end) {
-			finding.Report(t, finding.Finding{
+		if end := n.custom[0].NotAfter; t.WallTime().After(end) {
+			t.Output().Found(finding.Finding{
 				Subject: "the certificate", Host: n.name, State: finding.Failing,
 				Text: fmt.Sprintf("%s expired on %s: see why the node's task acmerenew fails", n.custom, day(end)),
 			})
@@ -260,7 +258,7 @@ func (n *node) planACME(ctx context.Context, t module.Target, a acmeArgs) (chang
 		return changes, nil
 	}
 	if n.keyFile != customKey {
-		return nil, n.refuse(checks.Diagnosis{Saw: "pveproxy reads its key from " + n.keyFile + ", but an order creates a new key",
+		return nil, n.refuse(module.Diagnosis{Saw: "pveproxy reads its key from " + n.keyFile + ", but an order creates a new key",
 			Want: "no TLS_KEY_FILE", Fix: "remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	}
 	return append(changes, n.orderChange(a, want, why, use.limit)), nil

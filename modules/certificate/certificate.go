@@ -14,8 +14,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -86,7 +84,7 @@ func certificate() module.Module {
 func certificateID(node string) string { return "certificate/" + node }
 
 func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([]module.Change, error) {
-	claim.OnHost(t, "certificate").Arguments(a, "chain")
+	module.ClaimOnHost(t, "certificate").Arguments(a, "chain")
 	n, err := plannedNode(ctx, t, t.Host().Name)
 	if err != nil {
 		return nil, err
@@ -102,7 +100,7 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 	}
 	want, err := parseChain(a.Chain)
 	if err != nil {
-		return nil, n.refuse(checks.Diagnosis{Saw: "chain: " + err.Error(), Want: "certificates in PEM format",
+		return nil, n.refuse(module.Diagnosis{Saw: "chain: " + err.Error(), Want: "certificates in PEM format",
 			Fix: `write chain = file("NAME.pem"); if the file is in DER format, convert it with openssl x509 -inform der`})
 	}
 	key, err := n.keyFor(want, a.Key)
@@ -112,11 +110,11 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 	installed := want.equal(n.custom) && want.hasKey(n.key)
 	done := installed && n.serves(want, a.Allow)
 	var refusals module.Refusals
-	for _, f := range n.flaws(want, module.WallTime(t), t.Host().Address) {
+	for _, f := range n.flaws(want, t.WallTime(), t.Host().Address) {
 		switch {
 		case slices.Contains(a.Allow, f.Allow):
 		case done: // a refusal would prevent nothing, and stop the site's other tasks
-			finding.Report(t, finding.Finding{Subject: "the certificate", Host: n.name, State: finding.Failing, Text: f.Saw})
+			t.Output().Found(finding.Finding{Subject: "the certificate", Host: n.name, State: finding.Failing, Text: f.Saw})
 		case depends.InRecovery(t): // it comes back as it was
 			t.Warn(n.name, f.Saw)
 		default:
@@ -152,26 +150,26 @@ func planCertificate(ctx context.Context, t module.Target, a certificateArgs) ([
 func (n *node) keyFor(want chain, given secret.String) (key secret.String, err error) {
 	if !given.Empty() {
 		if key, err = want.keyOf(given); err != nil {
-			return key, n.refuse(checks.Diagnosis{Saw: err.Error(), Want: "the unencrypted key of the chain's first certificate",
+			return key, n.refuse(module.Diagnosis{Saw: err.Error(), Want: "the unencrypted key of the chain's first certificate",
 				Fix: "check the key file and the chain file; openssl pkey -in KEY prints a key without its passphrase"})
 		}
 	}
 	switch {
 	case want.hasKey(n.key):
 	case n.keyFile != customKey:
-		err = n.refuse(checks.Diagnosis{Saw: "pveproxy reads its key from " + n.keyFile + ", which does not match " + want.String(),
+		err = n.refuse(module.Diagnosis{Saw: "pveproxy reads its key from " + n.keyFile + ", which does not match " + want.String(),
 			Want: "a matching key", Fix: "replace that file, or remove TLS_KEY_FILE from /etc/default/pveproxy"})
 	case given.Empty():
-		err = n.refuse(checks.Diagnosis{Saw: "the node does not have the key of " + want.String(), Want: "its private key",
+		err = n.refuse(module.Diagnosis{Saw: "the node does not have the key of " + want.String(), Want: "its private key",
 			Fix: "set the argument \"key\" to a secret"})
 	}
 	return key, err
 }
 
-func (n *node) flaws(c chain, now time.Time, address string) []checks.Diagnosis {
+func (n *node) flaws(c chain, now time.Time, address string) []module.Diagnosis {
 	flaws := c.flaws(now, n.names(address))
 	if len(n.acme.domains) > 0 {
-		flaws = append(flaws, checks.Diagnosis{Allow: "acme_domains",
+		flaws = append(flaws, module.Diagnosis{Allow: "acme_domains",
 			Saw: "the node has the ACME domains " + strings.Join(n.acme.names(), ", ") +
 				": the node's daily ACME job replaces the certificate 30 days before it expires", Want: "no ACME domains",
 			Fix: fmt.Sprintf("put an acme task with domains = { %s = [] } before this task", n.name)})

@@ -14,10 +14,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // chain is a server's certificate, followed by its issuers.
@@ -156,24 +156,24 @@ func (c chain) keyOf(text secret.String) (secret.String, error) {
 }
 
 // flaws judges a chain for a node that has the given names.
-func (c chain) flaws(now time.Time, names []string) (flaws []checks.Diagnosis) {
+func (c chain) flaws(now time.Time, names []string) (flaws []module.Diagnosis) {
 	for i, cert := range c {
 		which := fmt.Sprintf("certificate %d of the chain (%q)", i+1, cert.Subject)
 		if now.After(cert.NotAfter) {
-			flaws = append(flaws, checks.Diagnosis{Allow: "expired", Saw: which + " expired on " + day(cert.NotAfter),
+			flaws = append(flaws, module.Diagnosis{Allow: "expired", Saw: which + " expired on " + day(cert.NotAfter),
 				Want: "a valid certificate", Fix: "renew the certificate"})
 		}
 		if now.Before(cert.NotBefore) {
-			flaws = append(flaws, checks.Diagnosis{Allow: "not_yet_valid", Saw: which + " is not valid before " + day(cert.NotBefore),
+			flaws = append(flaws, module.Diagnosis{Allow: "not_yet_valid", Saw: which + " is not valid before " + day(cert.NotBefore),
 				Want: "a valid certificate", Fix: "wait, or correct the clock of this machine"})
 		}
 		if i > 0 && !issued(cert, c[i-1]) {
-			flaws = append(flaws, checks.Diagnosis{Allow: "chain_order", Saw: which + " is not the issuer of the previous certificate",
+			flaws = append(flaws, module.Diagnosis{Allow: "chain_order", Saw: which + " is not the issuer of the previous certificate",
 				Want: "the node's certificate first, then each issuer in turn", Fix: "reorder the chain, and remove unrelated certificates"})
 		}
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return c[0].VerifyHostname(name) == nil }) {
-		flaws = append(flaws, checks.Diagnosis{Allow: "other_name", Saw: c.String() + " has no subject alternative name that matches the node",
+		flaws = append(flaws, module.Diagnosis{Allow: "other_name", Saw: c.String() + " has no subject alternative name that matches the node",
 			Want: "one of " + strings.Join(names, ", "), Fix: "use this node's certificate"})
 	}
 	return flaws

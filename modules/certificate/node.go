@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -156,7 +155,7 @@ func (n *node) writable(changes []module.Change) ([]module.Change, error) {
 	if len(changes) == 0 || !n.readOnly {
 		return changes, nil
 	}
-	return nil, n.refuse(checks.Diagnosis{Saw: "the node has no quorum, so /etc/pve is read-only", Want: "a quorate node",
+	return nil, n.refuse(module.Diagnosis{Saw: "the node has no quorum, so /etc/pve is read-only", Want: "a quorate node",
 		Look: "pvecm status", Fix: "bring offline nodes back"})
 }
 
@@ -165,7 +164,7 @@ func (n *node) onlyTask(t module.Target) error {
 	if earlier := forecast.Of(t); !earlier.Changes(certificateID(n.name)) && !earlier.Changes(orderID(n.name)) {
 		return nil
 	}
-	return n.refuse(checks.Diagnosis{Saw: "an earlier task changes the node's certificate too", Want: "one task for each node",
+	return n.refuse(module.Diagnosis{Saw: "an earlier task changes the node's certificate too", Want: "one task for each node",
 		Fix: "remove one of the tasks, or exclude the node from one of the tasks"})
 }
 
@@ -191,15 +190,15 @@ func (n *node) unverifiable(allow []string) *module.Refusal {
 	if n.served != nil || !n.running || n.hasCustom && !n.custom.hasKey(n.key) || slices.Contains(allow, "unverified") {
 		return nil
 	}
-	return n.refuse(checks.Diagnosis{Allow: "unverified", Saw: "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
+	return n.refuse(module.Diagnosis{Allow: "unverified", Saw: "pveproxy runs, but a TLS handshake with " + n.address + " fails on the node",
 		Want: "a connection to verify the served certificate", Fix: "allow connections from the node itself in /etc/default/pveproxy",
 		Look: n.look()})
 }
 
-func (n *node) refuse(f checks.Diagnosis) *module.Refusal {
+func (n *node) refuse(f module.Diagnosis) *module.Refusal {
 	r := f.Refusal(n.name, "certificate of "+n.name)
 	if f.Allow != "" {
-		permit.Offer(r, permit.List("allow", f.Allow))
+		module.Offer(r, permit.List("allow", f.Allow))
 	}
 	return r
 }
@@ -270,7 +269,7 @@ func (n *node) readAgain(ctx context.Context, t module.Target) (files, error) {
 }
 
 func (n *node) changedMeanwhile(what string) error {
-	return n.refuse(checks.Diagnosis{Saw: "somebody else has changed " + what + " in the meantime", Want: "no change since the plan was created",
+	return n.refuse(module.Diagnosis{Saw: "somebody else has changed " + what + " in the meantime", Want: "no change since the plan was created",
 		Fix: "plan and apply again"})
 }
 

@@ -101,7 +101,7 @@ func checkPlugin(ctx context.Context, s *reconcile.Session, p plugin, step recon
 	emptied := slices.Contains(step.Secrets, "data") || step.Action == module.Create
 	if len(lines) == 0 && emptied && !slices.Contains(p.Allow, "no_plugin_data") {
 		r := s.Refuse("the task has no data for the plugin", "the DNS provider's credentials", "set the plugin's \"data\" argument to a secret")
-		permit.Offer(r, permit.List("allow", "no_plugin_data"))
+		module.Offer(r, permit.List("allow", "no_plugin_data"))
 		return r
 	}
 	if p.API == "" && step.Action == module.Update {

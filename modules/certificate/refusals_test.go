@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/reconcile"
@@ -68,7 +69,7 @@ func TestOneTaskChangesANodesCertificate(t *testing.T) {
 	const twice = "an earlier task changes the node's certificate too"
 	for id, want := range map[string]string{orderID("pve2"): "", orderID("pve1"): twice, certificateID("pve1"): twice} {
 		target := testkit.NewTarget(t, "pve1", nil)
-		target.Earlier = []module.Planned{{Change: module.Change{ID: id}}}
+		target.Earlier = []module.Planned{{Effects: traits.Opaque, Change: module.Change{ID: id}}}
 		testkit.Refused(t, (&node{name: "pve1"}).onlyTask(target), want)
 	}
 }

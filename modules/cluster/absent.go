@@ -8,7 +8,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -43,7 +42,7 @@ func (a attendance) formed(cluster string) bool {
 func (a attendance) spared(t module.Target) bool {
 	conf := pve.NewestConf(pve.MembersOf(a.present, t.Cluster().Name))
 	for _, node := range a.absent {
-		if _, member := conf.Node(node); member || !salvage.Of(t).SkipsNode(node) {
+		if _, member := conf.Node(node); member || !t.Memory().SetbackLog().SkipsNode(node) {
 			return false
 		}
 	}

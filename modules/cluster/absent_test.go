@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/salvage"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/stretchr/testify/require"
@@ -22,9 +22,9 @@ func TestOnlyAMajorityFormsTheClusterOfARecovery(t *testing.T) {
 		"the first one of two": {1, "pve2", "pve2", true},
 		"the second of two":    {1, "pve1", "pve1", false},
 	} {
-		var setbacks []salvage.Setback
+		var setbacks []module.Setback
 		for node := range strings.FieldsSeq(c.leftOut) {
-			setbacks = append(setbacks, salvage.Setback{Subject: node, Node: node})
+			setbacks = append(setbacks, module.Setback{Subject: node, Node: node})
 		}
 		a := attendance{present: make([]pve.NodeState, c.present), absent: strings.Fields(c.absent)}
 		require.Equal(t, c.forms, a.spared(canned.New(t, canned.KeepsGoing(setbacks...)).Target), name)

@@ -145,12 +145,12 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 			if text := diff.String() + "; " + membershipFix; diff.Want == "" { // it is not declared
 				t.Warn(diff.Node, text)
 			} else {
-				finding.Report(t, finding.Finding{Subject: diff.What, Host: diff.Node, State: finding.Overruled, Text: text})
+				t.Output().Found(finding.Finding{Subject: diff.What, Host: diff.Node, State: finding.Overruled, Text: text})
 			}
 		}
 		findDownLinks(t, conf, pve.MembersOf(states, name))
 		if c := args.TokenCoefficient; c != nil && *c != conf.TokenCoefficient {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "token_coefficient", State: finding.Overruled,
 				Text: fmt.Sprintf("token_coefficient of the cluster is %d, wanted %d; pxrun does not change this setting in an existing cluster", conf.TokenCoefficient, *c),
 				Fix:  "set it in the totem section of /etc/pve/corosync.conf, and raise config_version",

@@ -168,7 +168,7 @@ func findDownLinks(t module.Target, conf *pve.CorosyncConf, members []pve.NodeSt
 		}
 		if slices.Sort(pairs); len(pairs) > 0 {
 			subject := fmt.Sprint("corosync's link ", link)
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: subject, State: finding.Unreachable,
 				Text: subject + " is down between " + strings.Join(slices.Compact(pairs), ", ") + " (check: corosync-cfgtool -n)",
 			})

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -295,7 +294,7 @@ func optionsCall(diffs []pve.DatacenterDiff) api.Call {
 }
 
 func (a *datacenterArgs) claim(t module.Target) {
-	o := claim.Of(t, "/cluster/options", "datacenter options")
+	o := module.Claim(t, "/cluster/options", "datacenter options")
 	parse := func(whole string) map[string]string { return config.ParseProperties(whole, "type") }
 	o.SetAll(a.plain())
 	for option, values := range a.partsByName() {

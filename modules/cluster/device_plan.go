@@ -132,7 +132,7 @@ func (v *deviceView) wanted() []deviceStep {
 			refusal := v.refuse("", "set up the QDevice", wrong,
 				fmt.Sprintf("the QDevice host %s, the algorithm ffsplit and one vote", want),
 				"cat /etc/pve/corosync.conf", "")
-			permit.Offer(refusal, permit.Set("replace", true).Then(" removes the QDevice and sets it up again"))
+			module.Offer(refusal, permit.Set("replace", true).Then(" removes the QDevice and sets it up again"))
 			return nil
 		}
 		v.refusals = append(v.refusals, deviceGates("replace the QDevice", v.members, v.conf)...)

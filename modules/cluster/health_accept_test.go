@@ -5,6 +5,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 
@@ -14,6 +15,6 @@ func TestHealthAcceptsOnlyChecksOfCeph(t *testing.T) {
 		{Severity: pve.Critical, Check: "ceph", Subject: "POOL_FULL", Saw: "a pool is full"},
 		{Severity: pve.Critical, Check: "storage", Saw: "POOL_FULL: a storage of that name is inactive"},
 	}
-	closing, _ := healthArgs{}.gate(r, healthArgs{Accept: []string{"POOL_FULL", ""}}.policy(nil))
+	closing, _ := healthArgs{}.gate(r, healthArgs{Accept: []string{"POOL_FULL", ""}}.policy(&testkit.Target{}))
 	require.Equal(t, r.Findings[1:], closing)
 }

@@ -319,7 +319,7 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 	if _, err := netip.ParseAddr(conf.Device.Host); err != nil {
 		refusal := j.refuse("", "remove the QDevice", fmt.Sprintf("the QDevice host is %q", conf.Device.Host),
 			"an IP address, which pvecm qdevice setup needs", "cat /etc/pve/corosync.conf", "")
-		permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
+		module.Offer(refusal, permit.Set("qdevice", "leave_off"))
 	}
 	for _, step := range joins {
 		if s, ok := stateOf(j.states, step.host); ok && s.Packages["corosync-qdevice"] == "" &&
@@ -328,7 +328,7 @@ func (j *joining) deviceFits(conf *pve.CorosyncConf, joins []joinStep, even bool
 				"the package corosync-qdevice is not installed, so the QDevice could not be set up again",
 				"the package on every node",
 				"dpkg-query -W corosync-qdevice", "install corosync-qdevice with a \"package\" task before this task")
-			permit.Offer(refusal, permit.Set("qdevice", "leave_off"))
+			module.Offer(refusal, permit.Set("qdevice", "leave_off"))
 		}
 	}
 }

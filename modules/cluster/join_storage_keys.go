@@ -37,7 +37,7 @@ func (j *joining) checkKeys(own, cluster inheritance) (refusals module.Refusals)
 		if !j.args.AllowKeyLoss {
 			r := key.Refuse(gate, "first add the storage and this key to the cluster, then join the node in a separate run")[0]
 			r.Host = own.host
-			permit.Offer(r, permit.Set("allow_key_loss", true).Then(", which keeps a copy in "+keycopy.HostFolder))
+			module.Offer(r, permit.Set("allow_key_loss", true).Then(", which keeps a copy in "+keycopy.HostFolder))
 			refusals = append(refusals, r)
 		}
 	}

@@ -126,7 +126,7 @@ func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change
 	}
 	for _, name := range pve.NewestConf(pve.MembersOf(j.states, j.cluster)).Names() {
 		if !slices.Contains(t.Cluster().Nodes, name) {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "node " + name, State: finding.Overruled, Text: name + " is a member of the cluster, but is not in the inventory",
 				Fix: "add the node to the inventory. To remove the node from the cluster, then run: pxrun apply retire_node --arg node=" + name,
 			})

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -152,7 +151,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	if err := a.excuse(t, t.Cluster().Name); err != nil {
 		return err
 	}
-	a.absent = append(a.absent, offline.Nodes(t)...)
+	a.absent = append(a.absent, t.Rules().OfflineNodes()...)
 	unchecked := a.absent
 	joining := forecast.Of(t).Will(forecast.Joins)
 	if args.For == "running" && !joining {
@@ -164,7 +163,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	site.wanted = site.wanted.WithMemberLinks(a.present)
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
-		if !salvage.Of(t).SkipsNode(name) && !offline.Skips(t, name) { // the engine reports those
+		if !t.Memory().SetbackLog().SkipsNode(name) && !offline.Skips(t, name) { // the engine reports those
 			t.Warn(name, "not checked: the node does not respond and is excluded by --limit")
 		}
 	}

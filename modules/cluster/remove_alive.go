@@ -119,7 +119,7 @@ func (v *removal) alive() *module.Refusal {
 		if v.life.powerErr != nil {
 			r.Saw = fmt.Sprintf("the node's BMC %s cannot be read: %v", f.Address, v.life.powerErr)
 			r.Fix = "check the BMC's address, user and network"
-			permit.Offer(r, permit.Text("remove the \"fence\" block, if the BMC has failed too"))
+			module.Offer(r, permit.Text("remove the \"fence\" block, if the BMC has failed too"))
 		}
 		return r
 	}
@@ -133,7 +133,7 @@ func (v *removal) alive() *module.Refusal {
 			}
 			r.Saw, r.Fix = fmt.Sprintf("%s answers %s from %s", found.To, found.Answer, m.Host), "power off the node"
 			r.Look = fmt.Sprintf("on %s: ping -c 3 %[2]s; ip neigh show to %[2]s", m.Host, found.To)
-			permit.Offer(r, permit.List("reused_addresses", found.To.String()).
+			module.Offer(r, permit.List("reused_addresses", found.To.String()).
 				Then(", if another machine has that address now"))
 			if !found.Remembered() {
 				return r
@@ -146,12 +146,12 @@ func (v *removal) alive() *module.Refusal {
 	case v.life.loggedIn:
 		r.Saw, r.Look = "the node is running: pxrun can log in to it, although the other nodes cannot reach it", "on "+v.args.Node+": qm list; pct list"
 		r.Fix = "power off the node"
-		permit.Offer(r, permit.Text("remove the node from the inventory, if this is a new machine of the same name"))
+		module.Offer(r, permit.Text("remove the node from the inventory, if this is a new machine of the same name"))
 	case r.Saw != "":
 	case v.life.power != "off" && len(all) > 0 && !slices.ContainsFunc(all, reach.Result.Asked):
 		r.Saw, r.Look = fmt.Sprintf("none of the node's addresses could be probed; %s: %s", all[0].To, all[0].Silence()), "ip route get "+all[0].To.String()
 		r.Fix = "bring the nodes' networks up"
-		permit.Offer(r, permit.Text("add a \"fence\" block to query the node's BMC"))
+		module.Offer(r, permit.Text("add a \"fence\" block to query the node's BMC"))
 	default:
 		return nil
 	}

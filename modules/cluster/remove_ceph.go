@@ -63,7 +63,7 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 		add(fmt.Sprintf("the node may have OSDs with the only copy of data: cannot query Ceph (%v)", err), "keep the node's disks until ceph -s is healthy")
 	}
 	if err != nil && v.listed && len(v.args.Allow) == 0 {
-		return left, permit.With(&module.Refusal{
+		return left, module.WithOverride(&module.Refusal{
 			Host: node, Gate: "remove " + node, Saw: left[0].Saw, Want: "confirmation from Ceph that the other hosts have all data",
 			Look: "ceph -s", Fix: "start the Ceph monitors first",
 		}, permit.List("allow", "ceph_unknown").Then(", and keep the node's disks"))
@@ -89,7 +89,7 @@ func (v *removal) judgeCeph(c *cephView, err error) (left []pve.Leftover, refusa
 	}
 	add("the node may have the only copy of Ceph's data: "+why, "keep the node's disks")
 	if v.listed && slices.ContainsFunc(own, func(o ceph.OSD) bool { return !slices.Contains(v.args.AbandonOSDs, o.ID) }) {
-		refusal = permit.With(&module.Refusal{
+		refusal = module.WithOverride(&module.Refusal{
 			Host: node, Gate: "remove " + node, Saw: why, Want: "enough replicas of all data on the other hosts",
 			Look: "ceph health detail; ceph osd tree", Fix: "bring the node or its disks back, and wait until Ceph has copied the data to other hosts",
 		}, permit.List("abandon_osds", ceph.IDs(own)...))

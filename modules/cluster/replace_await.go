@@ -46,21 +46,21 @@ func (r *replacing) lostAgain() error {
 func (r *replacing) await(ctx context.Context, t module.Target) (err error) {
 	if !r.record.Admitted {
 		h, _ := t.Site().Host(r.node)
-		module.Tell(t, r.node, fmt.Sprintf("install Proxmox VE on the new machine now, with the name %s and the address %s, and authorize pxrun's SSH key for root. "+
+		t.Output().Tell(r.node, fmt.Sprintf("install Proxmox VE on the new machine now, with the name %s and the address %s, and authorize pxrun's SSH key for root. "+
 			"Never start the old system on this network. You may interrupt the run and resume it later", r.node, h.Address))
 	}
-	saw, end := module.ReportWait(ctx, t, "the reinstalled "+r.node+" responds", r.given.Within)
+	saw, end := t.Output().ReportWait(ctx, "the reinstalled "+r.node+" responds", r.given.Within)
 	defer func() { end(err) }()
-	for began := module.WallTime(t); ; {
+	for began := t.WallTime(); ; {
 		notYet, err := r.admit(ctx, t, saw)
 		if err != nil || notYet == nil {
 			return err
 		}
-		if r.given.Within > 0 && module.WallTime(t).Sub(began) >= r.given.Within {
+		if r.given.Within > 0 && t.WallTime().Sub(began) >= r.given.Within {
 			return fmt.Errorf("%s is still not available after %s: %w", r.node, humanize.Span(r.given.Within), notYet)
 		}
 		saw(notYet)
-		if err := errors.Join(module.GoOn(ctx, t, r.from), t.Sleep(ctx, knockEvery)); err != nil {
+		if err := errors.Join(t.Rules().GoOn(ctx, r.from), t.Sleep(ctx, knockEvery)); err != nil {
 			return err
 		}
 	}
@@ -105,7 +105,6 @@ func (r *replacing) admit(ctx context.Context, t module.Target, saw func(error))
 
 // trust has a key confirmed, unless the record or the argument names it, and makes it the host's key on this controller.
 func (r *replacing) trust(ctx context.Context, t module.Target, key transport.HostKey) error {
-	replacer, _ := t.(module.Replacer) // it has shown the key
 	if key.Fingerprint != r.record.NewKey {
 		if r.record.Admitted && r.listed {
 			return r.lostAgain()
@@ -114,7 +113,7 @@ func (r *replacing) trust(ctx context.Context, t module.Target, key transport.Ho
 			kind, _, _ := strings.Cut(strings.TrimPrefix(key.Kind, "ssh-"), "-")
 			question := fmt.Sprintf("%s has the new host key %s. Does ssh-keygen -lf /etc/ssh/ssh_host_%s_key.pub print the same fingerprint on its console?",
 				r.node, key.Fingerprint, kind)
-			if err := replacer.Confirm(ctx, r.node, question); err != nil {
+			if err := t.Outside().Confirm(ctx, r.node, question); err != nil {
 				return module.Untouched(fmt.Errorf("the host key %s is not confirmed: %w", key.Fingerprint, err))
 			}
 		}
@@ -122,5 +121,5 @@ func (r *replacing) trust(ctx context.Context, t module.Target, key transport.Ho
 			return err
 		}
 	}
-	return replacer.TrustHostKey(ctx, r.node, key)
+	return t.Outside().TrustHostKey(ctx, r.node, key)
 }

@@ -111,7 +111,7 @@ func (r *replacing) stuck(g guest.Guest, saw, fix string) module.Refusals {
 	if g.ByHA() {
 		override = override.Then("; first: ha-manager remove " + g.SID())
 	}
-	permit.Offer(refusals[0], override)
+	module.Offer(refusals[0], override)
 	return refusals
 }
 

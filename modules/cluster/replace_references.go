@@ -120,7 +120,7 @@ func (r *replacing) sections(ctx context.Context, t module.Target, path string) 
 
 // planRestore puts back what planRemoval and drain have taken away, where the site has not.
 func (r *replacing) planRestore(ctx context.Context, t module.Target) (changes []module.Change, err error) {
-	named := !module.Performing(t) && module.Noted(t, toJoin+r.node)
+	named := !t.Performing() && module.Noted(t, toJoin+r.node)
 	joins := named || forecast.Of(t).On(r.node).May(forecast.Joins)
 	if !r.online(r.node) && !joins {
 		return nil, r.refuse("the node is not an online member, and the site's runbook does not join it to the cluster", "an online cluster member", "pvecm nodes",

@@ -88,7 +88,7 @@ func checkVersions(ctx context.Context, t module.Target, node string, peers, all
 	}
 	// Another task of the runbook takes this argument, so it is not a setting of the refused task.
 	override := permit.List("allow_older", slices.Concat(allowed, names)...).After("run replace_node with ")
-	return module.Refusals{permit.With(&module.Refusal{
+	return module.Refusals{module.WithOverride(&module.Refusal{
 		Host: node, Gate: "return " + node + " to service", Saw: "the node has " + strings.Join(saw, ", "),
 		Want: "the same versions as on the other nodes, so that guests can migrate back", Look: "pveversion -v",
 		Fix: "upgrade and reboot the node, then resume. Do this manually, or add an \"upgrade\" task and a \"reboot\" task before the node_join task",

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -161,7 +160,7 @@ func (r *replacing) refuse(saw, want, look, fix string) module.Refusals {
 // replacedAlready is the refusal that keeps a second apply from taking the new machine out.
 func (r *replacing) replacedAlready(saw string) module.Refusals {
 	refusals := r.refuse(saw, "a node that has not been replaced yet", "cat "+replaceRecordPath(r.node), "")
-	permit.Offer(refusals[0], permit.Set("again", r.record.NewKey).Then(", to replace that machine too"))
+	module.Offer(refusals[0], permit.Set("again", r.record.NewKey).Then(", to replace that machine too"))
 	return refusals
 }
 
@@ -219,7 +218,7 @@ func (r *replacing) checkOff(ctx context.Context, t module.Target) error {
 	if alive != nil {
 		alive.Gate = r.gateName()
 		if key, err := r.shownKey(ctx, t); err == nil && !key.Trusted {
-			permit.Offer(alive, permit.Set("fingerprint", key.Fingerprint).
+			module.Offer(alive, permit.Set("fingerprint", key.Fingerprint).
 				Then(", if the node is already reinstalled and its console shows that key"))
 		}
 		return module.Refusals{alive}
@@ -256,13 +255,9 @@ func (r *replacing) reinstalled(ctx context.Context, t module.Target, key transp
 func inCluster(s pve.NodeState) bool { return s.Conf != nil || s.LocalConf != nil || s.Authkey }
 
 func (r *replacing) shownKey(ctx context.Context, t module.Target) (transport.HostKey, error) {
-	replacer, ok := t.(module.Replacer)
-	if !ok {
-		return transport.HostKey{}, errors.ErrUnsupported
-	}
 	ctx, cancel := context.WithTimeout(ctx, loginTime)
 	defer cancel()
-	return replacer.HostKey(ctx, r.node)
+	return t.Outside().HostKey(ctx, r.node)
 }
 
 // plan gives the changes of the step. They are forecasts while earlier tasks have work to do.

@@ -80,7 +80,7 @@ func (w *world) fencing(ctx context.Context, t module.Target) error {
 		return nil
 	}
 	r.Gate = w.gate
-	permit.Offer(r, permit.Set("allow_fencing", true))
+	module.Offer(r, permit.Set("allow_fencing", true))
 	r.Fix = "allow corosync traffic and remove \"corosync\" from allow_closed; or " + r.Fix
 	return r
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	fw "github.com/pxrun/pxrun/internal/pve/firewall"
@@ -129,7 +128,7 @@ func look(ctx context.Context, t module.Target, a args) (*world, error) {
 }
 
 func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error) {
-	scope := claim.Of(t, "/firewall/"+a.place().name, "firewall of "+a.place().String())
+	scope := module.Claim(t, "/firewall/"+a.place().name, "firewall of "+a.place().String())
 	scope.Hidden, scope.SingleTask = true, true
 	scope.Set("rules and options", a.declared().Normal().String()+fmt.Sprintln("allow_cluster", a.AllowCluster))
 	w, err := look(ctx, t, a)
@@ -164,7 +163,7 @@ func plan(ctx context.Context, t module.Target, a args) ([]module.Change, error)
 		Apply: func(ctx context.Context, t module.Target) error { return w.writeGuest(ctx, t, want) },
 	}
 	c.Impact.Switch("the firewall of "+w.at.String(), w.texts.file(w.at).Enabled(), want.Enabled())
-	if !module.SituationOf(t).Comparing {
+	if !t.Situation().Comparing {
 		if err := w.prove(t, want, t.Warn); err != nil {
 			return nil, err
 		}
@@ -224,7 +223,7 @@ func (w *world) foresee(t module.Target) (open bool, err error) {
 	}
 	if forecast.Of(t).May(forecast.Rewires) {
 		w.forecast = cmp.Or(w.forecast, "an earlier task changes the network")
-		return w.AllowCluster && !module.SituationOf(t).Comparing, nil
+		return w.AllowCluster && !t.Situation().Comparing, nil
 	}
 	if w.AllowCluster && forecast.Of(t).Awaits(forecast.CallsAPI) {
 		w.forecast = cmp.Or(w.forecast, "an earlier task that cannot be planned yet may change SDN")
@@ -276,7 +275,7 @@ func (w *world) checkNames(t module.Target, want fw.File) error {
 		for _, fault := range want.Check(&cluster) {
 			add(w.at, fault, "correct the name, or define it in an earlier task for the cluster's firewall")
 		}
-	case !module.SituationOf(t).Comparing:
+	case !t.Situation().Comparing:
 		for _, p := range w.texts.places() {
 			file := w.texts.file(p)
 			before := file.Check(&cluster)
@@ -304,7 +303,7 @@ func (w *world) checkSDNSets(t module.Target, want fw.File) (refusals module.Ref
 		switch i := slices.IndexFunc(sets, func(s string) bool { return strings.EqualFold(s, set) }); {
 		case slices.Contains(sets, set):
 		case i < 0:
-			finding.Report(t, finding.Finding{Subject: "IP set " + set, State: finding.Overruled, Text: saw})
+			t.Output().Found(finding.Finding{Subject: "IP set " + set, State: finding.Overruled, Text: saw})
 		default:
 			refusals.Add(&module.Refusal{Gate: w.gate, Saw: saw, Want: "the same capitalization as the VNet name", Fix: "write +sdn/" + sets[i]})
 		}
@@ -315,7 +314,7 @@ func (w *world) checkSDNSets(t module.Target, want fw.File) (refusals module.Ref
 // warn tells of rules that have no effect.
 func (w *world) warn(t module.Target, want fw.File) {
 	report := func(subject, host string, state finding.State, text string) {
-		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: state, Text: text})
+		t.Output().Found(finding.Finding{Subject: subject, Host: host, State: state, Text: text})
 	}
 	rules := fmt.Sprint("the rules of ", w.at)
 	for _, n := range w.failing() {
@@ -324,7 +323,7 @@ func (w *world) warn(t module.Target, want fw.File) {
 	}
 	switched := func(p place) string { return fmt.Sprint("the firewall of ", p) }
 	if !want.Enabled() {
-		finding.Intended(t, switched(w.at), "")
+		t.Output().Intended(switched(w.at), "")
 		return
 	}
 	if w.at != clusterPlace && !w.texts.file(clusterPlace).Enabled() {

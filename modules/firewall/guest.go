@@ -36,7 +36,7 @@ func unfiltered(text string) (nics []string, all bool) {
 // warnOfServers names the filtered guests that provide a storage or another service. The cluster's file counts too, because
 // it switches their rules on, and has their groups, aliases and IP sets.
 func (w *world) warnOfServers(ctx context.Context, t module.Target, after texts) {
-	if w.at.scope == fw.Node || !after.file(clusterPlace).Enabled() || module.Performing(t) {
+	if w.at.scope == fw.Node || !after.file(clusterPlace).Enabled() || t.Performing() {
 		return
 	}
 	servers, _ := module.Remember(t, "servers", module.UntilWrite, func() (infra.Servers, error) { // a failure costs only the warning

@@ -134,7 +134,7 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 		refusals := provision.StartRefusals(ctx, t, g.ID)
 		for _, r := range refusals {
 			r.Gate = gate
-			permit.Offer(r, permit.List("allow", "cannot_start"))
+			module.Offer(r, permit.List("allow", "cannot_start"))
 		}
 		if len(refusals) > 0 {
 			return nil, refusals
@@ -206,7 +206,7 @@ func (w *world) refuseDisk(gate string, g guest.Guest, there bool, args moveDisk
 	if g.Kind == guest.CT && running && !args.Restart {
 		refusal := no("the volumes of a running container cannot be moved", "a container that is stopped",
 			fmt.Sprintf("pct status %d", g.ID), "stop the container first")
-		permit.Offer(refusal, permit.Set("restart", true).Then(", which stops the container during the move"))
+		module.Offer(refusal, permit.Set("restart", true).Then(", which stops the container during the move"))
 	}
 	if g.Kind == guest.CT && running && args.Restart && g.ByHA() {
 		no("the container is managed by HA, which would restart it after the shutdown", "a container that may be stopped", "ha-manager status",

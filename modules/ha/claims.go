@@ -18,7 +18,7 @@ func (a haResourceArgs) claim(t module.Target) {
 		a.State = ""
 	}
 	for _, sid := range a.Resources {
-		if o := claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid); o.Ensure(a.Ensure) {
+		if o := module.Claim(t, "/cluster/ha/resources/"+sid, "HA resource "+sid); o.Ensure(a.Ensure) {
 			o.Arguments(a, "state", "max_restart", "max_relocate", "failback", "auto_rebalance", "group", "comment")
 			members.ClaimPower(t, sid, a.State)
 		}
@@ -31,7 +31,7 @@ func (a *haResourceArgs) Starts(sid string) bool {
 }
 
 func (a haRuleArgs) claim(t module.Target) {
-	if o := claim.Of(t, "/cluster/ha/rules/"+a.Name, "HA rule "+a.Name); o.Ensure(a.Ensure) {
+	if o := module.Claim(t, "/cluster/ha/rules/"+a.Name, "HA rule "+a.Name); o.Ensure(a.Ensure) {
 		o.Arguments(a, "type", "resources", "strict", "affinity", "disabled", "comment")
 		if a.Nodes != nil {
 			o.Set("nodes", nodesOf(a.Nodes).String())
@@ -44,7 +44,7 @@ func (a haRuleArgs) claim(t module.Target) {
 
 // claimManaged claims that a guest of a group or rule is under HA.
 func claimManaged(t module.Target, sid string) claim.Object {
-	o := claim.Of(t, "/cluster/ha/resources/"+sid, "HA resource "+sid)
+	o := module.Claim(t, "/cluster/ha/resources/"+sid, "HA resource "+sid)
 	o.Ensure("present")
 	return o
 }
@@ -52,10 +52,10 @@ func claimManaged(t module.Target, sid string) claim.Object {
 // groupObject is a group for claims. On Proxmox VE 9 it is a rule, which ha_rule can manage too.
 func (w *world) groupObject(t module.Target, name string) claim.Object {
 	if w.mode != ha.ByRules {
-		return claim.Of(t, "/cluster/ha/groups/"+name, "HA group "+name)
+		return module.Claim(t, "/cluster/ha/groups/"+name, "HA group "+name)
 	}
 	have, _ := w.groupRule(name)
-	return claim.Of(t, "/cluster/ha/rules/"+cmp.Or(have.ID, name), "HA group "+name)
+	return module.Claim(t, "/cluster/ha/rules/"+cmp.Or(have.ID, name), "HA group "+name)
 }
 
 func (w *world) claimGroup(t module.Target, a haGroupArgs) {

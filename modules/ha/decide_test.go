@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/stretchr/testify/require"
 )
@@ -14,7 +15,7 @@ import (
 // nine is a cluster of Proxmox VE 9 with three guests, of which vm:100 is under HA and vm:102 does not run.
 func nine(change func(*world)) *world {
 	w := &world{
-		cluster: "lab", nodes: []string{"pve1", "pve2", "pve3"}, mode: ha.ByRules, actor: "pve1",
+		cluster: "lab", nodes: []string{"pve1", "pve2", "pve3"}, mode: ha.ByRules, actor: "pve1", runbook: runbook{target: &testkit.Target{}},
 		State: &ha.State{
 			From: "pve1", Quorate: true,
 			Resources: []ha.Resource{{SID: "vm:100", State: "started", MaxRestart: 1, MaxRelocate: 1, Failback: true}},

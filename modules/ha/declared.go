@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -13,7 +14,7 @@ import (
 // runbook answers what the HA tasks of the runbook declare, also the later ones. Evaluating all tasks is costly, so each
 // list is read on first use.
 type runbook struct {
-	target any
+	target module.Target
 	rules  []declaredRule
 	guests map[string][]*haResourceArgs
 }

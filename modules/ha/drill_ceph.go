@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -15,7 +14,7 @@ func cephBears(ctx context.Context, t module.Target, watcher, node string) *modu
 	if v.OK {
 		return nil
 	}
-	return permit.With(&module.Refusal{
+	return module.WithOverride(&module.Refusal{
 		Host: node, Gate: "failover drill on " + node, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
 	}, v.Override)
 }

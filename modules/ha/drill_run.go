@@ -229,7 +229,7 @@ func (d *drill) tell(t module.Target) {
 		case took > d.args.Target:
 			t.Warn(d.node, fmt.Sprintf("drill: %s ran on another node after %s, target %s missed", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		default:
-			module.Tell(t, d.node, fmt.Sprintf("drill: %s ran on another node after %s, target %s met", sid, humanize.Span(took), humanize.Span(d.args.Target)))
+			t.Output().Tell(d.node, fmt.Sprintf("drill: %s ran on another node after %s, target %s met", sid, humanize.Span(took), humanize.Span(d.args.Target)))
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -31,7 +30,7 @@ var failoverProbe = frame.Command(2*frame.GuestSeconds*time.Second, append(guest
 
 // failoverReads are the reads of warnOfFailover.
 func failoverReads(t module.Target) []transport.Command {
-	if module.Performing(t) {
+	if t.Performing() {
 		return nil
 	}
 	return []transport.Command{failoverProbe}
@@ -40,7 +39,7 @@ func failoverReads(t module.Target) []transport.Command {
 // failoverProbes adds the read of warnOfFailover to the probes, for each node: any of them may be the one that acts.
 func failoverProbes(t module.Target) []module.Probe {
 	list := probes(t)
-	if len(list) == 0 || module.Performing(t) {
+	if len(list) == 0 || t.Performing() {
 		return list
 	}
 	return append(list, members.ProbesOn(t.Cluster().Nodes, failoverProbe)...)
@@ -49,7 +48,7 @@ func failoverProbes(t module.Target) []module.Probe {
 // warnOfFailover names what will keep HA from restarting some guests elsewhere, after the task's changes. It refuses
 // nothing: HA also restarts a crashed guest on its own node, and some sites want only that.
 func (w *world) warnOfFailover(ctx context.Context, t module.Target, sids []string, changes []module.Change) {
-	if len(sids) == 0 || module.Performing(t) {
+	if len(sids) == 0 || t.Performing() {
 		return
 	}
 	w.warnOfServices(t)
@@ -114,16 +113,12 @@ type placer interface {
 // declaredJobs returns the replication jobs that the runbook will add. The placement of such a task is a rule without a
 // name that avoids the job's target.
 func declaredJobs(t module.Target, existing []guest.Job) (jobs []guest.Job) {
-	declarer, ok := t.(depends.Declarer)
-	if !ok {
-		return nil
-	}
 	wanted := func(args any) bool {
 		_, places := args.(placer)
 		_, resource := args.(*haResourceArgs) // there may be one for each guest
 		return places && !resource
 	}
-	for task, args := range declarer.Declarations("", wanted) {
+	for task, args := range t.Tasks().Declarations("", wanted) {
 		rule, present := args.(placer).Placement(task)
 		if !present || rule.ID != "" || !rule.Avoids() {
 			continue

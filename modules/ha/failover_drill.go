@@ -128,7 +128,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 			Fix:  "add the node to --limit and to the \"hosts\" argument",
 		}}
 	}
-	if err := sitegate.Ask(ctx, t, node, sitegate.Leaving, ""); err != nil { // the gates without guests
+	if err := sitegate.Ask(ctx, t, node, module.Leaving, ""); err != nil { // the gates without guests
 		return nil, err
 	}
 	if forecast.Of(t).Any() {
@@ -169,7 +169,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 
 // planGuardedOutage is planOutage for a change that obeys the gates of its host's guests.
 func planGuardedOutage(ctx context.Context, t module.Target, c module.Change) ([]module.Change, error) {
-	if len(module.GatesOf(t)) == 0 {
+	if len(t.Rules().Gates()) == 0 {
 		return planOutage(ctx, t, c)
 	}
 	site, err := moves.Again(ctx, t, c.Host, c.Host)
@@ -303,7 +303,7 @@ func (w *world) drillGates(node string, args failoverDrillArgs, b pve.Ballot, o 
 		slices.Sort(lost)
 		refusal := refuse("guests without HA are or may be running, and would go down with the node: "+
 			names(lost), "no running guests without HA", "qm list; pct list", "migrate these guests, or add them to HA")
-		permit.Offer(refusal, permit.Set("guests", "lose"))
+		module.Offer(refusal, permit.Set("guests", "lose"))
 	}
 	slices.SortStableFunc(refusals, func(a, b *module.Refusal) int { return strings.Compare(a.Saw, b.Saw) })
 	return refusals

@@ -154,7 +154,7 @@ func (d device) unread(ctx context.Context, t module.Target, turns *turns, cause
 }
 
 func (d device) unconfirmed() module.Refusals {
-	return module.Refusals{permit.With(&module.Refusal{
+	return module.Refusals{module.WithOverride(&module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("confirm = %q", d.args.Confirm),
 		Want: fmt.Sprintf("confirm = %q", d.node),
 	}, permit.Text("set confirm to the node's name"))}
@@ -165,7 +165,7 @@ func (d device) severalRefuse(t module.Target) *module.Refusal {
 	if d.args.Power != "off" || t.Cluster() == nil {
 		return nil
 	}
-	all := lists.Common(module.TaskHosts(t), t.Cluster().Nodes)
+	all := lists.Common(t.Tasks().TaskHosts(), t.Cluster().Nodes)
 	if len(all) < 2 {
 		return nil
 	}

@@ -48,7 +48,7 @@ func (d device) unproved(whose identity) *module.Refusal {
 	if whose.proved || d.args.Unproved == "accept" {
 		return nil
 	}
-	return permit.With(&module.Refusal{
+	return module.WithOverride(&module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Saw: fmt.Sprintf("cannot verify that the BMC at %s belongs to the node: %s", d.args.Address, whose.saw),
 		Want: "a BMC address that the node itself confirms", Look: fmt.Sprintf("on %s: ipmitool lan print", d.node),
 		Fix: "resolve that error",
@@ -89,7 +89,7 @@ func (d device) guestsRefuse(ctx context.Context, t module.Target) *module.Refus
 	if d.args.Guests == "lose" {
 		return nil
 	}
-	refusal := permit.With(&module.Refusal{
+	refusal := module.WithOverride(&module.Refusal{
 		Host: d.node, Gate: "cut the power of " + d.node, Want: "a node on which no guest runs",
 		Look: "qm list; pct list", Fix: "migrate the guests to another node",
 	}, permit.Set("guests", "lose"))

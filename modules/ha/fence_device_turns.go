@@ -42,12 +42,12 @@ func (s *turns) take(ctx context.Context, t module.Target, node string, timeout 
 	mine := &turn{of: s, key: turnOf(t, node), node: node}
 	told := false
 	err := t.WaitFor(ctx, module.Condition{
-		Name: "no other node of the cluster is down because of this run", Timeout: timeout * time.Duration(max(len(module.TaskHosts(t)), 2)), Every: time.Second,
+		Name: "no other node of the cluster is down because of this run", Timeout: timeout * time.Duration(max(len(t.Tasks().TaskHosts()), 2)), Every: time.Second,
 		Check: func(context.Context) error {
 			err := s.try(mine)
 			if err != nil && !told {
 				told = true
-				module.Tell(t, node, "the power cut is postponed: "+err.Error())
+				t.Output().Tell(node, "the power cut is postponed: "+err.Error())
 			}
 			return err
 		},

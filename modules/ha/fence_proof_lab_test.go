@@ -32,11 +32,6 @@ func controlled(t *testing.T) *labkit.Target {
 
 var controllers = []string{"198.51.100.11", "198.51.100.12", "198.51.100.13"}
 
-// forAll is the target of one host of a task for all of them.
-type forAll struct{ *labkit.Target }
-
-func (forAll) TaskHosts() []string { return []string{"pve1", "pve2", "pve3"} }
-
 const cutThree = device + "confirm = \"pve3\"\npower_wait = \"20s\"\n"
 
 func bootOf(target *labkit.Target, host string) string {
@@ -151,7 +146,7 @@ func TestLabFenceCyclesOneAtATime(t *testing.T) {
 		}
 		var apply []func() error
 		for i, node := range []string{"pve1", "pve2", "pve3"} {
-			one := forAll{on(target, node)}
+			one := forAll(on(target, node))
 			args := testkit.Args(t, fence, "address = \""+controllers[i]+"\"\nuser = \"fence\"\npassword = secret.root\nreturn_within = \"5m\"\npower = \"cycle\"\nconfirm = \""+node+"\"")
 			changes, err := fence.Plan(t.Context(), one, args)
 			require.NoError(t, err)
@@ -170,10 +165,10 @@ func TestLabFenceCyclesOneAtATime(t *testing.T) {
 		require.ElementsMatch(t, []string{"pve1", "pve2", "pve3"}, order)
 
 		// All off is refused in the plan, although each alone may be.
-		one := forAll{on(target, "pve3")}
+		one := forAll(on(target, "pve3"))
 		_, err := fence.Plan(t.Context(), one, testkit.Args(t, fence, cutThree+`power = "off"`))
 		require.ErrorContains(t, err, "would power off several nodes")
-		changes, err := fence.Plan(t.Context(), one.Target, testkit.Args(t, fence, cutThree+`power = "off"`))
+		changes, err := fence.Plan(t.Context(), on(target, "pve3"), testkit.Args(t, fence, cutThree+`power = "off"`))
 		require.NoError(t, err)
 
 		// The gates are read again at the cut: meanwhile another node is gone.
@@ -205,4 +200,10 @@ func TestLabFenceStopsAtTheFirstThatDoesNotComeBack(t *testing.T) {
 		require.ErrorContains(t, on(target, "pve2").Apply(second), "this run took pve3 down and could not verify that it is back")
 		require.True(t, target.Lab.Machine("pve2").Powered())
 	})
+}
+
+// forAll makes the target of one host that of a task for all of them.
+func forAll(t *labkit.Target) *labkit.Target {
+	t.Peers = []string{"pve1", "pve2", "pve3"}
+	return t
 }

@@ -125,7 +125,7 @@ func followConversion(ctx context.Context, t module.Target, host string, groups 
 	}
 	_, err = onSavedGroups(ctx, t, host, transport.Command{Argv: []string{"mv", savedGroupsFile, archivedGroupsFile}, Mutates: true, Timeout: commandTimeout})
 	if err == nil {
-		module.Tell(t, host, "the former HA groups are recorded in "+archivedGroupsFile)
+		t.Output().Tell(host, "the former HA groups are recorded in "+archivedGroupsFile)
 	}
 	return err
 }
@@ -173,7 +173,7 @@ func compareRules(t module.Target, s *ha.State, groups []savedGroup, accept []st
 		case slices.Contains(accept, g.Name):
 			r.Override = override.String()
 		default:
-			out = append(out, permit.With(&module.Refusal{
+			out = append(out, module.WithOverride(&module.Refusal{
 				Gate: r.Gate, Saw: r.Saw, Want: r.Want, Look: "ha-manager rules config; cat " + savedGroupsFile,
 				Fix: "correct the rule or the resource, then resume",
 			}, override))

@@ -154,7 +154,7 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 		case !there || args.Ensure == "absent":
 			continue
 		case slices.Contains(off, args.State):
-			finding.Intended(t, f.Subject, "")
+			t.Output().Intended(f.Subject, "")
 			continue
 		case service.State == "error":
 			f.State, f.Text = finding.Stopped, f.Subject+" is in state error (check: ha-manager status)"
@@ -165,7 +165,7 @@ func (w *world) findUnprotected(t module.Target, args haResourceArgs) {
 		default:
 			continue
 		}
-		finding.Report(t, f)
+		t.Output().Found(f)
 	}
 }
 
@@ -176,7 +176,7 @@ func (w *world) findUngrouped(t module.Target, args haResourceArgs) {
 	}
 	for _, sid := range args.Resources {
 		if have, _ := w.before.Resource(sid); have.Group != args.Group {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "HA resource " + sid, State: finding.Pending, Fix: "apply again after the conversion",
 				Text: fmt.Sprintf("%s cannot be added to %s until Proxmox VE has converted its HA groups to rules", sid, args.Group),
 			})

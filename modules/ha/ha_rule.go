@@ -120,7 +120,7 @@ func haRule() module.Module {
 				return nil, module.Refusals{refusal}
 			}
 			if args.Ensure == "present" && args.Disabled == nil && have.Disabled {
-				finding.SwitchedOff(t, "HA rule "+args.Name, "disabled = false")
+				t.Output().Found(finding.SwitchedOff("HA rule "+args.Name, "disabled = false"))
 			}
 			if args.Ensure == "absent" {
 				args.Resources = nil

@@ -6,9 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/bmc"
@@ -41,15 +39,6 @@ func replicated(t *testing.T) *labkit.Target {
 	return target
 }
 
-type acceptingTarget struct {
-	*labkit.Target
-	problems []string
-}
-
-func (a acceptingTarget) AcceptPolicy() checks.Policy {
-	return checks.PolicyOf(checks.FromFlags(a.problems), "")
-}
-
 // requireLoss checks that a task is refused for the data of VM 100 alone. It returns the last change of the accepted plan.
 func requireLoss(t *testing.T, target *labkit.Target, name, args string) module.Change {
 	t.Helper()
@@ -61,7 +50,9 @@ func requireLoss(t *testing.T, target *labkit.Target, name, args string) module.
 	require.Equal(t, lossOf100, refusals[0].Problem, err)
 	require.Regexp(t, `pve1 from \d{4}-\d\d-\d\d`, refusals[0].Saw)
 
-	changes, err := m.Plan(t.Context(), acceptingTarget{target, []string{lossOf100}}, testkit.Args(t, m, args))
+	target.Accepted = []string{lossOf100}
+	changes, err := target.Plan(m, args)
+	target.Accepted = nil
 	require.NoError(t, err)
 	last := changes[len(changes)-1]
 	require.Equal(t, module.RiskDestructive, last.Risk)

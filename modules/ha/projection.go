@@ -21,7 +21,6 @@ func lookAhead(ctx context.Context, t module.Target) (*world, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.runbook.target = t
 	w.former = formerRules(t, w.Rules)
 	w.projected = map[string]bool{}
 	w.projectGuests(members.ForeseeGuests(t))

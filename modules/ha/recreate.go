@@ -23,10 +23,10 @@ func (w *world) shownNewRule(r ha.Rule) map[string]any {
 // it again must keep the settings that the runbook omits. During the run, only the approved changes still have those.
 func formerRules(t module.Target, present []ha.Rule) []ha.Rule {
 	rules := slices.Clone(present)
-	if !module.Performing(t) {
+	if !t.Performing() {
 		return rules
 	}
-	for _, c := range module.SituationOf(t).Approved {
+	for _, c := range t.Situation().Approved {
 		shown, _ := c.After.(map[string]any)
 		id, again := shown[recreates].(string)
 		if !again {
@@ -71,7 +71,7 @@ func (w *world) recreated(task declaredRule) ha.Rule {
 
 // warnOfRemovedRules names the restrictions that only this run remembers after the task has removed their rules.
 func (w *world) warnOfRemovedRules(t module.Target) {
-	if module.Performing(t) {
+	if t.Performing() {
 		return
 	}
 	for _, r := range w.before.Rules {

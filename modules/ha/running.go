@@ -94,7 +94,7 @@ func (w *world) awaitingData(ctx context.Context, t module.Target, change string
 		}
 		waiting = append(waiting, g.SID())
 		subject := change + " of " + g.SID()
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: subject, State: finding.Pending, Text: fmt.Sprintf("%s is skipped: %s stays stopped without the data of %s", subject, g, g.MissingData),
 			Fix: fmt.Sprintf("if the guest may run, start it on %s (%s start %d), and apply again", g.Node, g.Kind.Tool(), g.ID),
 		})

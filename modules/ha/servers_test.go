@@ -5,7 +5,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -34,17 +33,6 @@ func TestAPowerCycleSparesThePossibleServerOfAnUnknownNode(t *testing.T) {
 	}
 }
 
-type withOfflineNodes struct {
-	module.Target
-	accepted, skipped []string
-}
-
-func (w withOfflineNodes) AcceptPolicy() checks.Policy {
-	return checks.PolicyOf(checks.FromFlags(w.accepted), "")
-}
-
-func (w withOfflineNodes) OfflineNodes() []string { return w.skipped }
-
 func TestANodeThatIsKnownToBeOffHasNoPossibleClients(t *testing.T) {
 	target := canned.New(t, canned.Guest(101, "pve2", "scsi0: /mnt/data/disk.raw"), canned.Running(101), canned.Off("pve2")).Target
 	states := gates.ReadStates(t.Context(), target.Cluster().Nodes, pve.CorosyncQuery{Votes: true}, target.Conn).States
@@ -53,8 +41,10 @@ func TestANodeThatIsKnownToBeOffHasNoPossibleClients(t *testing.T) {
 	}
 	require.Len(t, refusals(target, "pve1"), 1)
 	require.Empty(t, refusals(target, "pve2"), "the offline node itself can be fenced")
-	require.Empty(t, refusals(withOfflineNodes{Target: target, accepted: []string{"offline:pve2"}}, "pve1"))
-	require.Empty(t, refusals(withOfflineNodes{Target: target, skipped: []string{"pve2"}}, "pve1"))
+	target.Accepted = []string{"offline:pve2"}
+	require.Empty(t, refusals(target, "pve1"))
+	target.Accepted, target.Offline = nil, []string{"pve2"}
+	require.Empty(t, refusals(target, "pve1"))
 }
 
 func TestAPowerCycleSparesAServerWithoutGuests(t *testing.T) {

@@ -61,7 +61,7 @@ func (w *world) checkServices(t module.Target, steps []step, moves []module.Move
 	}
 	awaitsFirstRound := w.Manager == nil && slices.ContainsFunc(steps, func(s step) bool { return s.first != nil })
 	waits := len(acting) > 0 || awaitsFirstRound
-	if !waits || mayStartServices(t) || module.SituationOf(t).Comparing {
+	if !waits || mayStartServices(t) || t.Situation().Comparing {
 		return nil
 	}
 	refusal := &module.Refusal{

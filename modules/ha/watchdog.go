@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -57,7 +56,7 @@ func watchdog() module.Module {
 			return []module.Probe{{Host: t.Host().Name, Command: watchdogProbe}}
 		},
 		Plan: func(ctx context.Context, t module.Target, args watchdogArgs) ([]module.Change, error) {
-			claim.OnHost(t, "watchdog").Arguments(args, "module")
+			module.ClaimOnHost(t, "watchdog").Arguments(args, "module")
 			w, err := readWatchdog(ctx, t)
 			if err != nil {
 				return nil, err
@@ -172,7 +171,7 @@ func (w watchState) decide(t module.Target, args watchdogArgs) []module.Change {
 	host := t.Host().Name
 	if args.Module == "" || args.Module == w.configured {
 		if args.Module != "" && (args.Module == defaultWatchdog) != (w.identity == "Software Watchdog") {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "the watchdog", Host: host, State: finding.Pending,
 				Text: fmt.Sprintf("%s is configured, but %q stays active until the node reboots", args.Module, w.identity),
 			})

@@ -86,7 +86,7 @@ func look(ctx context.Context, t module.Target, also ...transport.Command) (*wor
 	if t.Cluster() == nil {
 		return nil, errNoCluster
 	}
-	w := &world{cluster: t.Cluster().Name, State: &ha.State{}, packages: map[string]map[string]string{}}
+	w := &world{cluster: t.Cluster().Name, State: &ha.State{}, packages: map[string]map[string]string{}, runbook: runbook{target: t}}
 	states := pve.ReadCluster(ctx, t.Cluster().Nodes, pve.Options{}, t.Conn)
 	w.stopped = stoppedUnits(states)
 	w.disabled = disabledNodes(states)

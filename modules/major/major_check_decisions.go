@@ -50,7 +50,7 @@ func (a checkArgs) enforce(t module.Target, nodes []surveyedNode) error {
 					continue
 				}
 				refusal.Decision = f.Name
-				permit.Offer(refusal, permit.Map("decided", f.Name, "your answer"))
+				module.Offer(refusal, permit.Map("decided", f.Name, "your answer"))
 				refusals = append(refusals, refusal)
 			case major.Blocker:
 				refusals = append(refusals, refusal)

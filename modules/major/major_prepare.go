@@ -70,7 +70,7 @@ func (a prepareArgs) changes(t module.Target, nodes []surveyedNode) ([]module.Ch
 				t.Warn(n.name, "skipped: "+f.Repair.Summary)
 				t.Record(n.name, module.Reading{Gate: f.Name, Saw: f.Text, Override: skip.String()})
 			case f.Repair.Apt && n.stage == major.Switched:
-				refusals = append(refusals, permit.With(&module.Refusal{
+				refusals = append(refusals, module.WithOverride(&module.Refusal{
 					Host: n.name, Gate: f.Repair.Summary,
 					Saw: "the apt sources already use trixie, so this repair could partly upgrade the node",
 					Fix: "switch the sources back to bookworm",
@@ -87,7 +87,7 @@ func (a prepareArgs) changes(t module.Target, nodes []surveyedNode) ([]module.Ch
 		return nil, refusals
 	}
 	for _, name := range a.Skip {
-		if hint := diag.DidYouMean(name, names); !slices.Contains(names, name) && !module.Performing(t) && (hint != "" || !partlySurveyed(nodes)) {
+		if hint := diag.DidYouMean(name, names); !slices.Contains(names, name) && !t.Performing() && (hint != "" || !partlySurveyed(nodes)) {
 			t.Warn("", fmt.Sprintf("skip: %q matches no repair.%s", name, hint))
 		}
 	}

@@ -82,10 +82,8 @@ func surveyNodes(ctx context.Context, t module.Target) ([]surveyedNode, error) {
 }
 
 // hasVersions reports whether the run has fixed what it installs on a host.
-func hasVersions(t module.Target, host string) (pinned bool) {
-	if keeper, ok := t.(module.PackageKeeper); ok {
-		_, pinned = keeper.PinnedPackages("major_install", host)
-	}
+func hasVersions(t module.Target, host string) bool {
+	_, pinned := t.Upgrade().PinnedPackages("major_install", host)
 	return pinned
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -103,7 +102,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		if !slices.Contains(t.Cluster().Nodes, node) {
 			return s.Refuse(node+" is not a node of the cluster."+diag.DidYouMean(node, t.Cluster().Nodes), "a node", "correct the \"node\" argument")
 		}
-		if len(was) == 0 && len(entries) > 1 && salvage.Of(t).SkipsNode(node) { // a later run adds it
+		if len(was) == 0 && len(entries) > 1 && t.Memory().SetbackLog().SkipsNode(node) { // a later run adds it
 			continue
 		}
 		found, err := k.look(ctx, t, e)
@@ -127,7 +126,7 @@ func (k kind) resolve(ctx context.Context, s *reconcile.Session, entries []entry
 		case saw == "":
 		case was.String() == whole.String() && (fix != fixMdev || cmp.Or(have["mdev"], "0") == want.Values["mdev"]),
 			found == nil && e["id"] != "":
-			finding.Report(t, finding.Finding{Subject: subject, Host: node, State: state, Text: subject + ": " + saw, Fix: fix})
+			t.Output().Found(finding.Finding{Subject: subject, Host: node, State: state, Text: subject + ": " + saw, Fix: fix})
 		default:
 			r := s.Refuse(saw, "a mapping entry that allows a guest to start", fix)
 			r.Host, r.Look = node, k.lister
@@ -157,7 +156,7 @@ func judgePCI(t module.Target, subject string, e, device entry, want object.Valu
 		return fmt.Sprintf("the device %s has mdev=%s, but the mapping has mdev=%s", e["path"], device["mdev"], want["mdev"]), fixMdev
 	}
 	if device["iommugroup"] == "" {
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: subject, Host: e["node"], State: finding.Disabled, Text: subject + ": " + e["path"] + " is in no IOMMU group",
 			Fix: "enable the IOMMU in the firmware and the kernel, reboot, and apply again",
 		})

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -77,7 +76,7 @@ func planNetwork(ctx context.Context, t module.Target, args networkArgs) ([]modu
 	if w.merged.String() == w.file.String() {
 		for _, d := range w.unapplied() {
 			if slices.Contains(w.declaredNames(), d.Name) {
-				finding.Report(t, finding.Finding{
+				t.Output().Found(finding.Finding{
 					Subject: "interface " + d.Name, Host: w.host, State: finding.Overruled,
 					Text: "the file matches the task, but " + d.Text + "; compare with ifquery -c -a",
 				})
@@ -123,20 +122,20 @@ func (w *rewiring) merge() {
 	w.declared = interfaces.Respell(w.args.Declared(), w.Old, w.links)
 	for i, d := range w.declared {
 		if path := w.definedIn(d.Name); path != "" {
-			w.refuse(checks.Diagnosis{
+			w.refuse(module.Diagnosis{
 				Saw: d.Name + " is defined in " + path, Want: "an interface that is not defined outside " + interfaces.Path,
 				Fix: "move the stanza to " + interfaces.Path + ", or remove " + d.Name + " from the task",
 			}, "cat "+path)
 		}
 		if slices.Index(w.declaredNames(), d.Name) < i {
-			w.refuse(checks.Diagnosis{
+			w.refuse(module.Diagnosis{
 				Saw: d.Name + " is declared under two of its names", Want: "one block for each NIC", Fix: "merge the blocks",
 			}, "ip link show "+d.Name)
 		}
 	}
 	var err error
 	if w.merged, err = w.file.Merge(w.declared); err != nil {
-		w.refuse(checks.Diagnosis{
+		w.refuse(module.Diagnosis{
 			Saw: err.Error(), Want: "a block that matches the interface type",
 			Fix: "correct the block; Open vSwitch and VXLAN cannot be declared",
 		}, "cat "+interfaces.Path)

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -256,7 +255,7 @@ func sameSetting(argument, a, b string) bool {
 
 func claimBlocks[B interface{ block() Block }](t module.Target, blocks []B) {
 	for _, b := range blocks {
-		if o := claim.OnHost(t, "interface "+b.block().Name); o.Ensure(b.block().Ensure) {
+		if o := module.ClaimOnHost(t, "interface "+b.block().Name); o.Ensure(b.block().Ensure) {
 			o.Same = sameSetting
 			o.Arguments(b, "address", "gateway", "address6", "gateway6", "mtu", "comment", "options", "members", "mode",
 				"hash_policy", "primary", "ports", "vlan_aware", "vlans", "parent", "tag")

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -135,7 +134,7 @@ func planCheck(ctx context.Context, t module.Target, args networkCheckArgs) erro
 			t.Warn(p.host, p.saw)
 			continue
 		}
-		refusals = append(refusals, permit.With(&module.Refusal{
+		refusals = append(refusals, module.WithOverride(&module.Refusal{
 			Host: p.host, Gate: "network check", Saw: p.saw, Want: p.want, Look: p.look, Fix: p.fix,
 		}, p.override))
 	}

@@ -11,9 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -24,7 +22,7 @@ import (
 )
 
 // refuse notes a problem, or warns of it if the task allows it.
-func (w *rewiring) refuse(p checks.Diagnosis, look string) {
+func (w *rewiring) refuse(p module.Diagnosis, look string) {
 	if p.Allow != "" && slices.Contains(w.args.Allow, p.Allow) {
 		w.t.Warn(w.host, p.Saw)
 		return
@@ -32,7 +30,7 @@ func (w *rewiring) refuse(p checks.Diagnosis, look string) {
 	p.Look = look
 	r := w.refusals.Add(p.Refusal(w.host, networkGate))
 	if p.Allow != "" {
-		permit.Offer(r, w.allowing(p.Allow))
+		module.Offer(r, w.allowing(p.Allow))
 	}
 }
 
@@ -76,7 +74,7 @@ func (w *rewiring) judge(ctx context.Context) error {
 	for _, m := range w.Moved() {
 		w.judgeMoved(m)
 	}
-	if len(w.refusals) > 0 && !module.SituationOf(w.t).Comparing { // drift shows a difference also if it cannot be applied
+	if len(w.refusals) > 0 && !w.t.Situation().Comparing { // drift shows a difference also if it cannot be applied
 		return w.refusals
 	}
 	return nil
@@ -102,16 +100,16 @@ func (w *rewiring) unapplied() []interfaces.Difference {
 // judgeNode checks that the node can reload, and that its present file is a way back.
 func (w *rewiring) judgeNode() {
 	if !w.reloads && !w.awaits(forecast.Installs, "ifreload") {
-		w.refuse(checks.Diagnosis{Saw: "ifreload is not installed", Want: "ifupdown2", Fix: "install ifupdown2"}, "dpkg -l ifupdown2")
+		w.refuse(module.Diagnosis{Saw: "ifreload is not installed", Want: "ifupdown2", Fix: "install ifupdown2"}, "dpkg -l ifupdown2")
 	}
 	if w.pending {
-		w.refuse(checks.Diagnosis{
+		w.refuse(module.Diagnosis{
 			Saw:  "somebody has staged " + interfaces.Path + ".new, which would replace this change at the next boot",
 			Want: "no staged network changes", Fix: "apply or revert the staged changes in the web interface, under the node's System > Network",
 		}, "diff "+interfaces.Path+" "+interfaces.Path+".new")
 	}
 	for _, d := range w.unapplied() {
-		w.refuse(checks.Diagnosis{
+		w.refuse(module.Diagnosis{
 			Saw:  "the current file is not in effect, so a revert would not restore the running network: " + d.Text,
 			Want: "a file that describes the running network", Allow: "unapplied:" + d.Name,
 			Fix: "correct the file, or apply it with ifreload -a while you have console access",
@@ -126,7 +124,7 @@ func (w *rewiring) judgeFencing(ctx context.Context) error {
 	}
 	r, err := guarded.Fencing(ctx, w.t, w.host, false)
 	if r != nil {
-		w.refuse(checks.Diagnosis{Saw: r.Saw, Want: r.Want, Fix: r.Fix, Allow: "fencing"}, r.Look)
+		w.refuse(module.Diagnosis{Saw: r.Saw, Want: r.Want, Fix: r.Fix, Allow: "fencing"}, r.Look)
 	}
 	return err
 }
@@ -135,7 +133,7 @@ func (w *rewiring) judgeFencing(ctx context.Context) error {
 func (w *rewiring) judgeLasting() {
 	for _, d := range w.declared {
 		if keys := w.file.Lasting(d); len(keys) > 0 {
-			w.refuse(checks.Diagnosis{
+			w.refuse(module.Diagnosis{
 				Saw:  fmt.Sprintf("a revert would not undo %s of %s", strings.Join(keys, ", "), d.Name),
 				Want: "a change that can be reverted by restoring the old file", Allow: "lasting:" + d.Name,
 				Fix: "remove the option, or allow the change if you are sure that the node will stay reachable",
@@ -149,7 +147,7 @@ var claiming sync.Mutex
 
 // claim returns the node for which the plan has first declared an address.
 func (w *rewiring) claim(a netip.Addr) string {
-	if module.Performing(w.t) {
+	if w.t.Performing() {
 		return w.host // the nodes before it have their addresses by now
 	}
 	claiming.Lock()
@@ -162,15 +160,15 @@ func (w *rewiring) claim(a netip.Addr) string {
 func (w *rewiring) judgeGained(peers []pve.NodeState) {
 	for _, peer := range peers {
 		unread := peer.Err != nil || peer.Unread["addr"] != ""
-		if unread && !salvage.Of(w.t).SkipsNode(peer.Host) {
-			w.refuse(checks.Diagnosis{
+		if unread && !w.t.Memory().SetbackLog().SkipsNode(peer.Host) {
+			w.refuse(module.Diagnosis{
 				Saw: "the addresses of " + peer.Host + " cannot be read", Want: "no address on two nodes",
 				Fix: "make " + peer.Host + " answer", Allow: "unread:" + peer.Host,
 			}, "")
 		}
 	}
 	for _, a := range w.Gained() {
-		p := checks.Diagnosis{Want: "no address on two nodes", Allow: "duplicate:" + a.String()}
+		p := module.Diagnosis{Want: "no address on two nodes", Allow: "duplicate:" + a.String()}
 		if peer, ok := lists.Find(peers, func(s pve.NodeState) bool { return s.HasAddress(a) }); ok {
 			p.Saw, p.Fix = fmt.Sprintf("%s already has the address %s", peer.Host, a), "choose an unused address"
 		} else if first := w.claim(a); first != w.host {
@@ -185,13 +183,13 @@ func (w *rewiring) judgeGained(peers []pve.NodeState) {
 
 func (w *rewiring) judgeCorosync(lost netip.Addr) {
 	if why := w.state.Unread["localconf"]; why != "" {
-		w.refuse(checks.Diagnosis{
+		w.refuse(module.Diagnosis{
 			Saw:  fmt.Sprintf("%s would be removed, and corosync.conf cannot be read: %s", lost, why),
 			Want: "a readable corosync.conf, to verify that corosync keeps its addresses", Fix: "repair the file",
 		}, "cat /etc/corosync/corosync.conf")
 	}
 	for _, link := range w.corosyncLinks(lost) {
-		w.refuse(checks.Diagnosis{
+		w.refuse(module.Diagnosis{
 			Saw: fmt.Sprintf("%s would be removed, but corosync uses it for link %d", lost, link), Want: "corosync keeps its addresses",
 			Fix: "add the new address on another interface, move the link with a corosync_link task, then remove the old address",
 		}, "corosync-cfgtool -s")
@@ -226,7 +224,7 @@ func inCephNetwork(conf *ceph.Conf, a netip.Addr) bool {
 func (w *rewiring) judgeCeph(lost netip.Addr) {
 	text, why := w.ceph.Found()
 	conf := ceph.ParseConf(text)
-	p := checks.Diagnosis{Want: "Ceph keeps its addresses", Allow: "ceph:" + lost.String()}
+	p := module.Diagnosis{Want: "Ceph keeps its addresses", Allow: "ceph:" + lost.String()}
 	switch {
 	case why != "":
 		p.Saw, p.Fix = fmt.Sprintf("%s would be removed, and ceph.conf cannot be read: %s", lost, why), "start pve-cluster"
@@ -246,7 +244,7 @@ func (w *rewiring) followLogin(lost netip.Addr) {
 	h := w.t.Host()
 	address, _ := netip.ParseAddr(h.Address) // a name is left to the proof
 	previous, _ := netip.ParseAddr(h.PreviousAddress)
-	p := checks.Diagnosis{Saw: fmt.Sprintf("%s would be removed, but pxrun uses it to log in", lost),
+	p := module.Diagnosis{Saw: fmt.Sprintf("%s would be removed, but pxrun uses it to log in", lost),
 		Want: "a node that is reachable at its inventory address"}
 	switch {
 	case lost == address:
@@ -276,7 +274,7 @@ func (w *rewiring) followName(lost netip.Addr) {
 		w.newHosts, w.names[at] = moved, to
 		return
 	}
-	w.refuse(checks.Diagnosis{
+	w.refuse(module.Diagnosis{
 		Saw: fmt.Sprintf("%s would be removed, but the node's name resolves to it", lost), Want: "a name that resolves to an address of the node",
 		Fix: "choose an address that the node keeps, and map the node's name to that address in " + hostsPath,
 	}, "getent ahosts "+w.state.Hostname)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 )
@@ -16,7 +16,7 @@ func movePermit(name string) string { return "vlan:" + name }
 // change one at a time, so the first would be alone and revert. Of any other move it warns.
 func (w *rewiring) judgeMoved(m interfaces.MovedAddress) {
 	saw := fmt.Sprintf("%s %s", m.Address, m.Move)
-	p := checks.Diagnosis{
+	p := module.Diagnosis{
 		Want:  "nodes that can still reach each other while pxrun changes them one at a time",
 		Allow: movePermit(m.Interface),
 	}

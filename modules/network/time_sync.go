@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/shares"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -182,9 +181,9 @@ func (a timeSyncArgs) missing(s timeState) []string {
 }
 
 func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Change, error) {
-	claim.OnHost(t, "time synchronization").Arguments(a, "servers")
-	claim.OnHost(t, "package chrony").Ensure("present")
-	claim.OnHost(t, "unit chrony.service").Set("state", "started")
+	module.ClaimOnHost(t, "time synchronization").Arguments(a, "servers")
+	module.ClaimOnHost(t, "package chrony").Ensure("present")
+	module.ClaimOnHost(t, "unit chrony.service").Set("state", "started")
 	s, err := readTime(ctx, t)
 	if err != nil {
 		return nil, err
@@ -225,11 +224,11 @@ func planTime(ctx context.Context, t module.Target, a timeSyncArgs) ([]module.Ch
 	if len(changes) == 0 {
 		if why := a.off(s); why != nil {
 			why.Host = host
-			return nil, finding.Refuse(t, "time sync", finding.Failing, why)
+			return nil, module.RefuseAsFinding(t, "time sync", finding.Failing, why)
 		}
 		for _, source := range s.sources {
 			if source.reach == "0" && slices.Contains(a.Servers, source.name) {
-				finding.Report(t, finding.Finding{
+				t.Output().Found(finding.Finding{
 					Subject: "time server " + source.name, Host: host, State: finding.Unreachable, Severity: finding.Warning,
 					Text: "time server " + source.name + " has not responded (check: chronyc sources)",
 				})

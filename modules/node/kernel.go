@@ -193,7 +193,7 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 	p, refusal := s.Plan(want)
 	for _, f := range p.Findings {
 		f.Host = host
-		finding.Report(t, f)
+		t.Output().Found(f)
 	}
 	switch {
 	case refusal != nil:
@@ -205,7 +205,7 @@ func planKernel(ctx context.Context, t module.Target, a kernelArgs) ([]module.Ch
 		}
 		return []module.Change{c}, warnOfGuests(ctx, t, conn, p)
 	case len(p.Reboot) > 0:
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: "the kernel settings", Host: host, State: finding.Pending,
 			Text: "a reboot is due for " + names(p.Reboot) + ": pxrun apply rolling_reboot",
 		})

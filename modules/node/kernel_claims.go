@@ -6,11 +6,10 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
 func (a kernelArgs) claim(t module.Target) {
-	o := claim.OnHost(t, "kernel")
+	o := module.ClaimOnHost(t, "kernel")
 	o.Same = func(field, x, y string) bool {
 		first, err := input.Size(x)
 		second, _ := input.Size(y) // 0 if it is no size, and Validate refuses that size

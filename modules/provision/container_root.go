@@ -18,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -111,7 +110,7 @@ func readRoot(ctx context.Context, t module.Target, d guest.Detail) (guestconf.R
 // wasStopped is not 0 if a plan of this process has seen the container without a process. That plan could not show what
 // the container's files lack, so the run must not change them unannounced.
 func (p *planning) wasStopped() *atomic.Int64 {
-	return ability.Counter(p.t, "was stopped "+p.t.Cluster().Name+" "+guestID(p.ID))
+	return p.t.Memory().Counter("was stopped " + p.t.Cluster().Name + " " + guestID(p.ID))
 }
 
 // starting returns the change that leaves the container running; nil if there is none.
@@ -203,7 +202,7 @@ func (p *planning) assumeApplied(g guest.Guest, root guestconf.Root, read bool, 
 	case a.Name == rootKeys && p.mayHaveDeclaredRoot(g):
 		missing, _ := root.CompareKeys(p.root.lines, "")
 		add := `umask 077; mkdir -p ~root/.ssh; printf "\n%s\n" "$@" >>~root/.ssh/authorized_keys`
-		finding.Report(p.t, finding.Finding{
+		p.t.Output().Found(finding.Finding{
 			Subject: a.Name + " of " + g.String(), State: finding.Overruled, Code: applied.NotInEffect,
 			Text: fmt.Sprintf("root of %s lacks these ssh_keys: %s", g, keyLabels(missing)),
 			Fix: fmt.Sprintf("remove them from the task, or run on %s: pct exec %d -- sh -c %s sh %s",
@@ -231,7 +230,7 @@ func (p *planning) reportRoot(d guest.Detail, r applied.Record, due []applied.Ar
 		if r.Compare(a) == applied.Edited {
 			fix += ". " + r.HowToAccept(a.Name)
 		}
-		finding.Report(p.t, finding.Finding{
+		p.t.Output().Found(finding.Finding{
 			Subject: a.Name + " of " + d.String(), State: finding.Pending, Code: applied.NotInEffect,
 			Text: fmt.Sprintf("the argument %s of %s is not in effect: %v", a.Name, d, why), Fix: fix,
 		})

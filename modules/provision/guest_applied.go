@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -74,11 +73,11 @@ func sameImage(t module.Target, recorded, declared string) bool {
 	if path.Base(recorded) == path.Base(declared) || declared == template {
 		return true
 	}
-	site, informed := t.(rights.Informed)
-	if !strings.HasPrefix(path.Base(declared), template+"_") || !informed || site.SiteTasks() == nil {
+	site := t.Tasks().SiteTasks()
+	if !strings.HasPrefix(path.Base(declared), template+"_") || site == nil {
 		return false
 	}
-	return recorded == template || slices.Contains(site.SiteTasks()(t.Cluster().Nodes, "image").Values("template"), template)
+	return recorded == template || slices.Contains(site(t.Cluster().Nodes, "image").Values("template"), template)
 }
 
 // creationArguments are the arguments that apply only at creation, except root's credentials. g is the guest as it is,

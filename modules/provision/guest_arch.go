@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -80,7 +80,7 @@ func (p *planning) lacksArchitecture(node *guest.Node, need architecture) lack {
 	if need.name == "" || node.Arch == "" || node.Arch == need.name || slices.Contains(p.Allow, cannotStart) {
 		return lack{}
 	}
-	return lack{Diagnosis: checks.Diagnosis{
+	return lack{Diagnosis: module.Diagnosis{
 		Saw:      fmt.Sprintf("the node's architecture is %s, and %s is for %s", node.Arch, need.of, need.name),
 		Look:     "uname -m",
 		Fix:      "use an image, a template or a backup for " + node.Arch + ", or choose another node",

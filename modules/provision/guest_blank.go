@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -22,13 +21,13 @@ import (
 var scratchVolume = lazy.Compile(`[:/]vm-\d+-(cloudinit|state-|fleece-)[^/]*$`)
 
 // withoutDoubt refuses each sign of data that something blank would replace, unless allow_blank names it.
-func (p *planning) withoutDoubt(look string, find func() []checks.Diagnosis) error {
+func (p *planning) withoutDoubt(look string, find func() []module.Diagnosis) error {
 	if p.comparing {
 		return nil
 	}
-	open := func() []checks.Diagnosis { return slices.DeleteFunc(find(), p.allowed) }
+	open := func() []module.Diagnosis { return slices.DeleteFunc(find(), p.allowed) }
 	doubts := open()
-	if len(doubts) > 0 && module.Performing(p.t) { // earlier tasks may have removed what the plan has seen
+	if len(doubts) > 0 && p.t.Performing() { // earlier tasks may have removed what the plan has seen
 		p.surveyed().lists.Clear()
 		doubts = open()
 	}
@@ -42,11 +41,11 @@ func (p *planning) withoutDoubt(look string, find func() []checks.Diagnosis) err
 	}
 	r := p.refuse(strings.Join(saw, "\n"), "no existing data that an empty guest or disk would replace", strings.Join(fix, "\n"))
 	r.Look = look
-	permit.Offer(r, permit.List("allow_blank", names...))
+	module.Offer(r, permit.List("allow_blank", names...))
 	return r
 }
 
-func (p *planning) allowed(d checks.Diagnosis) bool {
+func (p *planning) allowed(d module.Diagnosis) bool {
 	return slices.ContainsFunc(p.AllowBlank, func(name string) bool {
 		prefix, pattern := strings.CutSuffix(name, "*")
 		return name == d.Allow || pattern && strings.HasPrefix(d.Allow, prefix)
@@ -60,23 +59,23 @@ func (p *planning) checkID(leftover bool) error {
 			p.warnOnce(fmt.Sprintf("an earlier task sets up storage %s; if it contains backups with a new guest's ID, that guest will not be created", name))
 		}
 	}
-	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []checks.Diagnosis {
+	return p.withoutDoubt(fmt.Sprint("pvesm list STORAGE --vmid ", p.ID), func() []module.Diagnosis {
 		found, unread := p.find(p.shelves("backup", "images", "rootdir"))
-		var doubts []checks.Diagnosis
+		var doubts []module.Diagnosis
 		slices.SortStableFunc(found, func(a, b entry) int { return cmp.Compare(b.CTime, a.CTime) })
 		if backup, ok := lists.Find(found, func(e entry) bool { return e.Content == "backup" }); ok {
 			restore := "qmrestore %[1]s %[2]d"
 			if strings.Contains(backup.Volid, "/vzdump-lxc-") || strings.Contains(backup.Volid, "/ct/") {
 				restore = "pct restore %[2]d %[1]s"
 			}
-			doubts = append(doubts, checks.Diagnosis{
+			doubts = append(doubts, module.Diagnosis{
 				Allow: backup.Volid, Saw: fmt.Sprintf("guest %d does not exist, but has a backup: %s", p.ID, backup),
 				Fix: "use another id, or restore the guest with restore_from, with pxrun apply recover, or with " + fmt.Sprintf(restore, backup.Volid, p.ID),
 			})
 		}
 		for _, e := range found {
 			if e.isDisk() && !leftover && !p.want.Names(e.Volid) {
-				doubts = append(doubts, checks.Diagnosis{
+				doubts = append(doubts, module.Diagnosis{
 					Allow: e.Volid, Saw: fmt.Sprintf("guest %d does not exist, but has the volume %s", p.ID, e),
 					Fix: "attach the volume with the \"volume\" argument of a disk's block, or destroy the volume with pvesm free",
 				})
@@ -88,7 +87,7 @@ func (p *planning) checkID(leftover bool) error {
 
 // unlisted are the doubts about what cannot be listed. A storage that is known to be away is one only if a backup job
 // writes to it: otherwise every outage of a node would stop all new guests.
-func (p *planning) unlisted(unread []shelf) (doubts []checks.Diagnosis) {
+func (p *planning) unlisted(unread []shelf) (doubts []module.Diagnosis) {
 	for _, at := range unread {
 		saw := fmt.Sprintf("%s may contain guest data, but cannot be listed: %v", at, at.err)
 		switch _, there, planned := p.storage(at.name); {
@@ -96,7 +95,7 @@ func (p *planning) unlisted(unread []shelf) (doubts []checks.Diagnosis) {
 		case errors.Is(at.err, errAway) && !p.takesBackups(at):
 			p.warnOnce(saw)
 		default:
-			doubts = append(doubts, checks.Diagnosis{Allow: "unlisted:" + at.String(), Saw: saw, Fix: "make the storage available"})
+			doubts = append(doubts, module.Diagnosis{Allow: "unlisted:" + at.String(), Saw: saw, Fix: "make the storage available"})
 		}
 	}
 	return doubts
@@ -110,7 +109,7 @@ func (p *planning) takesBackups(at shelf) bool {
 }
 
 func (p *planning) warnOnce(text string) {
-	if !module.Performing(p.t) && !module.Noted(p.t, text) {
+	if !p.t.Performing() && !module.Noted(p.t, text) {
 		module.Note(p.t, text)
 		p.t.Warn("", text)
 	}
@@ -122,7 +121,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 	if len(slots) == 0 {
 		return nil
 	}
-	return p.withoutDoubt(fmt.Sprintf("%s config %d", p.kind.Tool(), p.ID), func() (doubts []checks.Diagnosis) {
+	return p.withoutDoubt(fmt.Sprintf("%s config %d", p.kind.Tool(), p.ID), func() (doubts []module.Diagnosis) {
 		types := map[guest.Kind][]string{guest.VM: {"qmmove", "qmdestroy"}, guest.CT: {"move_volume", "vzdestroy"}}[p.kind]
 		found, unread := p.find(append(p.shelves("images", "rootdir"), p.taskShelves(types...)...))
 		stored, born := map[string]int64{}, number(0)
@@ -143,7 +142,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 					displaced[e.ID] = "is a task that reassigned a disk to guest " + strings.Replace(to, "-", ", as ", 1)
 				}
 			}
-			maps.DeleteFunc(displaced, func(name, _ string) bool { return p.allowed(checks.Diagnosis{Allow: name}) })
+			maps.DeleteFunc(displaced, func(name, _ string) bool { return p.allowed(module.Diagnosis{Allow: name}) })
 			doubts = append(doubts, slotDoubts(slot, displaced)...)
 		}
 		return append(doubts, p.unlisted(unread)...)
@@ -151,7 +150,7 @@ func (p *planning) checkSlots(have guestconf.Config) error {
 }
 
 // slotDoubts name all candidates in one line: a summary shows no more, and the first may be the wrong disk.
-func slotDoubts(slot string, displaced map[string]string) []checks.Diagnosis {
+func slotDoubts(slot string, displaced map[string]string) []module.Diagnosis {
 	names := slices.Sorted(maps.Keys(displaced))
 	places := lists.Map(names, func(name string) string { return name + " " + displaced[name] })
 	which := "this volume"
@@ -160,7 +159,7 @@ func slotDoubts(slot string, displaced map[string]string) []checks.Diagnosis {
 	}
 	saw := fmt.Sprintf("%s would get a new volume, but %s", slot, strings.Join(places, "; "))
 	fix := fmt.Sprintf("if %s is the intended disk, attach it as %s again, or declare its current slot", which, slot)
-	return lists.Map(names, func(name string) checks.Diagnosis { return checks.Diagnosis{Allow: name, Saw: saw, Fix: fix} })
+	return lists.Map(names, func(name string) module.Diagnosis { return module.Diagnosis{Allow: name, Saw: saw, Fix: fix} })
 }
 
 // failed reports whether a task has ended badly, or has died with its node.
@@ -171,9 +170,9 @@ func (e entry) failed() bool {
 // checkWhole refuses to finish a marked guest that is not locked, and yet half-made: somebody may have unlocked it.
 func (p *planning) checkWhole(g guest.Guest, have guestconf.Config) error {
 	fix := fmt.Sprintf("destroy the incomplete guest, and apply again: %[1]s set %[2]d --protection 0 && %[1]s destroy %[2]d", g.Kind.Tool(), g.ID)
-	return p.withoutDoubt(fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID), func() (doubts []checks.Diagnosis) {
+	return p.withoutDoubt(fmt.Sprintf("%s config %d; pvenode task list", g.Kind.Tool(), g.ID), func() (doubts []module.Diagnosis) {
 		lacks := func(name, format string, args ...any) {
-			doubts = append(doubts, checks.Diagnosis{Allow: name,
+			doubts = append(doubts, module.Diagnosis{Allow: name,
 				Saw: fmt.Sprintf("the creation of %s was interrupted, and ", g) + fmt.Sprintf(format, args...), Fix: fix})
 		}
 		src, there := p.Guest(p.Clone)

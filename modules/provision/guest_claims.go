@@ -15,14 +15,14 @@ import (
 )
 
 func (l *lifecycle) claim(t module.Target) {
-	o := claim.Guest(t, l.ID)
+	o := module.ClaimGuest(t, l.ID)
 	if o.SingleTask = true; !o.Ensure(l.Ensure) {
 		return
 	}
 	o.Arguments(l.Life, "state", "pool")
 	l.want.Claim(o)
 	if id := strconv.Itoa(l.ID); l.Pool != "" {
-		pool := claim.Of(t, "/pools/"+l.Pool, "pool "+l.Pool)
+		pool := module.Claim(t, "/pools/"+l.Pool, "pool "+l.Pool)
 		pool.Advice = "add " + id + " to the \"guests\" argument of the pool's task, " +
 			"and put the guest's task before the pool's task. Alternatively, remove the \"guests\" argument"
 		pool.Part("vms", "a member", id, func(by claim.Claim) bool {
@@ -43,7 +43,7 @@ func (p *planning) claimTagStyle() {
 			continue
 		}
 		module.Note(p.t, key)
-		o := claim.Of(p.t, "/cluster/options", "datacenter options")
+		o := module.Claim(p.t, "/cluster/options", "datacenter options")
 		o.Same = func(_, a, b string) bool { return keeps(a) == keeps(b) }
 		o.Fix = "put the datacenter task before the tasks that set guest tags"
 		o.Property("tag-style", part, "", parse)
@@ -53,12 +53,12 @@ func (p *planning) claimTagStyle() {
 // naturalKeys lets the plan find out whether the guest becomes a twin, also of a node.
 func (p *planning) naturalKeys(then guestconf.Config, template bool) {
 	t, w := p.t, p.guests
-	o := claim.Guest(t, p.ID)
+	o := module.ClaimGuest(t, p.ID)
 	o.Name = p.gate
 	o.Keys("guest", then.NaturalKeys(template), func() (all []claim.Thing) {
 		for _, g := range w.Guests {
 			keys := guestconf.Parse(g.Kind, w.texts[g.ID]).NaturalKeys(g.Template)
-			all = append(all, claim.Thing{ID: claim.Guest(t, g.ID).ID, Name: g.String(), Keys: keys})
+			all = append(all, claim.Thing{ID: module.ClaimGuest(t, g.ID).ID, Name: g.String(), Keys: keys})
 		}
 		for _, h := range t.Site().Hosts {
 			if h.Node != nil {

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -210,7 +209,7 @@ func (p *planning) source() (src blueprint, known bool, err error) {
 	g, there := p.Guest(p.Clone)
 	if !there || p.earlier.removes(guestID(p.Clone)) {
 		coming := p.mayProvide(0, forecast.Need{Thing: traits.Guest, Name: strconv.Itoa(p.Clone)})
-		return src, false, p.require("", lack{coming: coming, Diagnosis: checks.Diagnosis{
+		return src, false, p.require("", lack{coming: coming, Diagnosis: module.Diagnosis{
 			Saw: fmt.Sprintf("there is no guest %d to clone", p.Clone), Look: "pvesh get /cluster/resources --type vm",
 			Fix: "correct the \"clone\" argument, or put the template's task before this task",
 		}})

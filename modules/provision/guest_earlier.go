@@ -57,7 +57,7 @@ func earlierOf(t module.Target) (e *earlier, done func()) {
 			taken:    map[string]int64{},
 		}, nil
 	}
-	if module.Performing(t) || t.Cluster() == nil {
+	if t.Performing() || t.Cluster() == nil {
 		e, _ = fresh()
 	} else {
 		e, _ = module.Remember(t, "earlier guests "+t.Cluster().Name, module.AcrossSettings, fresh)

@@ -93,7 +93,7 @@ func (h *nodeHost) disk(volume string, owner int) (size int64, lacks bool) {
 	if s, there, planned := h.storage(v.Storage); !there || planned || !storage.EnabledOn(s, h.node.Name) {
 		return 0, !there
 	}
-	if !module.Performing(h.t) || owner == 0 { // one listing serves all guests
+	if !h.t.Performing() || owner == 0 { // one listing serves all guests
 		params = nil
 	}
 	listed, ok := getOfNode[[]entry](h, module.UntilWrite, params, "storage", v.Storage, "content")

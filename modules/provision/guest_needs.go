@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -82,7 +82,7 @@ func needsOf(kind guest.Kind, params url.Values) needs {
 
 // lack is something that a node does not have. An earlier task may provide it: then coming says so.
 type lack struct {
-	checks.Diagnosis
+	module.Diagnosis
 	coming   string
 	redirect permit.Permission // the fix in a recovery, which can take another storage or bridge
 	// needs are what the path of an earlier change must bring to end it. Without any, that is anySetup.
@@ -113,7 +113,7 @@ func (p *planning) lacksTie(node *guest.Node, n needs) lack {
 	if !choosing {
 		fit = guest.Fits(p.ctx, n.guest, []*guest.Node{node}, p.t.Conn)[node.Name]
 	}
-	l := lack{Diagnosis: checks.Diagnosis{Saw: fit.Absent, Fix: "add the missing resource to the node, change the option, or choose another node"}}
+	l := lack{Diagnosis: module.Diagnosis{Saw: fit.Absent, Fix: "add the missing resource to the node, change the option, or choose another node"}}
 	g, _ := p.Guest(p.ID)
 	if runs := !p.template() && cmp.Or(p.State, g.Status, stateRunning) == stateRunning; choosing || runs {
 		l.Saw = cmp.Or(l.Saw, fit.Lacks)
@@ -193,7 +193,7 @@ func (p *planning) storage(name string) (s config.Section, there, planned bool) 
 }
 
 func (p *planning) lacksStorage(node, name, content string) lack {
-	l := lack{needs: []forecast.Need{{Thing: traits.Storage, Name: name}}, Diagnosis: checks.Diagnosis{Look: "cat /etc/pve/storage.cfg"}}
+	l := lack{needs: []forecast.Need{{Thing: traits.Storage, Name: name}}, Diagnosis: module.Diagnosis{Look: "cat /etc/pve/storage.cfg"}}
 	switch s, there, planned := p.storage(name); {
 	case !there:
 		names := lists.Map(p.Storages, func(s config.Section) string { return s.ID })
@@ -218,7 +218,7 @@ func (p *planning) lacksBridge(node *guest.Node, name string) lack {
 	if slices.Contains(node.Interfaces, name) {
 		return lack{}
 	}
-	l := lack{Diagnosis: checks.Diagnosis{
+	l := lack{Diagnosis: module.Diagnosis{
 		Saw: "there is no bridge " + name, Look: "ip link show type bridge", Fix: "correct the name, or create the bridge first",
 	}}
 	l.redirect = p.redirectAdvice("bridges", name)
@@ -244,7 +244,7 @@ func (p *planning) lacksMapping(node, name string) lack {
 	if slices.Contains(p.mapped(name), node) {
 		return lack{}
 	}
-	return lack{needs: []forecast.Need{{Thing: forecast.AnyMapping, Name: path.Base(name)}}, Diagnosis: checks.Diagnosis{
+	return lack{needs: []forecast.Need{{Thing: forecast.AnyMapping, Name: path.Base(name)}}, Diagnosis: module.Diagnosis{
 		Saw: "there is no device for the mapping " + name, Look: "cat /etc/pve/mapping/*.cfg",
 		Fix: "correct the name, or map a device with an earlier mapping_pci, mapping_usb or mapping_dir task",
 	}}
@@ -265,9 +265,9 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case l.Saw != "" && l.coming == "", p.Fetches(volume):
 		return l
 	case p.earlier.makes(id) || p.earlier.makes(id+"@"+node):
-		return lack{coming: volume + " is created by an earlier task", Diagnosis: checks.Diagnosis{Saw: volume + " is missing"}}
+		return lack{coming: volume + " is created by an earlier task", Diagnosis: module.Diagnosis{Saw: volume + " is missing"}}
 	case p.earlier.removes(id) || p.earlier.removes(id+"@"+node):
-		return lack{needs: ways, Diagnosis: checks.Diagnosis{Saw: "an earlier task removes " + volume, Look: look, Fix: "keep the file, or use another file"}}
+		return lack{needs: ways, Diagnosis: module.Diagnosis{Saw: "an earlier task removes " + volume, Look: look, Fix: "keep the file, or use another file"}}
 	}
 	if s, _, _ := p.storage(store); storage.Shared(s) && storage.DefinedOn(s, p.From) {
 		node = p.From // one listing serves all nodes
@@ -278,11 +278,11 @@ func (p *planning) lacksFile(node, volume string) lack {
 	case l.coming != "":
 		return l
 	case err != nil:
-		return lack{Diagnosis: checks.Diagnosis{
+		return lack{Diagnosis: module.Diagnosis{
 			Saw: fmt.Sprintf("storage %s cannot be listed: %v", store, err), Look: look, Fix: "make the storage available",
 		}}
 	}
-	return lack{needs: ways, Diagnosis: checks.Diagnosis{
+	return lack{needs: ways, Diagnosis: module.Diagnosis{
 		Saw: "there is no " + volume, Look: look, Fix: "correct the name, or put an \"image\" task before this one",
 	}}
 }
@@ -307,9 +307,9 @@ func (p *planning) lacksPool(name string) lack {
 	case name == "" || there && !p.earlier.removes(id):
 		return lack{}
 	case p.earlier.makes(id):
-		return lack{coming: "pool " + name + " is created by an earlier task", Diagnosis: checks.Diagnosis{Saw: "there is no pool " + name}}
+		return lack{coming: "pool " + name + " is created by an earlier task", Diagnosis: module.Diagnosis{Saw: "there is no pool " + name}}
 	}
-	return lack{coming: p.mayProvide(0, forecast.Need{Thing: traits.Pool, Name: name}), Diagnosis: checks.Diagnosis{
+	return lack{coming: p.mayProvide(0, forecast.Need{Thing: traits.Pool, Name: name}), Diagnosis: module.Diagnosis{
 		Saw: "there is no pool " + name, Look: "pveum pool list", Fix: "correct the name, or put a \"pool\" task before this one",
 	}}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -22,7 +21,7 @@ import (
 
 // approved is the creation of the guest in the approved or saved plan; nil if it has none.
 func (p *planning) approved() *module.Change {
-	list := module.SituationOf(p.t).Approved
+	list := p.t.Situation().Approved
 	for i := range list {
 		if id, _, _ := strings.Cut(list[i].ID, "["); id == guestID(p.ID) && list[i].Action == module.Create {
 			return &list[i]
@@ -75,7 +74,7 @@ func (p *planning) place(n needs, only string) (string, error) {
 
 // capacityOf asks some nodes. A plan has asked all.
 func (p *planning) capacityOf(nodes []string) *capacity {
-	if !module.Performing(p.t) {
+	if !p.t.Performing() {
 		nodes = p.nodes
 	}
 	return p.ask(p.ctx, p.t, nodes)
@@ -127,10 +126,10 @@ func (p *planning) noNodeFits(nodes []string, lacks []lack, brief bool) *module.
 	}
 	r := p.refuse(strings.Join(lines, "\n"), "a node that has all resources that the guest needs", lacks[0].Fix)
 	if !redirect.IsZero() {
-		r = permit.WithFix(r, redirect)
+		r = module.WithFix(r, redirect)
 	}
 	r.Look = lacks[0].Look
-	permit.Offer(r, lacks[0].Override)
+	module.Offer(r, lacks[0].Override)
 	return r
 }
 
@@ -153,7 +152,7 @@ func (p *planning) checkInService(node string) error {
 
 // warnOfMemory warns of a new VM that is to start on a node without room for it. A container's memory is only a limit.
 func (p *planning) warnOfMemory(g guest.Guest) {
-	if g.Kind != guest.VM || g.Status != stateRunning || module.Performing(p.t) {
+	if g.Kind != guest.VM || g.Status != stateRunning || p.t.Performing() {
 		return
 	}
 	if left := p.capacityOf(p.nodes).nodes[g.Node].Available - p.earlier.placed[g.Node]; g.Memory > left {
@@ -168,25 +167,25 @@ const reportOutput = "report the output: " + unread.ReportCommand
 // unfit says why a node cannot get the guest. HA has a say only where pxrun chooses.
 func (p *planning) unfit(node *guest.Node, n needs, ranks map[string]int, choosing bool) lack {
 	if output, ok := errors.AsType[*unread.Error](node.Err); ok {
-		return lack{Diagnosis: checks.Diagnosis{Saw: output.Summary(), Fix: "choose another node, or " + reportOutput}}
+		return lack{Diagnosis: module.Diagnosis{Saw: output.Summary(), Fix: "choose another node, or " + reportOutput}}
 	}
 	switch {
 	case node.Err != nil:
-		return lack{Diagnosis: checks.Diagnosis{Saw: node.Err.Error(), Look: "pvecm status", Fix: "bring the node back online, or choose another node"}}
+		return lack{Diagnosis: module.Diagnosis{Saw: node.Err.Error(), Look: "pvecm status", Fix: "bring the node back online, or choose another node"}}
 	case !p.t.Selected(node.Name):
-		return lack{Diagnosis: checks.Diagnosis{Saw: "the node is " + offline.WhyExcluded(p.t, node.Name), Fix: offline.HowToInclude(p.t, node.Name)}}
+		return lack{Diagnosis: module.Diagnosis{Saw: "the node is " + offline.WhyExcluded(p.t, node.Name), Fix: offline.HowToInclude(p.t, node.Name)}}
 	case n.readers != nil && !slices.Contains(n.readers, node.Name):
-		return lack{Diagnosis: checks.Diagnosis{
+		return lack{Diagnosis: module.Diagnosis{
 			Saw: "only " + strings.Join(n.readers, ", ") + " can read the guest's backup", Fix: "choose a node that can read the backup, or share the storage",
 		}}
 	case choosing && ranks[node.Name] < 0:
-		return lack{Diagnosis: checks.Diagnosis{
+		return lack{Diagnosis: module.Diagnosis{
 			Saw: "HA rules or maintenance mode exclude this node", Look: "ha-manager status", Fix: "set the \"node\" argument",
 		}}
 	}
 	if choosing {
 		if by, err := held.By(p.ctx, p.t, held.Node(node.Name)); err != nil || by != "" {
-			return lack{Diagnosis: checks.Diagnosis{Saw: cmp.Or(by, fmt.Sprint(err)), Look: "pxrun status", Fix: "apply again when a node is back in service"}}
+			return lack{Diagnosis: module.Diagnosis{Saw: cmp.Or(by, fmt.Sprint(err)), Look: "pxrun status", Fix: "apply again when a node is back in service"}}
 		}
 	}
 	if l := p.lacksArchitecture(node, n.arch); l.Saw != "" {

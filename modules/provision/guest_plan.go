@@ -64,7 +64,7 @@ func (l *lifecycle) plan(ctx context.Context, t module.Target) ([]module.Change,
 	l.claim(t)
 	e, done := earlierOf(t)
 	defer done()
-	s := module.SituationOf(t)
+	s := t.Situation()
 	p := &planning{lifecycle: l, ctx: ctx, t: t, earlier: e, gate: l.String(), comparing: s.Comparing}
 	if other, taken := e.claims[l.ID]; taken && other != s.Step {
 		return nil, p.refuse(fmt.Sprintf("the task %s also uses the ID %d", other, l.ID), "one task for each guest", "give each guest its own id")
@@ -131,7 +131,7 @@ func (p *planning) decide() ([]module.Change, error) {
 		return nil, err
 	}
 	if offline.Skips(p.t, g.Node) || (!p.t.Selected(g.Node) && !p.comparing) {
-		if !module.Performing(p.t) {
+		if !p.t.Performing() {
 			p.t.Warn(g.Node, fmt.Sprintf("skipping %s: %s is %s", g, g.Node, offline.WhyExcluded(p.t, g.Node)))
 		}
 		return nil, nil
@@ -210,7 +210,7 @@ func (p *planning) identify(g guest.Guest, have guestconf.Config) error {
 		r.Fix = fmt.Sprintf("apply the parent runbook (the runbook that uses this one) with plain_names = false; or set name = %q", name)
 	}
 	if g.Kind == p.kind && p.Ensure != "absent" { // the name is all that guards a destruction
-		permit.Offer(r, permit.Set("rename_from", name))
+		module.Offer(r, permit.Set("rename_from", name))
 	}
 	return r
 }

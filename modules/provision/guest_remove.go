@@ -39,7 +39,7 @@ func (p *planning) planRemoval(g guest.Guest, protected bool) ([]module.Change, 
 			"remove the linked clones first, or move their disks with a move_disk task")
 	case (d.Running() || g.Managed.State == "started") && p.State != stateStopped:
 		r := p.refuse(g.String()+" is running", "a stopped guest", "shut down the guest first")
-		permit.Offer(r, permit.Set("state", "stopped"))
+		module.Offer(r, permit.Set("state", "stopped"))
 		return nil, r
 	}
 	lost := map[string]string{}
@@ -125,7 +125,7 @@ func removingReplicas(g guest.Guest, jobs []guest.Job) module.Change {
 
 // purged names the backup jobs and HA rules that go with their last guest.
 func (p *planning) purged(g guest.Guest) (text string, err error) {
-	if p.comparing || module.Performing(p.t) {
+	if p.comparing || p.t.Performing() {
 		return "", nil
 	}
 	last := func(list []string, self string) bool {
@@ -149,7 +149,7 @@ func (p *planning) purged(g guest.Guest) (text string, err error) {
 
 // warnOfRemains names the volumes and replicas of a guest's ID that its destruction does not reach.
 func (p *planning) warnOfRemains(g guest.Guest) {
-	if p.comparing || module.Performing(p.t) {
+	if p.comparing || p.t.Performing() {
 		return
 	}
 	found, unread := p.find(p.shelves("images", "rootdir"))

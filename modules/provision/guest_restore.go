@@ -14,7 +14,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -122,8 +121,8 @@ func (p *planning) planReturn(begun *restoreNote) ([]module.Change, error) {
 	}
 	b, found := p.choose(c, begun)
 	if !found {
-		none := checks.Diagnosis{Allow: "no-backup", Saw: p.restore.lacks(c, p.lifecycle), Fix: "correct restore_from or restore_before"}
-		if err := p.withoutDoubt(fmt.Sprintf("pvesm list %s --vmid %d", from, p.ID), func() []checks.Diagnosis { return []checks.Diagnosis{none} }); err != nil {
+		none := module.Diagnosis{Allow: "no-backup", Saw: p.restore.lacks(c, p.lifecycle), Fix: "correct restore_from or restore_before"}
+		if err := p.withoutDoubt(fmt.Sprintf("pvesm list %s --vmid %d", from, p.ID), func() []module.Diagnosis { return []module.Diagnosis{none} }); err != nil {
 			return nil, err
 		}
 		return p.planCreation(false)
@@ -262,7 +261,7 @@ func (p *planning) lacksRoom(node *guest.Node, sizes map[string]int64) lack {
 	host := &nodeHost{planning: p, node: node}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if left, known := host.left(name); known && sizes[name] > left {
-			return lack{Diagnosis: checks.Diagnosis{
+			return lack{Diagnosis: module.Diagnosis{
 				Saw: fmt.Sprintf("storage %s will have %s free, but the guest's disks need up to %s", name, guest.FormatBytes(max(left, 0)),
 					guest.FormatBytes(sizes[name])),
 				Look: "pvesm status", Fix: "free up space, or use another storage",
@@ -284,7 +283,7 @@ func (h *nodeHost) left(name string) (bytes int64, known bool) {
 
 // warnOfRestore tells what the guest comes back without, and where newer data may be.
 func (p *planning) warnOfRestore(r *restoration, c *catalog) {
-	if module.Performing(p.t) {
+	if p.t.Performing() {
 		return
 	}
 	warn := func(format string, args ...any) {

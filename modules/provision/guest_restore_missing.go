@@ -30,15 +30,15 @@ func slotsWithoutBackup(archived guest.Guest) string {
 }
 
 // missingData says why a restored guest must not start without the data of some slots. It is empty if the guest may start.
-func (p *planning) missingData(g guest.Guest, slots string) checks.Diagnosis {
+func (p *planning) missingData(g guest.Guest, slots string) module.Diagnosis {
 	if slots == "" {
-		return checks.Diagnosis{}
+		return module.Diagnosis{}
 	}
 	problem := checks.Problem{Check: "missing_data", Subject: fmt.Sprintf("%s%d", g.Kind, g.ID)}
 	if _, now := p.nodeOf(g); now.Running() || accept.PolicyOf(p.t).Allows(problem) {
-		return checks.Diagnosis{}
+		return module.Diagnosis{}
 	}
-	return checks.Diagnosis{
+	return module.Diagnosis{
 		Saw: "its backup does not contain the data of " + slots,
 		Fix: fmt.Sprintf("if the guest needs that data, restore it from another source. Then start the guest on %s (%s start %d)",
 			g.Node, g.Kind.Tool(), g.ID),

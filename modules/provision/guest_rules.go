@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -48,10 +47,10 @@ func (p *planning) admitUpdate(node *guest.Node, d guest.Detail, have guestconf.
 	} else if pr.Starts {
 		forecast.Add(&changes[len(changes)-1], takesMemory{d.Node, more})
 	}
-	if p.kind == guest.VM && (pr.Starts || pr.Running) && more > node.Available && !module.Performing(p.t) {
+	if p.kind == guest.VM && (pr.Starts || pr.Running) && more > node.Available && !p.t.Performing() {
 		p.t.Warn(d.Node, fmt.Sprintf("%s needs %d MiB more memory, and %s has %d MiB available", d, more>>20, d.Node, node.Available>>20))
 	}
-	if d.ByHA() && !edit.Empty() && !module.Performing(p.t) {
+	if d.ByHA() && !edit.Empty() && !p.t.Performing() {
 		p.warnOfFailover(d.Guest, have.Guest(p.ID, d.Node), pr.After.Guest(p.ID, d.Node))
 	}
 	return p.admit(node, pr)
@@ -88,7 +87,7 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 		return fmt.Errorf("cannot check the config of %s on %s: %w", p.lifecycle, node.Name, host.err)
 	case len(refusals) > 0:
 		return refusals
-	case module.Performing(p.t):
+	case p.t.Performing():
 		return nil
 	}
 	for _, f := range noted {
@@ -105,7 +104,7 @@ func (p *planning) admit(node *guest.Node, pr *guestconf.Proposal) error {
 func (p *planning) refusalOf(node string, f guestconf.Flaw) *module.Refusal {
 	r := p.refuse(cmp.Or(p.subject, "the guest")+" would fail to start: "+f.Saw, "a config with which the guest can start", f.Fix)
 	r.Host = node
-	permit.Offer(r, permit.List("allow", wordOf(f)))
+	module.Offer(r, permit.List("allow", wordOf(f)))
 	if f.AtWrite {
 		r.Saw, r.Want = f.Saw, "a config that Proxmox VE accepts"
 		if p.subject != "" {
@@ -131,7 +130,7 @@ func (p *planning) flawOn(node *guest.Node, pr *guestconf.Proposal) lack {
 	for _, f := range refused {
 		if p.mends(f) == "" {
 			r := p.refusalOf(node.Name, f)
-			return lack{Diagnosis: checks.Diagnosis{Saw: r.Saw, Fix: r.Fix, Override: permit.OverrideOf(r)}}
+			return lack{Diagnosis: module.Diagnosis{Saw: r.Saw, Fix: r.Fix, Override: module.OverrideOf(r)}}
 		}
 	}
 	return lack{}
@@ -186,7 +185,7 @@ func (h *nodeHost) unmet(c guestconf.Config) []guestconf.Flaw {
 	if l.Saw == "" || l.coming != "" {
 		return nil
 	}
-	return []guestconf.Flaw{{Diagnosis: checks.Diagnosis{Saw: l.Saw, Fix: l.Fix}}}
+	return []guestconf.Flaw{{Diagnosis: module.Diagnosis{Saw: l.Saw, Fix: l.Fix}}}
 }
 
 // missingFiles are the flaws of an existing guest whose CD images or snippets are gone.
@@ -211,7 +210,7 @@ func (h *nodeHost) missingFiles(g guest.Guest, files []string) []guestconf.Flaw 
 	if len(drives) > 0 {
 		fix = g.EjectAdvice(drives...)
 	}
-	return []guestconf.Flaw{{Diagnosis: checks.Diagnosis{Saw: strings.Join(missing, "; "), Fix: fix}}}
+	return []guestconf.Flaw{{Diagnosis: module.Diagnosis{Saw: strings.Join(missing, "; "), Fix: fix}}}
 }
 
 // overdrawn finds the storages that cannot take what this task and the earlier ones allocate.
@@ -227,7 +226,7 @@ func (h *nodeHost) overdrawn(pr *guestconf.Proposal) (flaws []guestconf.Flaw) {
 			if before > 0 {
 				saw += fmt.Sprintf(" in addition to the %s that earlier tasks need", guest.FormatBytes(before))
 			}
-			flaws = append(flaws, guestconf.Flaw{AtWrite: true, OfSetup: true, Diagnosis: checks.Diagnosis{
+			flaws = append(flaws, guestconf.Flaw{AtWrite: true, OfSetup: true, Diagnosis: module.Diagnosis{
 				Saw: saw, Fix: "free up space, or use another storage",
 			}})
 		}
@@ -268,7 +267,7 @@ func (p *planning) judgeLiveClone(src blueprint) error {
 	node, _ := p.nodeOf(src.Guest)
 	host := &nodeHost{planning: p, node: node}
 	if key := src.config.Unmirrorable(host, host.Storage(p.Storage)); key != "" && !slices.Contains(p.Allow, cannotWrite) {
-		return p.refusalOf(src.Node, guestconf.Flaw{AtWrite: true, Diagnosis: checks.Diagnosis{
+		return p.refusalOf(src.Node, guestconf.Flaw{AtWrite: true, Diagnosis: module.Diagnosis{
 			Saw: fmt.Sprintf("%s is running, and its %s uses an aio mode that storage %s does not support", src, key, p.Storage),
 			Fix: "shut down the source VM first, or restart it with aio=threads for that disk",
 		}})

@@ -21,7 +21,7 @@ import (
 // StartRefusals are the reasons for which guests could not start again as they are, for modules that stop them for a while.
 // The caller sets Gate and Override. A guest that an earlier task of the plan changes is judged when the task's turn comes.
 func StartRefusals(ctx context.Context, t module.Target, ids ...int) (refusals module.Refusals) {
-	if len(ids) == 0 || module.SituationOf(t).Rehearsal { // a snapshot has no images, snippets or folders
+	if len(ids) == 0 || t.Situation().Rehearsal { // a snapshot has no images, snippets or folders
 		return nil
 	}
 	unknown := func(err error) *module.Refusal {
@@ -91,7 +91,7 @@ func (p *planning) admitCommand(g guest.Guest) error {
 		return err
 	}
 	said := strings.TrimSpace(string(r.Stderr))
-	refusal := p.refusalOf(g.Node, guestconf.Flaw{Diagnosis: checks.Diagnosis{
+	refusal := p.refusalOf(g.Node, guestconf.Flaw{Diagnosis: module.Diagnosis{
 		Saw: said[strings.LastIndexByte(said, '\n')+1:],
 		Fix: fmt.Sprintf("the VM is still running. Correct the task, or discard a pending change with: qm set %d --revert OPTION", g.ID),
 	}})

@@ -14,7 +14,7 @@ import (
 // CheckStart returns module.Refusals if a guest could not start on its node with the given options, such as those of a snapshot.
 // The caller sets Gate and Override.
 func CheckStart(ctx context.Context, t module.Target, id int, options map[string]string) error {
-	if module.SituationOf(t).Rehearsal { // a snapshot of a cluster has no images, snippets or folders
+	if t.Situation().Rehearsal { // a snapshot of a cluster has no images, snippets or folders
 		return nil
 	}
 	w, err := readGuests(ctx, t, id)

@@ -162,7 +162,7 @@ func (l *list) fill(ctx context.Context, t module.Target, at shelf) {
 
 // surveyed is the survey of the plan, also while that is applied.
 func (p *planning) surveyed() *survey {
-	for _, c := range module.SituationOf(p.t).Approved {
+	for _, c := range p.t.Situation().Approved {
 		if s, ok := forecast.Carried[*survey](c); ok && p.survey == nil {
 			p.survey = s
 		}

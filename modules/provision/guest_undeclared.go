@@ -27,7 +27,7 @@ func (p *planning) findOtherDevices(g guest.Guest, have guestconf.Config) {
 	}
 	for _, other := range guestconf.Undeclared(have, p.want, p.KnownOptions...) {
 		name, _, _ := strings.Cut(other, " (")
-		finding.Report(p.t, finding.Finding{
+		p.t.Output().Found(finding.Finding{
 			Subject: name + " of " + g.String(), State: finding.Overruled,
 			Text: g.String() + " has " + other + ", which its task does not declare", Fix: "declare it in the task, or remove it from the guest",
 		})

@@ -69,7 +69,7 @@ func (p *planning) planUpdate(g guest.Guest, have guestconf.Config, marked bool)
 		return nil, err
 	}
 	if changes = slices.Concat(handBack, changes, more); len(changes) == 0 || p.comparing {
-		if node.Err != nil && !p.comparing && !module.Performing(p.t) && !mayRun {
+		if node.Err != nil && !p.comparing && !p.t.Performing() && !mayRun {
 			p.t.Warn(g.Node, fmt.Sprintf("only the config of %s was compared: %v", g, node.Err))
 		}
 		return changes, nil
@@ -185,7 +185,7 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 }
 
 func (p *planning) report(g guest.Guest, state finding.State, text, fix string) {
-	finding.Report(p.t, finding.Finding{Subject: g.String(), Host: g.Node, State: state, Text: text, Fix: fix})
+	p.t.Output().Found(finding.Finding{Subject: g.String(), Host: g.Node, State: state, Text: text, Fix: fix})
 }
 
 // replugging tries a failed hot-plug again. It is imperative: what stays pending without an error is a finding.

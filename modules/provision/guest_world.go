@@ -29,7 +29,7 @@ type guests struct {
 
 // guestProbes lists the reads that all guests of a plan share. One task names them for the hundreds that may follow.
 func guestProbes(t module.Target) []module.Probe {
-	if t.Cluster() == nil || len(t.Cluster().Nodes) == 0 || module.Performing(t) {
+	if t.Cluster() == nil || len(t.Cluster().Nodes) == 0 || t.Performing() {
 		return nil
 	}
 	listed := "guest probes " + t.Cluster().Name
@@ -81,7 +81,7 @@ func lookAtGuests(ctx context.Context, t module.Target, gate string, joins int, 
 	if t.Cluster() == nil {
 		return nil, members.ErrNoCluster
 	}
-	if !module.Performing(t) {
+	if !t.Performing() {
 		ids = nil
 	}
 	return module.Remember(t, fmt.Sprint("guests ", t.Cluster().Name, joins, ids), module.UntilWrite, func() (*guests, error) {
@@ -129,7 +129,7 @@ type capacity struct {
 // ask lets nodes say what they have, all at once.
 func (w *guests) ask(ctx context.Context, t module.Target, nodes []string) *capacity {
 	key := "capacity " + strings.Join(nodes, " ")
-	if module.Performing(t) {
+	if t.Performing() {
 		key += fmt.Sprint(slices.Sorted(maps.Keys(w.texts)))
 	}
 	c, _ := module.Remember(t, key, module.UntilWrite, func() (*capacity, error) {
@@ -142,7 +142,7 @@ func (w *guests) ask(ctx context.Context, t module.Target, nodes []string) *capa
 			if err != nil {
 				return &guest.Node{Name: *name, Err: err}
 			}
-			if module.Performing(t) {
+			if t.Performing() {
 				return guest.ReadNodeFor(ctx, *name, conn, w.Guests)
 			}
 			return guest.ReadNode(ctx, *name, conn)

@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -51,7 +50,7 @@ func (a *imageArgs) resolve(ctx context.Context, t module.Target) (f imageFile, 
 	if a.Template != "" {
 		view, err := members.Recent(ctx, t, "template "+a.Template)
 		if err == nil {
-			own := func(node string) bool { return t.Selected(node) && slices.Contains(module.TaskHosts(t), node) }
+			own := func(node string) bool { return t.Selected(node) && slices.Contains(t.Tasks().TaskHosts(), node) }
 			o, err = a.lookUp(ctx, t, view.Actors[max(slices.IndexFunc(view.Actors, own), 0)])
 		}
 		if err != nil {
@@ -67,7 +66,7 @@ func planImage(ctx context.Context, t module.Target, a imageArgs) ([]module.Chan
 	if err != nil {
 		return nil, err
 	}
-	if o := claim.Of(t, "image "+f.volume(), "image "+f.volume()); o.Ensure(a.Ensure) {
+	if o := module.Claim(t, "image "+f.volume(), "image "+f.volume()); o.Ensure(a.Ensure) {
 		o.Arguments(a, "checksum", "source")
 	}
 	view, err := members.Recent(ctx, t, "image "+f.volume())
@@ -190,7 +189,7 @@ func (p imagePlan) provide(ctx context.Context, t module.Target, o imageOrigin) 
 		}
 	}
 	if len(changes) > 0 && o.update != nil {
-		if r, ok := errors.AsType[*module.Refusal](o.unlisted); ok && !module.Performing(t) {
+		if r, ok := errors.AsType[*module.Refusal](o.unlisted); ok && !t.Performing() {
 			t.Warn(r.Host, fmt.Sprintf("%s: according to the outdated template index, %s", r.Gate, r.Saw))
 		}
 		changes = slices.Insert(changes, 0, *o.update)

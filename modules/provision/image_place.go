@@ -119,7 +119,7 @@ type imagePlace struct {
 
 // places are the copies that the task looks after.
 func (s imageStore) places(t module.Target, view *members.View, f imageFile) ([]imagePlace, error) {
-	allowed, hosts := storage.NodesOf(s.Section, view.Nodes), module.TaskHosts(t)
+	allowed, hosts := storage.NodesOf(s.Section, view.Nodes), t.Tasks().TaskHosts()
 	nodes := lists.Filter(lists.Common(allowed, hosts), t.Selected)
 	if len(nodes) == 0 {
 		return nil, &module.Refusal{

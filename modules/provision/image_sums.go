@@ -151,9 +151,9 @@ func (o *imageOrigin) settle(ctx context.Context, t module.Target, node, field s
 }
 
 func approvedDigest(t module.Target, field string) string {
-	for _, c := range module.SituationOf(t).Approved {
+	for _, c := range t.Situation().Approved {
 		var after map[string]any // it may come from a journal
-		if text, err := json.Marshal(c.After); err == nil && json.Unmarshal(text, &after) == nil && module.Performing(t) {
+		if text, err := json.Marshal(c.After); err == nil && json.Unmarshal(text, &after) == nil && t.Performing() {
 			if digest, _ := after[field].(string); checksumForm.MatchString(digest) {
 				return digest
 			}

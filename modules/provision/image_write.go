@@ -74,8 +74,7 @@ func (p imagePlace) adopt(ctx context.Context, t module.Target, checksum string)
 // write writes a snippet. One that begins with #! is executable, as a hook script must be.
 func (p imagePlace) write(ctx context.Context, t module.Target, text secret.Text) error {
 	var mode fs.FileMode // that of the old file
-	task, knows := t.(secret.Task)
-	confidential := text.Sensitive() || secret.HasKey(text.Reveal()) || knows && task.Sensitive()
+	confidential := text.Sensitive() || secret.HasKey(text.Reveal()) || t.Output().Sensitive()
 	switch script := strings.HasPrefix(text.Reveal(), "#!"); {
 	case script && confidential:
 		mode = 0o700

@@ -115,7 +115,7 @@ func (o original) signsOfLife(h heard, reused []string) (alive module.Refusals) 
 		if slices.ContainsFunc(reused, func(r string) bool { return strings.EqualFold(r, address) }) {
 			return
 		}
-		alive = append(alive, permit.With(&module.Refusal{
+		alive = append(alive, module.WithOverride(&module.Refusal{
 			Host: o.from,
 			Gate: o.name + " must not still be running",
 			Saw:  address + " " + saw,

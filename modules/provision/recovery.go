@@ -205,7 +205,7 @@ func (r *recovery) of(id int) *planning {
 
 // remark shows a line in the plan.
 func (r *recovery) remark(format string, args ...any) {
-	if !module.Performing(r.t) {
+	if !r.t.Performing() {
 		r.t.Record(r.t.Host().Name, module.Reading{Saw: fmt.Sprintf(format, args...), OK: true})
 	}
 }

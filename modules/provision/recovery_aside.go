@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/sourcegraph/conc/iter"
 )
@@ -24,7 +23,7 @@ const tryAgain = "fix the cause, then run the recovery again"
 
 // setAside lets the run go on without a guest. It reports false in a run that stops at a failure.
 func (p *planning) setAside(g guest.Guest, why *module.Refusal) bool {
-	ledger := salvage.Of(p.t)
+	ledger := p.t.Memory().SetbackLog()
 	if ledger != nil && ledger.Guest(g.ID) == nil {
 		p.noteAside(g, why)
 		p.t.Warn("", fmt.Sprintf("%s is skipped: %s; %s", g, why.Saw, cmp.Or(why.Fix, tryAgain)))
@@ -33,13 +32,13 @@ func (p *planning) setAside(g guest.Guest, why *module.Refusal) bool {
 }
 
 func (p *planning) noteAside(g guest.Guest, why *module.Refusal) {
-	if ledger := salvage.Of(p.t); ledger != nil {
-		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Guest: g.ID, Refusal: new(*why)})
+	if ledger := p.t.Memory().SetbackLog(); ledger != nil {
+		ledger.Add(module.Setback{Subject: g.String(), Why: why.Saw, Guest: g.ID, Refusal: new(*why)})
 	}
 }
 
 // isAside reports whether the run goes on without a guest.
-func (p *planning) isAside(id int) bool { return salvage.Of(p.t).Guest(id) != nil }
+func (p *planning) isAside(id int) bool { return p.t.Memory().SetbackLog().Guest(id) != nil }
 
 // notRestored reports whether the run leaves a guest's restore out. The plan may have set only its start aside.
 func (r *recovery) notRestored(id int) bool { return r.isAside(id) && r.of(id).approved() == nil }
@@ -52,7 +51,7 @@ func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
 		if begun == nil {
 			continue
 		}
-		if r.offline(begun.Node) || salvage.Of(r.t).SkipsNode(begun.Node) {
+		if r.offline(begun.Node) || r.t.Memory().SetbackLog().SkipsNode(begun.Node) {
 			r.setAside(guest.Guest{ID: id, Kind: "guest"}, r.refuse(
 				"its restore was started on "+begun.Node+", which is down", "a reachable node",
 				"bring that node back, then run the recovery again"))
@@ -62,7 +61,7 @@ func (r *recovery) leaveStranded(lost []int, notes map[int]*restoreNote) {
 
 // alone lets the run go on if a guest's change fails. other is a way on, besides trying again.
 func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other permit.Permission) {
-	ledger, apply := salvage.Of(r.t), c.Apply
+	ledger, apply := r.t.Memory().SetbackLog(), c.Apply
 	if ledger == nil {
 		return
 	}
@@ -75,9 +74,9 @@ func (r *recovery) alone(c *module.Change, g guest.Guest, what string, other per
 		why, refused := errors.AsType[*module.Refusal](err)
 		if !refused {
 			saw := what + " failed: " + causeIn(err.Error())
-			why = permit.With(&module.Refusal{Saw: saw, Fix: tryAgain}, other)
+			why = module.WithOverride(&module.Refusal{Saw: saw, Fix: tryAgain}, other)
 		}
-		ledger.Add(salvage.Setback{Subject: g.String(), Why: why.Saw, Failed: true, Guest: g.ID, Refusal: why})
+		ledger.Add(module.Setback{Subject: g.String(), Why: why.Saw, Failed: true, Guest: g.ID, Refusal: why})
 		return err
 	}
 }
@@ -96,7 +95,7 @@ func causeIn(text string) string {
 
 // noteLife tells the run whether guests run on the cluster already, so that going on could do harm.
 func (r *recovery) noteLife() {
-	ledger := salvage.Of(r.t)
+	ledger := r.t.Memory().SetbackLog()
 	if ledger == nil {
 		return
 	}
@@ -124,7 +123,7 @@ func (r *recovery) withoutLiving(chosen []*candidate, changes []module.Change, o
 	rest []module.Change, refusals module.Refusals, err error,
 ) {
 	err = stillAlive(r.ctx, r.t, originals, r.Reused)
-	if err == nil || salvage.Of(r.t) == nil {
+	if err == nil || r.t.Memory().SetbackLog() == nil {
 		return changes, nil, err
 	}
 	each := iter.Mapper[original, error]{MaxGoroutines: readers}.Map(originals, func(o *original) error {
@@ -151,12 +150,12 @@ func (r *recovery) goOnWithout(refusals module.Refusals, worthwhile bool) error 
 			continue
 		}
 		if one.err != nil { // its backup cannot be read
-			permit.Offer(refusal, one.older())
+			module.Offer(refusal, one.older())
 		}
 		_ = r.skippable(refusal, one.ID) // it returns its argument
 	}
 	ofAll := slices.ContainsFunc(refusals, func(refusal *module.Refusal) bool { return r.refused[refusal] == nil })
-	stops := ofAll || !worthwhile || salvage.Of(r.t) == nil
+	stops := ofAll || !worthwhile || r.t.Memory().SetbackLog() == nil
 	if stops && len(refusals) > 0 {
 		for _, refusal := range refusals { // for the table; the plan shows them by itself
 			if one := r.refused[refusal]; one != nil {
@@ -177,7 +176,7 @@ func (r *recovery) restoreAlone(chosen []*candidate, changes []module.Change) {
 		if i := slices.IndexFunc(changes, func(c module.Change) bool { return c.ID == guestID(one.ID) }); i >= 0 {
 			r.alone(&changes[i], one.asGuest(), "its restore", one.older())
 			if why := plannedRestoreOf(&changes[i]).StaysStopped; why != stopStuck { // that has a remark with its cause
-				salvage.Of(r.t).Remark(one.ID, string(why))
+				r.t.Memory().SetbackLog().Remark(one.ID, string(why))
 			}
 		}
 	}
@@ -185,12 +184,12 @@ func (r *recovery) restoreAlone(chosen []*candidate, changes []module.Change) {
 
 // answering are the sources whose backups can be listed, if the run can go on without the others.
 func (p *planning) answering(sources []backupSource) (alive []backupSource) {
-	ledger := salvage.Of(p.t)
+	ledger := p.t.Memory().SetbackLog()
 	if ledger == nil {
 		return sources
 	}
 	sources = slices.DeleteFunc(sources, func(source backupSource) bool {
-		dead := func(s salvage.Setback) bool { return s.Storage == source.storage && s.Host == source.nodes[0] }
+		dead := func(s module.Setback) bool { return s.Storage == source.storage && s.Host == source.nodes[0] }
 		return ledger.Find(dead) != nil
 	})
 	var found atomic.Int64
@@ -208,7 +207,7 @@ func (p *planning) answering(sources []backupSource) (alive []backupSource) {
 			continue
 		}
 		why := errs[i].Error()
-		ledger.Add(salvage.Setback{
+		ledger.Add(module.Setback{
 			Subject: "storage " + s.storage, Storage: s.storage, Host: s.nodes[0], Why: why, Failed: true,
 		})
 		p.t.Warn("", why+". The guests are restored from the other storages, whose backups may be older")
@@ -220,14 +219,14 @@ func (p *planning) answering(sources []backupSource) (alive []backupSource) {
 type backupStorageTask interface{ MayHoldBackups() bool }
 
 // hidesBackups reports whether a guest may have backups that the run cannot see because of a setback.
-func hidesBackups(s salvage.Setback) bool {
+func hidesBackups(s module.Setback) bool {
 	task, is := s.Args.(backupStorageTask)
 	return s.Storage != "" || (is && task.MayHoldBackups())
 }
 
 // awaitsBackup reports whether a missing guest is left out, since a blank one might take the place of its backup.
 func (p *planning) awaitsBackup() bool {
-	ledger := salvage.Of(p.t)
+	ledger := p.t.Memory().SetbackLog()
 	if ledger == nil || !depends.InRecovery(p.t) {
 		return false
 	}

@@ -13,7 +13,7 @@ func (r *recovery) check() error {
 	if err := r.adoptTerms(); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.knowsGates(), r.oldClusterOff(r.t.Host().Name)); err != nil || module.Performing(r.t) {
+	if err := cmp.Or(r.knowsGates(), r.oldClusterOff(r.t.Host().Name)); err != nil || r.t.Performing() {
 		return err
 	}
 	r.noteLife()
@@ -35,7 +35,7 @@ func oldCluster(nodes []netip.Addr, from string) (old []original) {
 // skippable tells how to go on without a guest.
 func (r *recovery) skippable(refusal *module.Refusal, id int) *module.Refusal {
 	if refusal.Override == "" {
-		permit.Offer(refusal, permit.List("except", id).Then(", to continue without this guest"))
+		module.Offer(refusal, permit.List("except", id).Then(", to continue without this guest"))
 	}
 	return refusal
 }

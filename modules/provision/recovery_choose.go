@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -69,7 +68,7 @@ func (r *recovery) candidates(c *catalog, lost []int, notes map[int]*restoreNote
 		switch {
 		case one.foreign:
 			delete(c.byGuest, one.ID)
-			salvage.Of(r.t).Remark(one.ID, one.passedOver[0])
+			r.t.Memory().SetbackLog().Remark(one.ID, one.passedOver[0])
 		case one.err != nil:
 			refusals = append(refusals, r.refusalsOf(one, one.err)...)
 		case one.backup.Volume == "":
@@ -243,7 +242,7 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, retired boo
 		return stopIdle
 	case restored.stuck != "":
 		c.warnOnce(fmt.Sprintf("%s is restored, but cannot start: %s", g, restored.stuck))
-		salvage.Of(r.t).Remark(g.ID, string(stopStuck)+": "+restored.stuck)
+		r.t.Memory().SetbackLog().Remark(g.ID, string(stopStuck)+": "+restored.stuck)
 		return stopStuck
 	case plannedRestoreOf(c.approved()).StaysStopped == stopStuck:
 		return stopStuck // a run keeps to the approved node, and does not ask again who has the device
@@ -272,7 +271,7 @@ const (
 
 // unmatched refuses choices that lead to nothing, and warns of the declared guests that do not come back.
 func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record *held.Recovery) (refusals module.Refusals) {
-	if module.Performing(r.t) {
+	if r.t.Performing() {
 		return nil
 	}
 	ids := slices.Concat(r.recoveryArgs.Guests, lost, slices.Collect(maps.Keys(r.declared)))
@@ -287,12 +286,12 @@ func (r *recovery) unmatched(c *catalog, lost []int, chosen []*candidate, record
 		case there, p.Ensure == "absent", found, slices.Contains(r.Except, id):
 		case named:
 			fix := permit.Attribute("restore_before").After("correct the guest ID or ")
-			refusals = append(refusals, permit.WithFix(p.refuse(r.how.lacks(c, p.lifecycle), "a backup", ""), fix))
+			refusals = append(refusals, module.WithFix(p.refuse(r.how.lacks(c, p.lifecycle), "a backup", ""), fix))
 		case len(c.byGuest[id]) == 0:
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+": the guest's task creates the guest again, without its data")
 		case r.chosen(id, r.pools[id], func() []string { return r.Tags }):
 			r.t.Warn("", r.how.lacks(c, p.lifecycle)+", and is not restored")
-			salvage.Of(r.t).Remark(id, r.how.lacks(c, p.lifecycle))
+			r.t.Memory().SetbackLog().Remark(id, r.how.lacks(c, p.lifecycle))
 		}
 	}
 	r.nameLeftOut(c, lost, chosen)

@@ -85,7 +85,7 @@ func (a recoveryArgs) planReport() []module.Change {
 					took += seconds
 				}
 				span := func(seconds int) string { return humanize.Duration(time.Duration(seconds) * time.Second) }
-				module.Tell(t, "", fmt.Sprintf("recovered %d of %d guests in %s, one after the other; data lost: up to %s (guest %s), and any volume that is missing from a backup",
+				t.Output().Tell("", fmt.Sprintf("recovered %d of %d guests in %s, one after the other; data lost: up to %s (guest %s), and any volume that is missing from a backup",
 					len(ids), len(ids)+len(a.Missing), span(took), span(a.Lost[oldest]), oldest))
 			}
 			if len(a.Missing) > 0 {

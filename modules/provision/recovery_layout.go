@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -153,7 +152,7 @@ func (p *planning) placeRecovered(r *restoration, toStart needs) (string, error)
 // firstHome is the first that can take the guest. away names an earlier one, and says why it cannot.
 func (p *planning) firstHome(homes []home, n needs) (found home, away string) {
 	for _, h := range homes {
-		l := lack{Diagnosis: checks.Diagnosis{Saw: "it is not a node of the cluster"}}
+		l := lack{Diagnosis: module.Diagnosis{Saw: "it is not a node of the cluster"}}
 		if slices.Contains(p.nodes, h.node) {
 			l = p.unfit(p.capacityOf([]string{h.node}).nodes[h.node], n, p.haRanks(n.rules), !h.fixed)
 		}

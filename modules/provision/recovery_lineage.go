@@ -196,5 +196,5 @@ func (p *planning) askWhich(saw string, among []lineage) *module.Refusal {
 	each := lists.Map(among, func(l lineage) permit.Permission {
 		return permit.Map("backups", strconv.Itoa(p.ID), l.newest.Volume)
 	})
-	return permit.With(refusal, permit.Join(" or ", each...).Then(", if that is this cluster's guest"))
+	return module.WithOverride(refusal, permit.Join(" or ", each...).Then(", if that is this cluster's guest"))
 }

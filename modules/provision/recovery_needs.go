@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -35,7 +35,7 @@ type dependant struct {
 
 // lacks is what the guest needs of a task that is left out; "" if nothing. Its disks and devices need no look here:
 // without them it is not restored, or Proxmox VE does not start it.
-func (d dependant) lacks(s salvage.Setback) string {
+func (d dependant) lacks(s module.Setback) string {
 	if s.Host != "" && s.Host != d.Node {
 		return ""
 	}
@@ -71,7 +71,7 @@ func (d dependant) lacks(s salvage.Setback) string {
 }
 
 // declaredID is the guest that a task declares, or 0.
-func declaredID(s salvage.Setback) int {
+func declaredID(s module.Setback) int {
 	task, is := s.Args.(guestArgs)
 	if !is {
 		return 0
@@ -109,7 +109,7 @@ func (r *recovery) heldBySetback(b blueprint) bool {
 			return links
 		},
 	}
-	for _, s := range salvage.Of(r.t).All() {
+	for _, s := range r.t.Memory().SetbackLog().All() {
 		if what := d.lacks(s); what != "" {
 			saw := fmt.Sprintf("the guest needs %s, but %s was skipped", what, s.Subject)
 			return r.setAside(b.Guest, r.refuse(saw, what, "fix that task, then run the recovery again"))

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
@@ -25,26 +24,26 @@ func (s backupStore) MayHoldBackups() bool             { return bool(s) }
 
 func TestWhichSetbacksHoldAGuestBack(t *testing.T) {
 	config := guestconf.Parse(guest.CT, "net0: name=eth0,bridge=vmbr0\nmp0: /srv/data/web,mp=/data\n")
-	own := func(args string) salvage.Setback {
-		return salvage.Setback{Args: testkit.Args(t, containerModule(), "id = 200\n"+args)}
+	own := func(args string) module.Setback {
+		return module.Setback{Args: testkit.Args(t, containerModule(), "id = 200\n"+args)}
 	}
 	bonded := bridgePorts{"vmbr0": {"bond0"}}
 	for name, c := range map[string]struct {
-		setback  salvage.Setback
+		setback  module.Setback
 		filtered bool
 		holds    bool
 	}{
 		"any task":                           {},
-		"its firewall":                       {setback: salvage.Setback{Args: firewallOf(200)}, holds: true},
-		"its firewall, after its task":       {setback: salvage.Setback{Args: firewallOf(0), After: new(own(""))}, holds: true},
-		"that, with the rules of its backup": {setback: salvage.Setback{Args: firewallOf(0), After: new(own(""))}, filtered: true},
-		"the firewall of another":            {setback: salvage.Setback{Args: firewallOf(201)}, filtered: true},
-		"the cluster's firewall":             {setback: salvage.Setback{Args: firewallOf(0)}, filtered: true, holds: true},
-		"that, without rules of its own":     {setback: salvage.Setback{Args: firewallOf(0)}},
-		"its bridge":                         {setback: salvage.Setback{Args: bonded, Host: "pve1"}, holds: true},
-		"that bridge on another node":        {setback: salvage.Setback{Args: bonded, Host: "pve2"}},
-		"another bridge":                     {setback: salvage.Setback{Args: bridgePorts{"vmbr0": {"nic0"}, "vmbr1": {"nic1"}}}},
-		"the mount below its folder":         {setback: salvage.Setback{Paths: []string{"/srv/data"}}, holds: true},
+		"its firewall":                       {setback: module.Setback{Args: firewallOf(200)}, holds: true},
+		"its firewall, after its task":       {setback: module.Setback{Args: firewallOf(0), After: new(own(""))}, holds: true},
+		"that, with the rules of its backup": {setback: module.Setback{Args: firewallOf(0), After: new(own(""))}, filtered: true},
+		"the firewall of another":            {setback: module.Setback{Args: firewallOf(201)}, filtered: true},
+		"the cluster's firewall":             {setback: module.Setback{Args: firewallOf(0)}, filtered: true, holds: true},
+		"that, without rules of its own":     {setback: module.Setback{Args: firewallOf(0)}},
+		"its bridge":                         {setback: module.Setback{Args: bonded, Host: "pve1"}, holds: true},
+		"that bridge on another node":        {setback: module.Setback{Args: bonded, Host: "pve2"}},
+		"another bridge":                     {setback: module.Setback{Args: bridgePorts{"vmbr0": {"nic0"}, "vmbr1": {"nic1"}}}},
+		"the mount below its folder":         {setback: module.Setback{Paths: []string{"/srv/data"}}, holds: true},
 		"its task":                           {setback: own("memory = 64")},
 		"its task, with another network":     {setback: own(`nic "net0" { bridge = "vmbr1" }`), holds: true},
 	} {
@@ -72,7 +71,7 @@ func TestARecoveryGoesOnWithoutOneGuest(t *testing.T) {
 		"its bridge":           without("is skipped: .*vmbr7", archived(200, "net0: virtio=BC:24:11:00:02:00,bridge=vmbr7")),
 		"its config":           without("is skipped: .*bad chunk", canned.Fails(`extractconfig.*200`, "bad chunk")),
 		"its original":         without("is skipped: .*answers", archived(200, "ipconfig0: ip=192.0.2.77/24"), canned.Alive("192.0.2.77")),
-		"as the plan has said": without("", canned.KeepsGoing(salvage.Setback{Guest: 200, Refusal: &module.Refusal{}})),
+		"as the plan has said": without("", canned.KeepsGoing(module.Setback{Guest: 200, Refusal: &module.Refusal{}})),
 		"its node":             without("was started on pve1", stub, restoreBegun, canned.Off("pve1")),
 		"not without all":      {Given: canned.Fails(`extractconfig`, "bad chunk"), Refused: "bad chunk"},
 	}.Run(t, recoveryModule(), `step = "restore"`, idle, backedUp, canned.KeepsGoing(),
@@ -81,9 +80,9 @@ func TestARecoveryGoesOnWithoutOneGuest(t *testing.T) {
 
 func TestNothingBlankTakesThePlaceOfABackupThatIsOutOfSight(t *testing.T) {
 	canned.Table{
-		"a storage without a list": {Given: canned.KeepsGoing(salvage.Setback{Storage: "nas"}), Plans: canned.Nothing},
-		"one that is not attached": {Given: canned.KeepsGoing(salvage.Setback{Args: backupStore(true)}), Plans: canned.Nothing},
-		"one without backups":      {Given: canned.KeepsGoing(salvage.Setback{Args: backupStore(false)}), Plans: "create"},
+		"a storage without a list": {Given: canned.KeepsGoing(module.Setback{Storage: "nas"}), Plans: canned.Nothing},
+		"one that is not attached": {Given: canned.KeepsGoing(module.Setback{Args: backupStore(true)}), Plans: canned.Nothing},
+		"one without backups":      {Given: canned.KeepsGoing(module.Setback{Args: backupStore(false)}), Plans: "create"},
 	}.Run(t, vmModule(), `id = 200; name = "web"`, idle, canned.Declared(recoveryModule(), "restore", `step = "restore"`))
 }
 

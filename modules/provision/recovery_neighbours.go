@@ -38,7 +38,7 @@ type neighbours []neighbour
 
 // askNeighbours reads the site's other clusters, except some. A rehearsal has no copy of them.
 func askNeighbours(ctx context.Context, t module.Target, except []string) neighbours {
-	if module.SituationOf(t).Rehearsal {
+	if t.Situation().Rehearsal {
 		return nil
 	}
 	others := lists.Filter(t.Site().Clusters, func(c *inventory.Cluster) bool {
@@ -120,7 +120,7 @@ func (p *planning) runsElsewhere(who guestconf.Identity) error {
 	refusal := p.refuse(fmt.Sprintf("the backup belongs to %s, which is running", t), "an original guest that is powered off",
 		"shut down the original guest")
 	if len(who.MACs) > 0 {
-		permit.Offer(refusal, permit.List("reused_addresses", who.MACs[0]).Then(", if the two guests cannot reach each other"))
+		module.Offer(refusal, permit.List("reused_addresses", who.MACs[0]).Then(", if the two guests cannot reach each other"))
 	}
 	return refusal
 }

@@ -35,7 +35,7 @@ func (r *recovery) restoreAll(c *catalog, chosen []*candidate, record *held.Reco
 		if backedUpSince && !slices.Contains(r.recoveryArgs.Guests, one.ID) {
 			refusal := one.refuse("a new backup of the guest was created after the recovery started: "+last.Volume, "an original guest that is powered off",
 				"power off the original guest")
-			permit.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who created that backup"))
+			module.Offer(refusal, permit.List("guests", one.ID).Then(", once you know who created that backup"))
 			refusals = append(refusals, r.refusalsOf(one, refusal)...)
 			continue
 		}
@@ -77,7 +77,7 @@ func (r *recovery) spread(changes []module.Change) {
 	for i := range changes {
 		changes[i].Impact.Takes = time.Duration(float64(changes[i].Impact.Takes) * float64(whole) / float64(longest))
 	}
-	if module.Performing(r.t) {
+	if r.t.Performing() {
 		return
 	}
 	for _, place := range slices.Sorted(maps.Keys(r.earlier.restores)) {

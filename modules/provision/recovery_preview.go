@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -326,7 +325,7 @@ func (r *recovery) noBackups() error {
 			fix += fmt.Sprintf(". If it is %s: %s", s.ID, accessAdvice(s))
 		}
 	}
-	if unseen := salvage.Of(r.t).Find(hidesBackups); unseen != nil {
+	if unseen := r.t.Memory().SetbackLog().Find(hidesBackups); unseen != nil {
 		fix = unseen.Subject + " was skipped: " + tryAgain
 	}
 	return r.refuse("no storage has a backup of any guest", "the storage with the backups", fix)

@@ -81,7 +81,7 @@ func (r *recovery) planOpening(was *held.Recovery, c *catalog, lost []int, chose
 		Summary: "prevent backup jobs, pruning and replication from changing the backups on " + storages + ", until recover_complete",
 		Apply: func(ctx context.Context, t module.Target) error {
 			if asks {
-				if err := confirm(ctx, t, node, originalsOff); err != nil {
+				if err := t.Outside().Confirm(ctx, node, originalsOff); err != nil {
 					next := permit.Set("old_is_off", true).After("if the original guests are powered off, set ")
 					return module.Untouched(permit.WithNextStep(err, next))
 				}
@@ -111,13 +111,6 @@ func (r *recovery) guardAgain(record *held.Recovery, c *catalog) ([]module.Chang
 
 const originalsOff = "Are the old cluster and the original guests powered off, and will they stay off? " +
 	"They do not respond, but they could still be running on a disconnected network."
-
-func confirm(ctx context.Context, t module.Target, host, question string) error {
-	if person, ok := t.(module.Replacer); ok {
-		return person.Confirm(ctx, host, question)
-	}
-	return module.ErrUnattended
-}
 
 // guard is a setting that keeps the cluster away from the old backups, with the setting that reverts it.
 type guard struct {
@@ -291,7 +284,7 @@ func (r *recovery) planCompletion() ([]module.Change, error) {
 	if len(refusals) > 0 {
 		return nil, refusals
 	}
-	if len(abandoned) > 0 && !module.Performing(r.t) {
+	if len(abandoned) > 0 && !r.t.Performing() {
 		r.t.Warn("", "these guests have a backup and were not recovered: "+strings.Join(abandoned, ", "))
 	}
 	node, shown, storages := r.guests.From, map[string]string{}, strings.Join(record.Storages, ", ")

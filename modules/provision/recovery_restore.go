@@ -27,7 +27,7 @@ func (r *recovery) planRestores() ([]module.Change, error) {
 		return nil, err
 	}
 	if record != nil {
-		finding.Report(r.t, finding.Finding{
+		r.t.Output().Found(finding.Finding{
 			Subject: "recovery", State: finding.Pending, Text: "the recovery is not complete, so its guests are not backed up",
 			Fix: "check the guests, then run pxrun apply recover_complete",
 		})

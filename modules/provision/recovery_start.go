@@ -28,7 +28,7 @@ const aPerson = "ask"
 
 func (r *recovery) knowsGates() error {
 	known := []string{aPerson}
-	for _, g := range module.GatesOf(r.t) {
+	for _, g := range r.t.Rules().Gates() {
 		known = lists.AppendNew(known, g.Name)
 	}
 	for _, name := range r.Gates {
@@ -121,9 +121,9 @@ func (r *recovery) planWaits(from, to int, delay time.Duration) (changes []modul
 		}
 		wait(fmt.Sprint("gate/", order), summary, func(ctx context.Context, t module.Target) error {
 			if name == aPerson {
-				return confirm(ctx, t, t.Host().Name, fmt.Sprintf("The guests up to startup order %d are running. Start the next guests?", order))
+				return t.Outside().Confirm(ctx, t.Host().Name, fmt.Sprintf("The guests up to startup order %d are running. Start the next guests?", order))
 			}
-			for _, g := range slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool { return g.Name != name }) {
+			for _, g := range slices.DeleteFunc(t.Rules().Gates(), func(g module.Gate) bool { return g.Name != name }) {
 				if err := g.Ask(ctx); err != nil {
 					return err
 				}

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -39,7 +38,7 @@ func (r *recovery) table() (*salvage.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	ledger, report := salvage.Of(r.t), &salvage.Report{}
+	ledger, report := r.t.Memory().SetbackLog(), &salvage.Report{}
 	var ids []int
 	if record != nil {
 		ids = slices.Clone(record.Guests)
@@ -77,7 +76,7 @@ func (r *recovery) table() (*salvage.Report, error) {
 }
 
 func (r *recovery) row(id int) salvage.Guest {
-	ledger := salvage.Of(r.t)
+	ledger := r.t.Memory().SetbackLog()
 	row := salvage.Guest{ID: id, Name: fmt.Sprint("guest ", id), State: salvage.Missing, Why: ledger.RemarkOn(id)}
 	if l := r.declared[id]; l != nil {
 		row.Name = l.String()
@@ -137,10 +136,10 @@ func (r *recovery) whyMissing(id int) *module.Refusal {
 		return why
 	}
 	if !r.chosen(id, r.pools[id], func() []string { return nil }) {
-		return permit.With(&module.Refusal{Saw: "it is not selected"}, r.choosing(id))
+		return module.WithOverride(&module.Refusal{Saw: "it is not selected"}, r.choosing(id))
 	}
 	why := &module.Refusal{Saw: "it was not restored", Fix: "fix the problems above, then run the recovery again"}
-	if remark := salvage.Of(r.t).RemarkOn(id); remark != "" {
+	if remark := r.t.Memory().SetbackLog().RemarkOn(id); remark != "" {
 		why.Saw += "; " + remark
 	}
 	return why
@@ -166,16 +165,16 @@ func (r *recovery) onlyLater(id int) *module.Refusal {
 
 // chores are what the objects lack that this run has created, or all of the site if the whole cluster was rebuilt.
 func (r *recovery) chores(rebuilt bool) (ways []salvage.Way) {
-	ledger, node := salvage.Of(r.t), r.guests.From
+	ledger, node := r.t.Memory().SetbackLog(), r.guests.From
 	objects := ledger.Created()
 	if rebuilt {
-		for _, object := range depends.Declared[salvage.NeedsManualStep](r.t) {
+		for _, object := range depends.Declared[module.NeedsManualStep](r.t) {
 			objects = append(objects, object)
 		}
 	}
 	for _, object := range objects {
 		chore := object.Chore()
-		leftOut := ledger.Find(func(s salvage.Setback) bool { return slices.Contains(s.Makes, chore.Object) }) != nil
+		leftOut := ledger.Find(func(s module.Setback) bool { return slices.Contains(s.Makes, chore.Object) }) != nil
 		if chore.Text == "" || leftOut {
 			continue
 		}

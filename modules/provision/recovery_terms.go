@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/held"
@@ -243,8 +242,7 @@ func (r *recovery) planEarlyTerms() ([]module.Change, error) {
 	}
 	r.showTerms()
 	changes := r.planTerms()
-	sequel, knowsApproval := r.t.(watch.Continuation)
-	unapproved := knowsApproval && sequel.Unapproved()
+	unapproved := r.t.Rules().Unapproved()
 	if len(changes) == 0 || unapproved || r.needless() {
 		return nil, nil
 	}
@@ -254,7 +252,7 @@ func (r *recovery) planEarlyTerms() ([]module.Change, error) {
 // needless reports whether a cluster has nothing to recover. Terms that it kept would bind a recovery years later.
 func (r *recovery) needless() bool {
 	w := r.guests
-	approved := len(module.SituationOf(r.t).Approved) > 0
+	approved := len(r.t.Situation().Approved) > 0
 	if w == nil || approved || r.kept.Serial > 0 || module.Noted(r.t, mayRestore) || r.openOn(w) {
 		return false
 	}
@@ -306,7 +304,7 @@ func (r *recovery) planTerms() []module.Change {
 
 // unapproved reports whether the task has an approved plan, and that lacks a change.
 func (r *recovery) unapproved(id string) bool {
-	approved := module.SituationOf(r.t).Approved
+	approved := r.t.Situation().Approved
 	return len(approved) > 0 && !slices.ContainsFunc(approved, func(c module.Change) bool { return c.ID == id })
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
@@ -26,8 +25,8 @@ import (
 )
 
 // withhold reports why a restored guest must not start. The guest stays marked, so that no boot, task or HA starts it.
-func (r *recovery) withhold(g guest.Guest, w checks.Diagnosis) {
-	if !r.setAside(g, permit.With(r.refuse(w.Saw, "a guest that belongs in this recovery", w.Fix), w.Override)) {
+func (r *recovery) withhold(g guest.Guest, w module.Diagnosis) {
+	if !r.setAside(g, module.WithOverride(r.refuse(w.Saw, "a guest that belongs in this recovery", w.Fix), w.Override)) {
 		r.warnOnce(fmt.Sprintf("%s is skipped: %s; %s", g, w.Saw, w.Fix))
 	}
 }
@@ -60,7 +59,7 @@ func (r *recovery) withheld(marked map[int]blueprint) (map[int]restraint, error)
 	for _, a := range arrivals {
 		w := cmp.Or(r.misfit(a.Guest, a.source), r.unchosen(a.Guest))
 		mayRun := (a.starts || a.mark.onboot) && !a.Template
-		var clash checks.Diagnosis
+		var clash module.Diagnosis
 		if mayRun {
 			w = cmp.Or(w, r.foreign(a, others))
 			clash = cmp.Or(r.addressTaken(a, users), r.lacksData(a.Guest, a.source))
@@ -136,7 +135,7 @@ func (r *recovery) sourceOf(id int, volume string, record held.Recovery) held.So
 }
 
 // misfit judges the backup that a guest came from by the terms.
-func (r *recovery) misfit(g guest.Guest, from held.Source) checks.Diagnosis {
+func (r *recovery) misfit(g guest.Guest, from held.Source) module.Diagnosis {
 	how, at := r.of(g.ID).restore, time.Unix(from.Time, 0)
 	var why string
 	keep := permit.Map("backups", strconv.Itoa(g.ID), from.Backup).Then(", if you trust that backup")
@@ -145,20 +144,20 @@ func (r *recovery) misfit(g guest.Guest, from held.Source) checks.Diagnosis {
 		why = fmt.Sprintf("it was restored from a backup created at %s, which is after %s", moment(at), moment(how.before))
 		keep = permit.Set("restore_before", moment(at)).Then(", but only if you trust the backups of all guests up to that time")
 	case named == from.Backup:
-		return checks.Diagnosis{}
+		return module.Diagnosis{}
 	case named != "":
 		why = fmt.Sprintf("it was restored from %s instead of %s", from.Backup, named)
 	case from.Time == 0 && !how.before.IsZero():
 		why = fmt.Sprintf("it was restored from %s, which may be newer than %s", from.Backup, moment(how.before))
 	default:
-		return checks.Diagnosis{}
+		return module.Diagnosis{}
 	}
-	return checks.Diagnosis{Saw: why, Fix: destroyAdvice(g) + ", then run the recovery again", Override: keep}
+	return module.Diagnosis{Saw: why, Fix: destroyAdvice(g) + ", then run the recovery again", Override: keep}
 }
 
 // lacksData is missingData for a recovery, whose arguments can start all guests.
-func (r *recovery) lacksData(g guest.Guest, from held.Source) (w checks.Diagnosis) {
-	if r.Start == "all" || module.SituationOf(r.t).Rehearsal { // A rehearsal goes on, so that it can list all losses.
+func (r *recovery) lacksData(g guest.Guest, from held.Source) (w module.Diagnosis) {
+	if r.Start == "all" || r.t.Situation().Rehearsal { // A rehearsal goes on, so that it can list all losses.
 		return w
 	}
 	if w = r.missingData(g, from.Lacks); w.Saw != "" {
@@ -194,11 +193,11 @@ func (r *recovery) stillChosen(g guest.Guest) bool {
 	return r.chosen(g.ID, r.pools[g.ID], (&candidate{planning: r.of(g.ID), archived: g}).tags)
 }
 
-func (r *recovery) unchosen(g guest.Guest) checks.Diagnosis {
+func (r *recovery) unchosen(g guest.Guest) module.Diagnosis {
 	if r.stillChosen(g) {
-		return checks.Diagnosis{}
+		return module.Diagnosis{}
 	}
-	return checks.Diagnosis{Saw: "it is no longer selected", Fix: destroyAdvice(g), Override: r.choosing(g.ID)}
+	return module.Diagnosis{Saw: "it is no longer selected", Fix: destroyAdvice(g), Override: r.choosing(g.ID)}
 }
 
 // choosing are the arguments that choose a guest, and change nothing for the others.
@@ -225,19 +224,19 @@ func (r *recovery) choosing(id int) permit.Permission {
 }
 
 // foreign withholds a guest that another cluster has, or may have.
-func (r *recovery) foreign(a arrival, others neighbours) checks.Diagnosis {
+func (r *recovery) foreign(a arrival, others neighbours) module.Diagnosis {
 	if t, _ := others.twinOf(a.config.Identity(a.ID)); t.active {
-		return checks.Diagnosis{
+		return module.Diagnosis{
 			Saw: "it is a copy of " + t.String(),
 			Fix: destroyAdvice(a.Guest) + "; or shut down the original guest and disable its onboot option",
 		}
 	}
 	silent := others.silent()
 	if len(silent) == 0 || r.vouched(a.ID) {
-		return checks.Diagnosis{}
+		return module.Diagnosis{}
 	}
 	names := slices.Concat(r.Unasked, lists.Map(silent, func(n neighbour) string { return n.name }))
-	return checks.Diagnosis{
+	return module.Diagnosis{
 		Saw:      fmt.Sprintf("the site does not declare the guest, and pxrun cannot check whether the original is in cluster %s", silent[0].name),
 		Fix:      "run the recovery again when that cluster is reachable",
 		Override: permit.List("unasked_clusters", names...).Then(", if none of the restored guests belongs to that cluster"),
@@ -260,7 +259,7 @@ func (r *recovery) addressesInUse() map[guestconf.Endpoint]guest.Guest {
 	return users
 }
 
-func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) (w checks.Diagnosis) {
+func (r *recovery) addressTaken(a arrival, users map[guestconf.Endpoint]guest.Guest) (w module.Diagnosis) {
 	for _, e := range a.config.Endpoints() {
 		if user, taken := users[e]; taken && user.ID != a.ID {
 			w.Saw = fmt.Sprintf("%s already uses the address %s", user, e.Address)
@@ -310,7 +309,7 @@ func (r *recovery) nameUntouched(c *catalog, record *held.Recovery, restores boo
 		meant := !r.how.before.IsZero() || r.namedBackup(g.ID) != ""
 		return meant && !recovered && !g.Unfinished && len(c.byGuest[g.ID]) > 0 && r.stillChosen(g)
 	})
-	if len(untouched) == 0 || module.Performing(r.t) {
+	if len(untouched) == 0 || r.t.Performing() {
 		return nil
 	}
 	saw := "these guests already exist, so they are not restored from an earlier backup: " +
@@ -324,7 +323,7 @@ func (r *recovery) nameUntouched(c *catalog, record *held.Recovery, restores boo
 }
 
 // recalling gives a finished guest its mark again. Whether to stop one that runs is for a person to decide.
-func (r *recovery) recalling(g guest.Guest, from held.Source, w checks.Diagnosis) module.Change {
+func (r *recovery) recalling(g guest.Guest, from held.Source, w module.Diagnosis) module.Change {
 	if _, d := r.nodeOf(g); d.Running() {
 		w.Saw += ", and it is still running"
 	}

@@ -91,14 +91,14 @@ func (d *drill) perform(ctx context.Context, t module.Target) (drillOut, error) 
 	if d.backup.outside != nil {
 		report += fmt.Sprintf(" (missing from the backup: all data of %s)", strings.Join(d.backup.outside, ", "))
 	}
-	defer func() { module.Tell(t, d.copy.node, report) }()
+	defer func() { t.Output().Tell(d.copy.node, report) }()
 	var took time.Duration
 	for _, step := range []struct {
 		done    string
 		seconds *int
 		do      func(context.Context, module.Target, transport.Conn) error
 	}{{"restored", &out.Restore, d.restore}, {"started", &out.Start, d.start}, {"checked", &out.Check, d.check}} {
-		if err := module.GoOn(ctx, t, d.copy.node); err != nil {
+		if err := t.Rules().GoOn(ctx, d.copy.node); err != nil {
 			return out, err
 		}
 		began := time.Now()

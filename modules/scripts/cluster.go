@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -41,10 +42,18 @@ type cluster struct {
 
 func (c *cluster) Name() string { return c.wanted.Name }
 
+// policy is that of the run. Outside a run, no problem is accepted.
+func (c *cluster) policy() checks.Policy {
+	if c.target == nil {
+		return checks.Policy{}
+	}
+	return accept.PolicyOf(c.target)
+}
+
 // report reads and judges. A cluster of which nothing could be read is an error: a gate must not take silence for calm.
 func (c *cluster) report(ctx context.Context) (health.Report, error) {
 	r := health.Judge(health.Read(ctx, c.wanted.Nodes, c.connect), pve.WantedCluster(c.wanted, c.site))
-	r = r.WithPolicy(accept.PolicyOf(c.target))
+	r = r.WithPolicy(c.policy())
 	if err := ctx.Err(); err != nil {
 		return r, context.Cause(ctx)
 	}

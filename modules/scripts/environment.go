@@ -37,7 +37,7 @@ func environment(t module.Target, a access) lua.Environment {
 	if a.changes {
 		connect = changing(t)
 	}
-	clock := &runClock{now: func() time.Time { return module.WallTime(t) }, sleep: t.Sleep}
+	clock := &runClock{now: func() time.Time { return t.WallTime() }, sleep: t.Sleep}
 	if a.sleep != nil {
 		clock.sleep = a.sleep
 	}
@@ -61,7 +61,7 @@ func environment(t module.Target, a access) lua.Environment {
 				return nil, err
 			}
 			// A script may print what it reads, also line by line.
-			secrets := module.SecretsOf(t)
+			secrets := t.Output().Secrets()
 			pve.LearnSecrets(ctx, conn, secrets, h, t.Run(), t.Warn)
 			if a.stop != nil {
 				conn = stoppingConn{conn, a.stop}

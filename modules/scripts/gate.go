@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/outside"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -79,7 +78,7 @@ func newGate() module.Module {
 // planGate asks while a task is performed, too: then a gate that is closed for now is asked again.
 func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change, error) {
 	g := newQuestion(ctx, t, a, nil)
-	if err := g.requireTag(ctx, t); err != nil || g.asked.Moment == sitegate.OtherGuest {
+	if err := g.requireTag(ctx, t); err != nil || g.asked.Moment == module.OtherGuest {
 		return nil, err
 	}
 	if a.Script == "" {
@@ -87,7 +86,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 			return nil, errNoScript
 		}
 		isConcerned := g.unconcerned(ctx, t) == nil
-		if !isConcerned || !g.isHeldUp || (g.asked.MayOpen && !module.Performing(t)) {
+		if !isConcerned || !g.isHeldUp || (g.asked.MayOpen && !t.Performing()) {
 			return nil, nil
 		}
 		return nil, g.excuse(t, &module.Refusal{
@@ -107,11 +106,11 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 		*answer = g.try(ctx, t)
 		return nil, nil
 	}
-	if module.Performing(t) {
+	if t.Performing() {
 		return nil, g.wait(ctx, t)
 	}
 	early := forecast.Of(t).Any()
-	if early && g.asked.Moment != sitegate.Leaving && (a.Guests == nil || g.args.Anywhere) {
+	if early && g.asked.Moment != module.Leaving && (a.Guests == nil || g.args.Anywhere) {
 		return g.later("earlier tasks change the state that the gate checks"), nil
 	}
 	v, err := g.ask(ctx, t)
@@ -126,7 +125,7 @@ func planGate(ctx context.Context, t module.Target, a gateArgs) ([]module.Change
 	case v.Outcome == lua.Retry:
 		t.Warn(g.host, fmt.Sprintf("%s does not pass yet: %s; the run will wait for up to %s", g.name(), v.Reading, humanize.Span(a.Within)))
 		return g.later("the gate does not pass yet"), nil
-	case early, g.asked.MayOpen && g.asked.Moment != sitegate.Anytime:
+	case early, g.asked.MayOpen && g.asked.Moment != module.Anytime:
 		t.Warn(g.host, fmt.Sprintf("%s currently fails: %s; pxrun checks this gate again during the run", g.name(), v.Reading))
 		return g.later("the gate currently fails"), nil
 	}
@@ -152,7 +151,7 @@ type question struct {
 	task   string
 	call   lua.Call
 	posts  postGuard
-	asked  sitegate.Question
+	asked  module.GateQuestion
 	// problem names the closed gate. It is nil for a gate that cannot be accepted.
 	problem *checks.Problem
 	// isExcused says that the run continues whatever the answer is.
@@ -163,20 +162,20 @@ type question struct {
 
 func newQuestion(ctx context.Context, t module.Target, a gateArgs, script *lua.Script) *question {
 	g := &question{args: a, script: script, host: t.Host().Name, task: t.Task()}
-	g.posts.planning = !module.Performing(t)
+	g.posts.planning = !t.Performing()
 	g.call = newCall(t, access{origin: a.origin, secrets: a.Secrets, http: a.HTTP, posts: &g.posts}, a.Args, a.Limit)
 	g.asked = sitegate.QuestionOf(ctx, t, g.host)
-	g.args.Anywhere = a.Anywhere || g.asked.Moment == sitegate.Back || g.asked.Moment == sitegate.Between
+	g.args.Anywhere = a.Anywhere || g.asked.Moment == module.Back || g.asked.Moment == module.Between
 	// A person's rollback that has not opened the gate must not go on to the next node.
-	if g.asked.Moment == sitegate.Anytime || g.asked.Moment == sitegate.Back && !rollbacks.OfOwnRun(t) {
+	if g.asked.Moment == module.Anytime || g.asked.Moment == module.Back && !t.Upgrade().RollsItselfBack() {
 		g.asked.Repairs = false
 	}
-	if g.asked.Moment != sitegate.Anytime || t.Block() != nil {
+	if g.asked.Moment != module.Anytime || t.Block() != nil {
 		g.problem = new(sitegate.Problem(g.host, cmp.Or(g.asked.Name, g.task)))
 		g.isExcused = g.asked.Repairs || accept.PolicyOf(t).Allows(*g.problem)
 	}
 	// Between two restarts, even an excused gate gives the first guest its time.
-	if module.SituationOf(t).Urgent || g.isExcused && g.asked.Moment != sitegate.Between {
+	if t.Situation().Urgent || g.isExcused && g.asked.Moment != module.Between {
 		g.args.Within = 0
 	}
 	return g
@@ -290,10 +289,10 @@ const (
 
 // wait asks until the gate is open, says fail, or the time is over.
 func (g *question) wait(ctx context.Context, t module.Target) (failed error) {
-	saw, end := module.ReportWait(ctx, t, "the gate opens", g.args.Within)
+	saw, end := t.Output().ReportWait(ctx, "the gate opens", g.args.Within)
 	defer func() { end(failed) }()
 	pause, waited := firstPause, time.Duration(0)
-	tell := func(host, text string) { module.Tell(t, host, text) } // the first time everybody should know what the run waits for
+	tell := func(host, text string) { t.Output().Tell(host, text) } // the first time everybody should know what the run waits for
 	for {
 		began := time.Now()
 		v, err := g.ask(ctx, t)

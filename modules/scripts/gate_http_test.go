@@ -51,7 +51,8 @@ func TestAGateRetriesOnlyAServerThatDoesNotAnswer(t *testing.T) {
 		fmt.Sprintf(`pcall(http.get, %q) error("broken")`, stopped):            false,
 	} {
 		pve1 := target(t)
-		_, err := ask(t, inRun{pve1}, src+` pass("up")`, "http = true\nwithin = \"2s\"")
+		pve1.Performs = true
+		_, err := ask(t, pve1, src+` pass("up")`, "http = true\nwithin = \"2s\"")
 		require.ErrorAs(t, err, new(*module.Refusal), src)
 		require.Equal(t, retries, len(pve1.Records()) > 1, src)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/tryout"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -52,9 +51,9 @@ func (g *question) requireTag(ctx context.Context, t module.Target) error {
 // precedesRestarts reports whether a plan asks the gate before it disturbs guests. A run that has begun, a return to service and
 // a rollback do not stop for a tag. Nor does a module that asks the gate blocks itself, such as the stop of a cluster.
 func (g *question) precedesRestarts(t module.Target) bool {
-	isGateTask := g.asked.Moment == sitegate.Anytime && g.asked.Name == ""
-	isOnTheWayOut := isGateTask || g.asked.Moment == sitegate.Leaving || g.asked.Moment == sitegate.OtherGuest
-	mustContinue := module.Performing(t) || g.isExcused || rollbacks.IsRollback(t) || module.SituationOf(t).Urgent
+	isGateTask := g.asked.Moment == module.Anytime && g.asked.Name == ""
+	isOnTheWayOut := isGateTask || g.asked.Moment == module.Leaving || g.asked.Moment == module.OtherGuest
+	mustContinue := t.Performing() || g.isExcused || t.Upgrade().RollsBack() || t.Situation().Urgent
 	mayGetItsGuests := forecast.Of(t).May(forecast.Guests)
 	return isOnTheWayOut && !mustContinue && !mayGetItsGuests && t.Cluster() != nil
 }

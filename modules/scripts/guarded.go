@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/lua"
@@ -81,7 +80,7 @@ func passf(format string, args ...any) *lua.Verdict {
 // unconcerned returns the gate's answer where its script is not to be asked. If it returns nil, the script has its guests.
 func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdict {
 	moment := g.asked.Moment
-	if moment == sitegate.Leaving || moment == sitegate.Back {
+	if moment == module.Leaving || moment == module.Back {
 		if g.args.Guests == nil && t.Host().Cluster == "" {
 			return passf("the host is not a node")
 		}
@@ -110,11 +109,11 @@ func (g *question) unconcerned(ctx context.Context, t module.Target) *lua.Verdic
 	case !here && !g.args.Anywhere:
 		return passf("no guest with the tag %q is on this node", tag)
 	}
-	if moment != sitegate.Anytime {
+	if moment != module.Anytime {
 		var held guest.Guest
 		held, g.isHeldUp = findKeptStopped(ctx, t, all)
 		// The gate is asked when that guest's node is back. Until then, it still decides whether another node may stop a guest.
-		if g.isHeldUp && (moment == sitegate.Back || held.Node == g.host) {
+		if g.isHeldUp && (moment == module.Back || held.Node == g.host) {
 			return passf("%s stays stopped until %s is back, so the gate is not asked", held, held.Node)
 		}
 	}

@@ -129,7 +129,11 @@ func (g *scriptGuest) warnOfOldSnapshot(d guest.Detail, task guestTask) {
 }
 
 func (g *scriptGuest) ageOf(unixTime int64) string {
-	return humanize.Span(module.WallTime(g.c.target).Sub(time.Unix(unixTime, 0)).Round(time.Second))
+	now := time.Now()
+	if g.c.target != nil {
+		now = g.c.target.WallTime()
+	}
+	return humanize.Span(now.Sub(time.Unix(unixTime, 0)).Round(time.Second))
 }
 
 func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, error) {

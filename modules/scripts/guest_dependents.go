@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -17,7 +16,7 @@ const settleWithin = time.Minute
 
 func (g *scriptGuest) inquiry(about guest.Guest) gates.Inquiry {
 	q := gates.AboutGuest(g.c.site, g.c.connect, g.c.wanted.Name, about)
-	q.Policy = accept.PolicyOf(g.c.target)
+	q.Policy = g.c.policy()
 	return q
 }
 
@@ -45,7 +44,11 @@ func (g *scriptGuest) awaitDependents(ctx context.Context, a actor, task restart
 	if !g.asksDependents(d) {
 		return nil
 	}
-	left, _, err := g.inquiry(d.Guest).Await(ctx, a, settleWithin, gates.BackupWait(g.c.target))
+	backupWait := gates.LeastBackupWait
+	if g.c.target != nil {
+		backupWait = gates.BackupWait(g.c.target)
+	}
+	left, _, err := g.inquiry(d.Guest).Await(ctx, a, settleWithin, backupWait)
 	if err == nil {
 		err = g.refusalOf(left, task, d)
 	}

@@ -68,8 +68,26 @@ func asTask(t module.Target, h Hands) performer {
 	}
 }
 
-// inPlace makes changes at once, for a script that is itself an approved change.
-func inPlace(a actor) performer {
+// inPlace makes changes at once, for a script that is itself an approved change. The site's gates guard its restarts.
+func inPlace(t module.Target) performer {
+	return atOnce(t, func(ctx context.Context, c *guestChange) (bool, error) {
+		if err := c.bind(ctx, t); err != nil {
+			return false, err
+		}
+		err := c.Apply(ctx, t)
+		if untouched, ok := errors.AsType[*module.UntouchedError](err); ok { // The script may have made other changes.
+			return false, untouched.Cause
+		}
+		return true, err
+	})
+}
+
+// ungated is inPlace for a script outside any run, and for a module that asks the gates itself.
+func ungated(a actor) performer {
+	return atOnce(a, func(ctx context.Context, c *guestChange) (bool, error) { return true, c.apply(ctx, a) })
+}
+
+func atOnce(a actor, apply func(context.Context, *guestChange) (bool, error)) performer {
 	return func(ctx context.Context, _, _ string, plan guestPlan) (bool, error) {
 		c, err := plan(ctx)
 		switch {
@@ -79,18 +97,7 @@ func inPlace(a actor) performer {
 			return false, excludedNode(c.Host)
 		}
 		a.Log(c.Host, c.Summary)
-		t, isTask := a.(module.Target)
-		if !isTask {
-			return true, c.apply(ctx, a)
-		}
-		if err := c.bind(ctx, t); err != nil {
-			return false, err
-		}
-		err = c.Apply(ctx, t)
-		if untouched, ok := errors.AsType[*module.UntouchedError](err); ok { // The script may have made other changes.
-			return false, untouched.Cause
-		}
-		return true, err
+		return apply(ctx, c)
 	}
 }
 

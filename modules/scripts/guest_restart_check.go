@@ -36,9 +36,9 @@ func (g *scriptGuest) refuseRestart(ctx context.Context, task restartTask, d gue
 	refusals, _ := errors.AsType[module.Refusals](err)
 	for _, r := range refusals {
 		r.Gate = task.name + " of " + d.String()
-		permit.Offer(r, permit.Text(`allow = {"cannot_start"}`))
+		module.Offer(r, permit.Text(`allow = {"cannot_start"}`))
 		if g.withoutScript {
-			permit.Offer(r, permit.Permission{})
+			module.Offer(r, permit.Permission{})
 		}
 	}
 	return err

@@ -67,7 +67,7 @@ func (g *scriptGuest) refuseOldSnapshot(call string, d guest.Detail, name string
 		return nil
 	}
 	problem := checks.Problem{Check: "old_snapshot", Subject: fmt.Sprintf("%s%d:%s", d.Kind, d.ID, name)}
-	if accept.PolicyOf(g.c.target).Allows(problem) {
+	if g.c.policy().Allows(problem) {
 		return nil
 	}
 	return module.Refusals{accept.Named(&module.Refusal{

@@ -14,13 +14,10 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -69,7 +66,7 @@ type guestUpgrade struct {
 	t   module.Target
 	ops *scriptGuest
 	// row has the result NotAttempted while there is work to do.
-	row         guestpatch.Row
+	row         module.PatchedGuest
 	state       patch.State
 	canSnapshot bool
 	// baseline are the services that ran before the installation.
@@ -86,7 +83,7 @@ type guestUpgrade struct {
 func (u *guestUpgrade) bind(t module.Target) {
 	u.t = t
 	u.ops = &scriptGuest{c: clusterOf(t), id: u.ID, fields: told(u.Guest), withoutScript: true}
-	u.ops.c.perform = inPlace(struct{ actor }{t})
+	u.ops.c.perform = ungated(t)
 }
 
 func planGuestUpgrade(ctx context.Context, t module.Target, args guestUpgradeArgs) (changes []module.Change, _ error) {
@@ -96,16 +93,16 @@ func planGuestUpgrade(ctx context.Context, t module.Target, args guestUpgradeArg
 	}
 	refusals := wait.All(all, guestsAtOnce, func(u *guestUpgrade) error { return u.examine(ctx) })
 	for _, u := range all {
-		if u.row.Result == guestpatch.NotAttempted {
-			u.row.Detail = watch.HeldBack(t)
+		if u.row.Result == module.PatchNotAttempted {
+			u.row.Detail = module.HeldBack(t)
 		}
 		u.warnOfDependents()
-		if module.Performing(t) {
+		if t.Performing() {
 			t.Record(u.Node, u.row)
-		} else if u.row.Result == guestpatch.Skipped {
+		} else if u.row.Result == module.PatchSkipped {
 			t.Warn("", u.row.String())
 		}
-		if u.row.Result == guestpatch.NotAttempted && !u.isOutOfTime() {
+		if u.row.Result == module.PatchNotAttempted && !u.isOutOfTime() {
 			change, closed := u.plan(ctx)
 			changes = append(changes, change)
 			refusals = append(refusals, closed)
@@ -127,12 +124,12 @@ func selectGuests(ctx context.Context, t module.Target, args guestUpgradeArgs) (
 		err = fmt.Errorf(`no guest is selected: give the IDs of guests, or tags that guests have (the tags are %q)`, args.Tags)
 	}
 	isInLimit := func(g guest.Guest) bool { return t.Selected(g.Node) }
-	if err == nil && len(args.Tags) == 0 && !module.Performing(t) && !slices.ContainsFunc(guests, isInLimit) {
+	if err == nil && len(args.Tags) == 0 && !t.Performing() && !slices.ContainsFunc(guests, isInLimit) {
 		err = fmt.Errorf("--limit selects the node of none of the guests: %s is on %s", guests[0], guests[0].Node)
 	}
 	readings := gates.NewReadings()
 	for _, g := range guests {
-		u := &guestUpgrade{Guest: g, args: args, readings: readings, row: guestpatch.Row{Guest: g.String(), Result: guestpatch.Skipped}}
+		u := &guestUpgrade{Guest: g, args: args, readings: readings, row: module.PatchedGuest{Guest: g.String(), Result: module.PatchSkipped}}
 		u.bind(t)
 		all = append(all, u)
 	}
@@ -162,14 +159,14 @@ func (u *guestUpgrade) examine(ctx context.Context) error {
 		u.row.Detail = string(skip)
 		return nil
 	case err != nil:
-		u.row.Result = guestpatch.Failed
+		u.row.Result = module.PatchFailed
 		return fmt.Errorf("%s: %w", u, err)
 	case u.state.Current && !u.hasWork():
-		u.conclude(guestpatch.UpToDate)
+		u.conclude(module.PatchUpToDate)
 		return nil
 	}
-	u.row.Result = guestpatch.NotAttempted
-	if !module.Performing(u.t) {
+	u.row.Result = module.PatchNotAttempted
+	if !u.t.Performing() {
 		if err := u.refuseVoteLoss(ctx, u.readings); err != nil {
 			return err
 		}
@@ -194,8 +191,7 @@ func (u *guestUpgrade) isResumed() bool { return slices.Contains(u.Snapshots, u.
 
 // mayRollBack is false in a resume, and for an upgrade that has begun earlier.
 func (u *guestUpgrade) mayRollBack() bool {
-	run, _ := u.t.(ability.Resumed)
-	resumes := run != nil && run.HasEarlierChange(func(string) bool { return true })
+	resumes := u.t.Memory().HasEarlierChange(func(string) bool { return true })
 	return u.canSnapshot && u.args.RollbackWithin > 0 && !u.state.Begun && !resumes && u.mustStayUp == ""
 }
 
@@ -208,7 +204,7 @@ func (u *guestUpgrade) changeID() string { return u.SID() + "/upgrade" }
 func (u *guestUpgrade) hasWork() bool { return u.state.NeedsInstallation() || u.needsReboot() }
 
 // conclude sets a successful result.
-func (u *guestUpgrade) conclude(result guestpatch.Result) {
+func (u *guestUpgrade) conclude(result module.PatchResult) {
 	u.row.Result = result
 	if u.state.NeedsReboot {
 		u.row.Detail = strings.TrimPrefix(u.row.Detail+", needs a reboot", ", ")
@@ -263,4 +259,4 @@ func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 	return c, err
 }
 
-func (u *guestUpgrade) isOutOfTime() bool { return watch.HeldBack(u.t) != "" }
+func (u *guestUpgrade) isOutOfTime() bool { return module.HeldBack(u.t) != "" }

@@ -9,8 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/ability"
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -26,7 +24,7 @@ func (u *guestUpgrade) examineDependents(ctx context.Context) {
 	switch {
 	case u.rebootDeferrals().Load() > 0:
 		u.mustStayUp = "others depend on it"
-	case slices.ContainsFunc(module.SituationOf(u.t).Approved, isShownWithoutStop):
+	case slices.ContainsFunc(u.t.Situation().Approved, isShownWithoutStop):
 		u.mustStayUp = "the approved plan does not stop it"
 	case !u.state.Current || u.hasWork():
 		q := u.ops.inquiry(u.Guest)
@@ -37,7 +35,7 @@ func (u *guestUpgrade) examineDependents(ctx context.Context) {
 
 // rebootDeferrals lasts for the run, so that its later plans do not try a deferred reboot again.
 func (u *guestUpgrade) rebootDeferrals() *atomic.Int64 {
-	return ability.Counter(u.t, "deferred reboot of "+u.SID())
+	return u.t.Memory().Counter("deferred reboot of " + u.SID())
 }
 
 // reasonsOf returns the problems that are not accepted, or "".
@@ -52,10 +50,10 @@ func (u *guestUpgrade) warnOfDependents() {
 	if u.args.Reboot == "needed" {
 		omitted = append(omitted, "rebooted")
 	}
-	if u.args.RollbackWithin > 0 && u.row.Result == guestpatch.NotAttempted {
+	if u.args.RollbackWithin > 0 && u.row.Result == module.PatchNotAttempted {
 		omitted = append(omitted, "rolled back")
 	}
-	if u.mustStayUp != "" && len(omitted) > 0 && !module.Performing(u.t) {
+	if u.mustStayUp != "" && len(omitted) > 0 && !u.t.Performing() {
 		u.t.Warn(u.Node, u.String()+" will not be "+strings.Join(omitted, " or ")+", because "+u.mustStayUp)
 	}
 }

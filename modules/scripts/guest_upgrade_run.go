@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/patch"
@@ -25,8 +24,8 @@ func (u *guestUpgrade) apply(ctx context.Context, t module.Target) error {
 	err := u.upgrade(ctx)
 	if err != nil {
 		u.row.Detail, _, _ = strings.Cut(err.Error(), "\n")
-		if u.row.Result != guestpatch.RolledBack {
-			u.row.Result = guestpatch.Failed
+		if u.row.Result != module.PatchRolledBack {
+			u.row.Result = module.PatchFailed
 		}
 	}
 	t.Record(u.Node, u.row)
@@ -40,7 +39,7 @@ func (u *guestUpgrade) upgrade(ctx context.Context) error {
 	case err != nil:
 		return module.Untouched(fmt.Errorf("%w: %w", errNothingInstalled, err))
 	case !u.hasWork():
-		u.conclude(guestpatch.UpToDate)
+		u.conclude(module.PatchUpToDate)
 		return nil
 	}
 	u.isCommitted = true
@@ -55,7 +54,7 @@ func (u *guestUpgrade) upgrade(ctx context.Context) error {
 	if err != nil {
 		return u.handleFailure(ctx, err)
 	}
-	u.conclude(guestpatch.Updated)
+	u.conclude(module.PatchUpdated)
 	return u.cleanUp(ctx)
 }
 
@@ -97,17 +96,17 @@ func (u *guestUpgrade) handleFailure(ctx context.Context, failure error) error {
 	if _, err := u.ops.Rollback(ctx, u.snapshot(), new(true), false); err != nil {
 		return fmt.Errorf("%w\n  the rollback has failed too: %w%s", failure, err, u.adviseRepair(ctx))
 	}
-	u.row.Result = guestpatch.RolledBack
+	u.row.Result = module.PatchRolledBack
 	failure = fmt.Errorf("%w\n  %s was rolled back, and has lost the writes of up to %s", failure, u, u.ops.ageOf(u.attempt.SnapshotAt))
 	return errors.Join(failure, wait.InOrder(ctx, u.awaitState, u.cleanUp))
 }
 
 // rollbackObstacle says why the guest must not be rolled back, or returns "". It waits for backups only while a rollback is possible.
 func (u *guestUpgrade) rollbackObstacle(ctx context.Context, failure error) (string, error) {
-	byRule := func() string { return u.attempt.RollbackObstacle(failure, module.WallTime(u.t), u.args.RollbackWithin) }
+	byRule := func() string { return u.attempt.RollbackObstacle(failure, u.t.WallTime(), u.args.RollbackWithin) }
 	var limit time.Duration
 	if byRule() == "" {
-		limit = u.args.RollbackWithin - module.WallTime(u.t).Sub(time.Unix(u.attempt.SnapshotAt, 0))
+		limit = u.args.RollbackWithin - u.t.WallTime().Sub(time.Unix(u.attempt.SnapshotAt, 0))
 	}
 	err := u.awaitDependents(ctx, limit)
 	return cmp.Or(u.mustStayUp, byRule()), err

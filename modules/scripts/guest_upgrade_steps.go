@@ -119,7 +119,7 @@ func (u *guestUpgrade) takeSnapshot(ctx context.Context) error {
 	if !u.canSnapshot || !u.state.NeedsInstallation() {
 		return nil
 	}
-	u.attempt.SnapshotAt = module.WallTime(u.t).Unix()
+	u.attempt.SnapshotAt = u.t.WallTime().Unix()
 	_, err := u.ops.Snapshot(ctx, u.snapshot(), "pxrun deletes this snapshot when it has verified the upgrade.", false)
 	u.attempt.OwnSnapshot = u.mayRollBack()
 	return err
@@ -201,5 +201,5 @@ func (u *guestUpgrade) askGates(ctx context.Context) error {
 	if len(u.Tags) == 0 {
 		return nil
 	}
-	return sitegate.Ask(ctx, u.t, u.Node, sitegate.Between, u.Tags...)
+	return sitegate.Ask(ctx, u.t, u.Node, module.Between, u.Tags...)
 }

@@ -35,7 +35,7 @@ func allowRequests(env *lua.Environment, t module.Target, guard *postGuard) {
 			guard.refused.CompareAndSwap(nil, later)
 			return later
 		}
-		return outside.DoorOf(t).Send(ctx, outside.HTTP(r.Method, r.Server, r.Changes), send)
+		return t.Outside().Send(ctx, outside.HTTP(r.Method, r.Server, r.Changes), send)
 	}
 }
 

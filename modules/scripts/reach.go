@@ -20,7 +20,7 @@ func Reach(
 		env.Hosts = append(env.Hosts, host(h, connect))
 	}
 	if of != nil {
-		env.Cluster = &cluster{wanted: of, site: site, connect: connect, live: true, hosts: env.Hosts, perform: inPlace(direct{connect, sleep})}
+		env.Cluster = &cluster{wanted: of, site: site, connect: connect, live: true, hosts: env.Hosts, perform: ungated(direct{connect, sleep})}
 	}
 	return env
 }

@@ -14,10 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/calls"
-	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -142,7 +139,7 @@ func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, er
 	if err != nil {
 		return nil, err
 	}
-	if len(values) == 0 && outside.DoorOf(t).Incomplete() {
+	if len(values) == 0 && t.Outside().Incomplete() {
 		return outputs, nil
 	}
 	table, ok := first(values).(map[string]lua.Value)
@@ -154,7 +151,7 @@ func (m *scripted) Read(ctx context.Context, t module.Target, args any) (any, er
 			table[name] = listed(v)
 		}
 		if o := m.declared.Outputs[name]; o.Type == "secret" || o.Of == "secret" {
-			table[name] = concealed(table[name], module.SecretsOf(t))
+			table[name] = concealed(table[name], t.Output().Secrets())
 		}
 	}
 	if problems := m.outputs.DecodeStrictly("", expression(table), outputs); len(problems) > 0 {
@@ -171,9 +168,9 @@ func (m *scripted) failed(function, message string) error {
 // call calls a function of the file with the task's host or hosts, its arguments and, if there is one, a change. Only apply
 // gets hosts that can be changed.
 func (m *scripted) call(ctx context.Context, t module.Target, function string, args any, change map[string]lua.Value) ([]lua.Value, error) {
-	posts := &postGuard{planning: change == nil && !module.Performing(t)}
+	posts := &postGuard{planning: change == nil && !t.Performing()}
 	may := access{origin: m.origin, http: m.declared.HTTP, changes: function == "apply", posts: posts}
-	env := environment(own{t, outside.DoorOf(t)}, may)
+	env := environment(own{t}, may)
 	env.Secret = func(context.Context, string) (secret.String, error) {
 		return secret.String{}, errors.New("a module gets its secrets as arguments: declare an argument of type \"secret\"")
 	}
@@ -232,10 +229,7 @@ func first(values []lua.Value) lua.Value {
 }
 
 // own lets a task change its own hosts, and look at all others.
-type own struct {
-	module.Target
-	outside.Door
-}
+type own struct{ module.Target }
 
 // Conn returns the connection to any host.
 func (o own) Conn(ctx context.Context, host string) (transport.Conn, error) {
@@ -245,15 +239,3 @@ func (o own) Conn(ctx context.Context, host string) (transport.Conn, error) {
 	}
 	return transport.ReadOnly(conn), nil
 }
-
-// Secrets implements module.SecretHolder.
-func (o own) Secrets() *secret.Redactor { return module.SecretsOf(o.Target) }
-
-// Situation implements module.Situated.
-func (o own) Situation() module.Situation { return module.SituationOf(o.Target) }
-
-// AcceptPolicy implements accept.Informed.
-func (o own) AcceptPolicy() checks.Policy { return accept.PolicyOf(o.Target) }
-
-// WallTime implements module.WallClock.
-func (o own) WallTime() time.Time { return module.WallTime(o.Target) }

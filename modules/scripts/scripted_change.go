@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lua"
@@ -134,7 +133,7 @@ func (m *scripted) apply(ctx context.Context, t module.Target, args any, table m
 	if holds := first(values); holds != nil && holds != false {
 		return nil
 	}
-	if door := outside.DoorOf(t); door.Incomplete() {
+	if door := t.Outside(); door.Incomplete() {
 		door.LeaveOut("the check that the change took effect")
 		return nil
 	}

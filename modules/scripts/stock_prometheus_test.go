@@ -70,7 +70,8 @@ func TestTheGateOfPrometheus(t *testing.T) {
 			}))
 			defer server.Close()
 			pve1, gate := target(t), labkit.Only(t, scripts.All(), "gate")
-			_, err := gate.Plan(t.Context(), inRun{pve1}, testkit.Args(t, gate, fmt.Sprintf(`
+			pve1.Performs = true
+			_, err := gate.Plan(t.Context(), pve1, testkit.Args(t, gate, fmt.Sprintf(`
 				script  = "pxrun:prometheus_alerts"
 				http    = true
 				within  = "0s"
@@ -86,8 +87,3 @@ func TestTheGateOfPrometheus(t *testing.T) {
 		})
 	}
 }
-
-// inRun is a target whose plan is being carried out.
-type inRun struct{ module.Target }
-
-func (inRun) Performing() bool { return true }

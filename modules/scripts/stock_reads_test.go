@@ -199,7 +199,8 @@ func (c readsCase) prepare(t *testing.T, b *breaker, url string) func() error {
 	if c.script != "kubernetes_drain" && c.script != "kubernetes_uncordon" {
 		gate := labkit.Only(t, scripts.All(), "gate")
 		return func() error {
-			_, err := gate.Plan(t.Context(), inRun{pve}, testkit.Args(t, gate, settings+`within = "0s"`))
+			pve.Performs = true
+			_, err := gate.Plan(t.Context(), pve, testkit.Args(t, gate, settings+`within = "0s"`))
 			return err
 		}
 	}

@@ -34,25 +34,25 @@ func (k taskUndos) Register(ctx context.Context, u lua.Undo) error {
 	if u.Renew > 0 {
 		request.Renew, request.Every = k.again, u.Renew
 	}
-	return keeperOf(k.t).RegisterUndo(ctx, request)
+	return k.t.Undos().RegisterUndo(ctx, request)
 }
 
 // Drop implements lua.Undos.
-func (k taskUndos) Drop(ctx context.Context, id string) error { return keeperOf(k.t).DropUndo(ctx, id) }
+func (k taskUndos) Drop(ctx context.Context, id string) error { return k.t.Undos().DropUndo(ctx, id) }
 
 // Update implements undo.Recorder.
 func (k taskUndos) Update(ctx context.Context, id, record string) error {
-	return keeperOf(k.t).UpdateUndo(ctx, id, record)
+	return k.t.Undos().UpdateUndo(ctx, id, record)
 }
 
 // IsSecret implements undo.Recorder.
 func (k taskUndos) IsSecret(text string) bool {
-	secrets := module.SecretsOf(k.t)
+	secrets := k.t.Output().Secrets()
 	return secrets != nil && secrets.Redact(text) != text
 }
 
 // SaveText implements undo.Recorder.
-func (k taskUndos) SaveText(name, text string) error { return keeperOf(k.t).SaveUndoText(name, text) }
+func (k taskUndos) SaveText(name, text string) error { return k.t.Undos().SaveUndoText(name, text) }
 
 // HasProtectedFile implements undo.Recorder.
 func (k taskUndos) HasProtectedFile(ctx context.Context, host string, paths []string) bool {
@@ -111,7 +111,7 @@ func (k runbookUndos) Register(ctx context.Context, u lua.Undo) error {
 	change := module.Change{
 		ID: host + "/undo", Host: host, Action: module.Run, Imperative: true, Summary: "register the undo: " + request.Summary,
 		Shown: whole("register the undo: run ", u.Command),
-		Apply: func(ctx context.Context, t module.Target) error { return keeperOf(t).RegisterUndo(ctx, request) },
+		Apply: func(ctx context.Context, t module.Target) error { return t.Undos().RegisterUndo(ctx, request) },
 	}
 	_, err = k.hands.Perform(ctx, host, "undo", module.Define(undoSpec, module.Funcs[struct{}, struct{}]{
 		Plan: func(context.Context, module.Target, struct{}) ([]module.Change, error) {
@@ -135,23 +135,6 @@ func firstHost(t module.Target) string {
 	return lists.First(names, t.Selected)
 }
 
-func keeperOf(t module.Target) undo.Keeper {
-	if keeper, ok := t.(undo.Keeper); ok {
-		return keeper
-	}
-	return noKeeper{}
-}
-
-// noKeeper stands for a target outside a run.
-type noKeeper struct{}
-
-var errNoRecord = errors.New("cannot record an undo outside a run")
-
-func (noKeeper) RegisterUndo(context.Context, undo.Request) error { return errNoRecord }
-func (noKeeper) UpdateUndo(context.Context, string, string) error { return errNoRecord }
-func (noKeeper) SaveUndoText(string, string) error                { return errNoRecord }
-func (noKeeper) DropUndo(context.Context, string) error           { return errNoRecord }
-
 // undoRequest is an undo as it goes on record.
 func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 	r := undo.Request{Origin: undo.Origin{Key: u.ID, Always: u.Always, Steps: u.Steps}}
@@ -169,7 +152,7 @@ func undoRequest(t module.Target, u lua.Undo) (undo.Request, error) {
 		r.Summary = u.Function + listedValues(u.Values)
 	}
 	recorded := strings.Join(slices.Concat([]string{r.Summary, r.Command.Script, u.Record}, r.Command.Argv, u.Steps), "\n")
-	if secrets := module.SecretsOf(t); secrets != nil && secrets.RedactCommand(recorded) != recorded {
+	if secrets := t.Output().Secrets(); secrets != nil && secrets.RedactCommand(recorded) != recorded {
 		return r, errors.New("the undo contains a secret, which must not be recorded: call secret(…) inside the function that you pass to undo.define")
 	}
 	return r, nil

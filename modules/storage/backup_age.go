@@ -81,7 +81,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 		return nil
 	}
 	gate := func(saw string) *module.Refusal {
-		return permit.With(&module.Refusal{
+		return module.WithOverride(&module.Refusal{
 			Gate: "backups of job " + a.ID + " are too old", Saw: saw,
 			Want: "a backup of every guest, at most " + humanize.Span(a.NewestWithin) + " old",
 			Look: "pvesm list " + a.Storage + " --content backup",
@@ -143,11 +143,11 @@ func (w *world) awaitsFirstRun(ctx context.Context, t module.Target, a backupJob
 }
 
 func (w *world) stale(t module.Target, a backupJobArgs, refusal *module.Refusal) error {
-	finding.Report(t, finding.Finding{
+	t.Output().Found(finding.Finding{
 		Subject: "backup job " + a.ID, State: finding.Failing,
 		Text: fmt.Sprintf("recent backups of job %s are missing: %s", a.ID, refusal.Saw),
 	})
-	if a.OnStale == "warn" || module.SituationOf(t).Comparing {
+	if a.OnStale == "warn" || t.Situation().Comparing {
 		return nil
 	}
 	return module.Refusals{refusal}

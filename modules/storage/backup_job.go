@@ -289,7 +289,7 @@ func (w *world) backupTarget(session *reconcile.Session, a backupJobArgs) *modul
 func (w *world) warnUncovered(ctx context.Context, t module.Target, a backupJobArgs, wanted config.Section) {
 	report := func(what, host string, severity finding.Severity, text string) {
 		subject := what + " of backup job " + a.ID
-		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: finding.Failing, Severity: severity, Text: text})
+		t.Output().Found(finding.Finding{Subject: subject, Host: host, State: finding.Failing, Severity: severity, Text: text})
 	}
 	covered := storage.Covered(wanted, w.Guests, w.Pools)
 	for _, id := range a.Guests {

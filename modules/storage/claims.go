@@ -15,7 +15,7 @@ import (
 )
 
 func storageObject(t module.Target, id string) claim.Object {
-	o := claim.Of(t, "/storage/"+id, "storage "+id)
+	o := module.Claim(t, "/storage/"+id, "storage "+id)
 	o.Same = reconcile.Alike
 	return o
 }

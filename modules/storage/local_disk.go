@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -171,7 +170,7 @@ func planLocalDisk(ctx context.Context, t module.Target, a localDiskArgs) ([]mod
 		return nil, err
 	}
 	for _, f := range v.findings {
-		finding.Report(t, f)
+		t.Output().Found(f)
 	}
 	for _, d := range v.disks {
 		if blockdev.IsKernelName(d.name) {

@@ -157,7 +157,7 @@ func (v *verdict) take(n *nodeDisks, name string, reserved map[string]string) {
 		v.refuse(saw+strings.Join(users, "; "), want, m.Look, fix)
 	case m.Found != ceph.Free && v.args.Wipe[name] != d.Word():
 		condition := blockdev.Outdated(v.args.Wipe[name]) + "if the data on the disk is not needed: "
-		permit.Offer(v.refuse(saw+m.Saw, want, m.Look, ""), permit.Map("wipe", name, d.Word()).After(condition))
+		module.Offer(v.refuse(saw+m.Saw, want, m.Look, ""), permit.Map("wipe", name, d.Word()).After(condition))
 	default:
 		v.disks = append(v.disks, poolDisk{Disk: d, lasting: n.Names(d), name: name, wipe: m.Found != ceph.Free})
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/shares"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -85,7 +84,7 @@ func multipath() module.Module {
 
 // planMultipath writes the file before it installs the package, so that the daemon never starts without the blacklist.
 func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]module.Change, error) {
-	claim.OnHost(t, "multipath").Arguments(a, "wwids")
+	module.ClaimOnHost(t, "multipath").Arguments(a, "wwids")
 	host := t.Host().Name
 	n, err := readDisks(ctx, t, multipathGate, multipathProbe)
 	if err != nil {
@@ -94,7 +93,7 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 	// A login by an earlier task shows its LUNs only after a moment: while applying, the wait for the paths decides.
 	login := forecast.Of(t).May(forecast.Storages) ||
 		forecast.Of(t).On(host).AnyFor(forecast.Need{Thing: traits.Device})
-	if refusals := n.multipathRefusals(a, login || module.Performing(t)); len(refusals) > 0 {
+	if refusals := n.multipathRefusals(a, login || t.Performing()); len(refusals) > 0 {
 		return nil, refusals
 	}
 	var changes []module.Change

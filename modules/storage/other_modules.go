@@ -38,8 +38,8 @@ func CheckChange(ctx context.Context, t module.Target, allowed []string, c *modu
 		c.Impact.Outages = append(c.Impact.Outages, "Each backup will stop and restart guest "+strings.Join(lists.Map(guests, strconv.Itoa), ", ")+".")
 	}
 	// A plan cannot list the backups on a storage that it adds itself, and must still be applicable.
-	approved := module.SituationOf(t).Approved
-	if module.Performing(t) && len(approved) > 0 && approved[0].Final == "" {
+	approved := t.Situation().Approved
+	if t.Performing() && len(approved) > 0 && approved[0].Final == "" {
 		return nil
 	}
 	affected := []string{edit.ID}

@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -282,7 +281,7 @@ func (w *world) gates(a replicationArgs, d decision) *module.Refusal {
 }
 
 func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([]module.Change, error) {
-	if o := claim.Of(t, a.gate(), fmt.Sprintf("replication of guest %d to %s", a.Guest, a.Target)); o.Ensure(a.Ensure) {
+	if o := module.Claim(t, a.gate(), fmt.Sprintf("replication of guest %d to %s", a.Guest, a.Target)); o.Ensure(a.Ensure) {
 		o.SetAll(a.wanted(), a.Remove...)
 	}
 	w, err := lookAtJobs(ctx, t, a, "")
@@ -310,7 +309,7 @@ func planReplication(ctx context.Context, t module.Target, a replicationArgs) ([
 			return nil, err
 		}
 	}
-	if coming != "" && (!exists || module.SituationOf(t).Comparing) { // nothing is known of the guest
+	if coming != "" && (!exists || t.Situation().Comparing) { // nothing is known of the guest
 		a.precheck(t, w.Actors[0], a.name(a.number(t, w.Jobs)), a.wanted(), nil)
 		return []module.Change{{
 			ID: "replication/" + a.name(a.number(t, w.Jobs)), Host: w.Actors[0], Action: module.Create,
@@ -411,14 +410,14 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 		t.Log(d.source, fmt.Sprintf("guest %d is on the target node, so its replica is on %s", d.job.Guest, d.target))
 	}
 	if d.job.Disabled && a.Disable == nil {
-		finding.SwitchedOff(t, "replication job "+d.job.ID, "disable = false")
+		t.Output().Found(finding.SwitchedOff("replication job "+d.job.ID, "disable = false"))
 	}
 	if d.job.Disabled {
 		return nil
 	}
 	for _, node := range []string{d.source, d.target} {
 		if !w.View.Online(node) {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "replication job " + d.job.ID, Host: node, State: finding.Unreachable,
 				Text: "replication job " + d.job.ID + " cannot run while the node is offline",
 			})
@@ -432,7 +431,7 @@ func (w *world) warnReplication(ctx context.Context, t module.Target, a replicat
 	}
 	g, _ := site.Guest(d.job.Guest)
 	if r := moves.ReadReplica(ctx, t, site.Storages, g, d.target, d.source); r.State != guest.Current && !r.Passing {
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: "replication job " + d.job.ID, Host: d.source, State: finding.Failing,
 			Text: fmt.Sprintf("%s (check: pvesr status; cat /var/log/pve/replicate/%s)", r, d.job.ID),
 		})

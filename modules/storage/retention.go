@@ -36,7 +36,7 @@ func (w *world) declarePruning(ctx context.Context, t module.Target, id string, 
 		// Until now, this cluster has pruned nothing there.
 		now = &storage.Site{Storages: []config.Section{{ID: id, Values: map[string]string{prune: keepAll}}}}
 	}
-	if id == "" || storage.Rejects(s, "backup") || module.SituationOf(t).Comparing {
+	if id == "" || storage.Rejects(s, "backup") || t.Situation().Comparing {
 		return nil
 	}
 	var fallbacks, guests []string

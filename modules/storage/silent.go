@@ -26,11 +26,11 @@ const (
 // without waiting long: the mounts of shares, and what the nodes have told the cluster.
 func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, have config.Section, among []string, changing bool) {
 	if a.Disable != nil && *a.Disable {
-		finding.Intended(t, "storage "+have.ID, "")
+		t.Output().Intended("storage "+have.ID, "")
 	}
 	if have.Is("disable") {
 		if a.Disable == nil {
-			finding.SwitchedOff(t, "storage "+have.ID, "disable = false")
+			t.Output().Found(finding.SwitchedOff("storage "+have.ID, "disable = false"))
 		}
 		return
 	}
@@ -50,7 +50,7 @@ func (w *world) warnSilent(ctx context.Context, t module.Target, a storageArgs, 
 			saw = w.silent(node, have.ID)
 		}
 		if saw != "" && !acceptsAbsence(t, node, have.ID) {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "storage " + have.ID, Host: node, State: finding.Unreachable,
 				Text: fmt.Sprintf("storage %s %s (check: timeout 30 pvesm status; %s)", have.ID, saw, lookFurther(a)),
 			})
@@ -74,7 +74,7 @@ func (w *world) joined(node string) bool {
 func (w *world) warnUnscheduled(t module.Target, among ...string) {
 	for _, s := range w.States {
 		if u, known := s.Units["pvescheduler"]; known && u.Installed() && !u.Running() && slices.Contains(among, s.Host) {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "pvescheduler", Host: s.Host, State: finding.Stopped,
 				Text: "pvescheduler is not running, so the node starts no backup or replication jobs", Fix: "systemctl start pvescheduler",
 			})

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/salvage"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -115,7 +114,9 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 	if a.Ensure == "absent" {
 		return w.planRemoval(a, have, there)
 	}
-	unjoined := func(node string) bool { return salvage.Of(t).SkipsNode(node) && !slices.Contains(w.Nodes, node) }
+	unjoined := func(node string) bool {
+		return t.Memory().SetbackLog().SkipsNode(node) && !slices.Contains(w.Nodes, node)
+	}
 	if joined := slices.DeleteFunc(slices.Clone(a.Nodes), unjoined); len(joined) > 0 { // a later run adds the others
 		a.Nodes = joined
 	}
@@ -214,7 +215,7 @@ var poolNames = transport.Command{Script: "zpool list -H -o name && lsblk -n -l 
 
 // checkPool refuses a new storage on a ZFS pool that the node which activates it lacks.
 func (w *world) checkPool(ctx context.Context, t module.Target, a storageArgs, actor string) error {
-	if a.Type != "zfspool" || w.forecast != "" || a.Disable != nil && *a.Disable || module.SituationOf(t).Comparing ||
+	if a.Type != "zfspool" || w.forecast != "" || a.Disable != nil && *a.Disable || t.Situation().Comparing ||
 		len(a.Nodes) > 0 && !slices.Contains(a.Nodes, actor) {
 		return nil
 	}

@@ -68,7 +68,7 @@ func (w *world) reportOldMounts(ctx context.Context, t module.Target, s config.S
 	})
 	for i, table := range tables {
 		if missing := missingOptions(s, table); len(missing) > 0 {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "storage " + s.ID, Host: nodes[i], State: finding.Pending, Fix: remountAdvice(s),
 				Text: fmt.Sprintf("storage %s is still mounted without %s", s.ID, strings.Join(missing, ",")),
 			})

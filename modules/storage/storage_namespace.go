@@ -89,6 +89,6 @@ func (w *world) reportNamespace(ctx context.Context, t module.Target, a storageA
 	}
 	r, _ := members.Try(ctx, t, probe.Host, probe.Command) // warnSilent reports a server that does not answer
 	if err := namespaceRefused(a.ID, a.wanted()["namespace"], r); err != nil {
-		finding.Report(t, finding.Finding{Subject: "storage " + a.ID, State: finding.Failing, Text: err.Error(), Fix: namespaceFix})
+		t.Output().Found(finding.Finding{Subject: "storage " + a.ID, State: finding.Failing, Text: err.Error(), Fix: namespaceFix})
 	}
 }

@@ -40,7 +40,7 @@ func (w *world) checkPath(
 	}
 	guard := strings.ToLower(then.Values["is_mountpoint"])
 	guarded := !slices.Contains([]string{"", "0", "no", "off", "false"}, guard)
-	if !activates || dir == "" || guarded || then.Values["disable"] == "1" || module.SituationOf(t).Comparing {
+	if !activates || dir == "" || guarded || then.Values["disable"] == "1" || t.Situation().Comparing {
 		return nil
 	}
 	probe := transport.Command{Script: inspectStoragePath, Argv: []string{dir, kind}, Timeout: time.Minute}
@@ -87,7 +87,7 @@ func refusePath(problem, at string) *module.Refusal {
 			Saw: "the mount would hide " + at, Want: "an empty directory", Fix: "move the files away, or choose another path",
 		}
 	case "late":
-		return permit.With(&module.Refusal{
+		return module.WithOverride(&module.Refusal{
 			Saw:  at + " is encrypted or mounted manually, so after a reboot Proxmox VE would write to the underlying file system",
 			Want: "a storage that waits for its mount", Fix: "set the option is_mountpoint to the mount point",
 		}, permit.Map("options", "is_mountpoint", at))

@@ -21,7 +21,7 @@ var volumeOptions = strings.Fields("pool namespace subdir fs-name content-dirs m
 
 // checkUsers gives an edit the check of a removal: it refuses to take a storage from those that need it.
 func (w *world) checkUsers(ctx context.Context, t module.Target, a storageArgs, have config.Section, diffs []storage.Difference) error {
-	if len(diffs) == 0 || module.SituationOf(t).Comparing {
+	if len(diffs) == 0 || t.Situation().Comparing {
 		return nil
 	}
 	state, err := members.Read(ctx, t, w.From, ha.Read)
@@ -36,7 +36,7 @@ func (w *world) checkUsers(ctx context.Context, t module.Target, a storageArgs, 
 		w.forecast = "an earlier task may move the users of storage " + a.ID
 		return nil
 	}
-	return module.Refusals{permit.With(&module.Refusal{
+	return module.Refusals{module.WithOverride(&module.Refusal{
 		Gate: gateOf(a.ID), Saw: "the change of " + optionsOf(diffs, nil) + " takes the storage from " + strings.Join(users, ", "),
 		Want: "a storage that its guests, their HA nodes and replicas, and its backup jobs can use as before",
 		Fix:  "keep the setting, or first move the disks and delete their unused originals, eject the images and change the jobs and HA rules that need the storage",

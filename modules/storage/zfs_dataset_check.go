@@ -104,7 +104,7 @@ func reportUnmounted(ctx context.Context, s *reconcile.Session, step reconcile.S
 	if err != nil {
 		return err
 	}
-	finding.Report(s.Target, finding.Finding{
+	s.Target.Output().Found(finding.Finding{
 		Subject: "data set " + name, Host: s.Node, State: finding.Stopped,
 		Text: "data set " + name + " is not mounted", Fix: now.mountAdvice(name),
 	})

@@ -68,7 +68,7 @@ func (x *transition) checkLoss(ctx context.Context) error {
 		r := x.Refuse("the removal would destroy the contents of "+strings.Join(lost, ", "), "no files, snapshots or children",
 			"move the data away first, and remove the child data sets in an earlier task")
 		r.Look = "zfs list -r -t all " + top
-		return permit.With(r, permit.List("allow_destroy", lost...))
+		return module.WithOverride(r, permit.List("allow_destroy", lost...))
 	}
 	if len(held) > 0 { // the dry run overlooks them
 		r := x.Refuse("there is a hold on "+strings.Join(held, ", "), "snapshots without holds",

@@ -255,7 +255,7 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 	if saw := x.collision(name, point); saw != "" && !allowed {
 		r := x.Refuse(saw, "a mount point that no other mount overlaps", "choose another mountpoint, or mount the outer file system first")
 		r.Look = "findmnt; zfs list -o name,mountpoint,mounted,keystatus"
-		return x.unlessEarlier(0, permit.With(r, permission))
+		return x.unlessEarlier(0, module.WithOverride(r, permission))
 	}
 	found, err := x.beneath(ctx, point)
 	if err != nil {
@@ -279,10 +279,10 @@ func (x *transition) checkArrival(ctx context.Context, name, point string) error
 		return x.unlessEarlier(0, r)
 	case found == someFiles && !allowed:
 		r := x.Refuse(point+" has files, which "+who+" would hide", want, "move the files away, or choose another mountpoint")
-		return permit.With(r, permission)
+		return module.WithOverride(r, permission)
 	case len(written) > 0 && !allowed:
 		r := x.Refuse("an earlier task writes "+written[0]+", which "+who+" would hide", want, "put this task first")
-		return permit.With(r, permission)
+		return module.WithOverride(r, permission)
 	case sets[name]["overlay"] == "off" && (found == someFiles || found == onlyFolders):
 		return x.Refuse(point+" is not empty, and "+name+" has overlay=off, so ZFS would not mount it", want,
 			"empty the directory, or choose another mountpoint")
@@ -341,7 +341,7 @@ func (x *transition) checkVanishing(ctx context.Context) error {
 	saw := fmt.Sprintf("%s would be unmounted, now or by the next boot, which would hide the files in %s",
 		strings.Join(names, ", "), strings.Join(points, ", "))
 	r := x.Refuse(saw, "files that stay accessible", "correct the properties, or move the files away first")
-	return permit.With(r, x.allowHide(points...))
+	return module.WithOverride(r, x.allowHide(points...))
 }
 
 // opening says what a new value of a property does to the files of a data set; "" if it is harmless or asked for.
@@ -421,7 +421,7 @@ func (x *transition) checkExposure(ctx context.Context) error {
 	}
 	r := x.Refuse(strings.Join(seen, "; "), "data that stays protected",
 		"correct the properties, or set the property on the child data set with zfs set")
-	return permit.With(r, permit.List("allow_expose", slices.Concat(x.args.AllowExpose, names)...))
+	return module.WithOverride(r, permit.List("allow_expose", slices.Concat(x.args.AllowExpose, names)...))
 }
 
 // warnOfHeirs names what changes by inheritance alone.

@@ -189,7 +189,7 @@ func (x *transition) checkUsers(ctx context.Context) error {
 	saw := strings.Join(slices.Sorted(maps.Values(users)), "; ")
 	r := x.Refuse(saw, "a data set that nothing uses", "stop using the data set in earlier tasks")
 	allowed := slices.Concat(x.args.AllowInUse, slices.Sorted(maps.Keys(users)))
-	return permit.With(r, permit.List("allow_in_use", allowed...))
+	return module.WithOverride(r, permit.List("allow_in_use", allowed...))
 }
 
 // busyFunctions defines `holders PATH`, which prints who keeps a mount point or a device open, and `elsewhere NAME

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -116,7 +115,7 @@ func newAccount() module.Module {
 }
 
 func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.Change, error) {
-	if o := claim.OnHost(t, "account "+a.Name); o.Ensure(a.Ensure) {
+	if o := module.ClaimOnHost(t, "account "+a.Name); o.Ensure(a.Ensure) {
 		if text, _ := a.sudoers(); len(a.SudoRules) > 0 {
 			o.Set("sudo", text)
 		} else {
@@ -155,7 +154,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 		return append(sudo, predict(cleared.keepKeys(t, a.removal(host, s)), cleared.coming)...), err
 	}
 	if s.facts["expired"] != "" && (len(a.SSHKeys) > 0 || strings.HasPrefix(a.PasswordHash.Reveal(), "$")) {
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: "account " + a.Name, Host: host, State: finding.Disabled,
 			Text: "account " + a.Name + " has expired, and cannot log in", Fix: "remove the expiry date with chage -E -1 " + a.Name,
 		})
@@ -184,7 +183,7 @@ func planAccount(ctx context.Context, t module.Target, a accountArgs) ([]module.
 func (a accountArgs) planNeeds(t module.Target, s accountState) (changes []module.Change, coming string, err error) {
 	host := t.Host().Name
 	refuse := func(missing string, override permit.Permission) error {
-		return permit.With(&module.Refusal{
+		return module.WithOverride(&module.Refusal{
 			Host: host, Gate: "change the account " + a.Name, Saw: missing + " does not exist",
 			Fix: "correct the name, or create it with an earlier task",
 		}, override)

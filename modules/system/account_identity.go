@@ -113,7 +113,7 @@ func (a accountArgs) refuseIdentity(s accountState) *module.Refusal {
 // reportOrdinaryID reports system = true for an account that exists with the ID of a person. useradd alone reads that argument.
 func (a accountArgs) reportOrdinaryID(t module.Target, s accountState) {
 	if a.System && a.UID == nil && a.Ensure != "absent" && s.exists && s.uid >= firstUserID && s.uid <= lastUserID {
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: "account " + a.Name, Host: t.Host().Name, State: finding.Overruled, Code: applied.NotInEffect,
 			Text: fmt.Sprintf("system = true of the account %s is not in effect, because the account exists with the ID %d", a.Name, s.uid),
 			Fix:  "remove the argument, or set uid to a free ID below 1000",

@@ -138,7 +138,7 @@ func (a accountArgs) planSudo(ctx context.Context, t module.Target, s accountSta
 	case s.exists && s.facts["visudo"] != "" && s.sudo.text == text:
 		var saw string
 		if saw, err = a.unlisted(ctx, t); saw != "" {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "account " + a.Name, Host: t.Host().Name, State: finding.Overruled, Text: saw, Fix: unlistedFix,
 			})
 		}

@@ -108,7 +108,7 @@ func planAccountsComplete(ctx context.Context, t module.Target, a accountsComple
 	if err != nil {
 		return nil, err
 	}
-	s, err := rights.SurveyOf(t, conn)
+	s, err := module.SurveyOf(t, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func planAccountsComplete(ctx context.Context, t module.Target, a accountsComple
 	for _, e := range undeclaredAccounts(host, tasks) {
 		for _, r := range e.rights {
 			if r.Doubt != "" {
-				rights.ReportDoubt(t, name, r, e.revoke.Name)
+				module.ReportDoubt(t, name, r, e.revoke.Name)
 			}
 		}
 		e.revoke.AllowLost = a.AllowLost

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -150,7 +149,7 @@ func (a aptRepositoryArgs) reads() []transport.Command {
 }
 
 func planAptRepository(ctx context.Context, t module.Target, a aptRepositoryArgs) ([]module.Change, error) {
-	if o := claim.OnHost(t, "apt repository "+a.Name); o.Ensure(a.Ensure) {
+	if o := module.ClaimOnHost(t, "apt repository "+a.Name); o.Ensure(a.Ensure) {
 		o.Arguments(a, "uris", "suites", "components", "architectures", "key_url", "fingerprint", "key", "key_file", "signed_by")
 	}
 	results, err := lookAll(ctx, t, a.reads())
@@ -209,7 +208,7 @@ func (a aptRepositoryArgs) givenKey() (string, error) {
 
 func (a aptRepositoryArgs) reportUnfetched(t module.Target, s repositoryState) {
 	if slices.ContainsFunc(s.sources, func(e pve.Source) bool { return e.File == a.file() && !e.Fetched() }) {
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: "apt repository " + a.Name, Host: t.Host().Name, State: finding.Failing,
 			Text: "apt has no package list for the repository " + a.Name, Fix: "run apt-get update, and check its output",
 		})
@@ -224,7 +223,7 @@ func (a aptRepositoryArgs) judge(t module.Target, s repositoryState, text string
 	}
 	for _, e := range s.sources {
 		both := lists.Overlap(e.Suites, own.Suites)
-		if !both || !e.Enabled || e.File == a.file() || !slices.ContainsFunc(own.URIs, e.At) || module.SituationOf(t).Comparing {
+		if !both || !e.Enabled || e.File == a.file() || !slices.ContainsFunc(own.URIs, e.At) || t.Situation().Comparing {
 			continue
 		}
 		twice := len(e.Components) == 0 || lists.Overlap(e.Components, own.Components)

@@ -22,9 +22,9 @@ var ownToNode = lazy.Compile(`^/etc/pve/(local|qemu-server|lxc|openvz)/`)
 // pathOf is a path of the task's host. The nodes of a cluster share those in /etc/pve.
 func pathOf(t module.Target, path string) claim.Object {
 	if cluster := t.Host().Cluster; cluster != "" && strings.HasPrefix(path, "/etc/pve/") && !ownToNode.MatchString(path) {
-		return claim.Of(t, cluster+" "+path, path)
+		return module.Claim(t, cluster+" "+path, path)
 	}
-	return claim.OnHost(t, path)
+	return module.ClaimOnHost(t, path)
 }
 
 func numeric(name string) bool { return strings.Trim(name, "0123456789") == "" }
@@ -57,7 +57,7 @@ func (a lineArgs) claim(t module.Target, path string) {
 		o.Arguments(a, "mode")
 	}
 	if a.Replace.Given() {
-		a.claimReplacement(o, isConditional(t))
+		a.claimReplacement(o, t.Tasks().HasCondition())
 		return
 	}
 	part, value := "a line", line
@@ -93,7 +93,7 @@ const mountEntry = "a mount"
 // claim also covers the entry in /etc/fstab. That contradicts a content, a line or a block that the task would edit.
 func (a mountArgs) claim(t module.Target) {
 	entry := ""
-	if o := claim.OnHost(t, "mount "+a.Path); o.Ensure(a.Ensure) {
+	if o := module.ClaimOnHost(t, "mount "+a.Path); o.Ensure(a.Ensure) {
 		o.Arguments(a, "source", "type", "options")
 		entry = strings.Join(a.entry(), " ")
 	}
@@ -125,7 +125,7 @@ func (a serviceArgs) claim(t module.Target, unit string) {
 	if a.State != "" && a.State != "stopped" {
 		a.State = "started"
 	}
-	o := claim.OnHost(t, "unit "+unit)
+	o := module.ClaimOnHost(t, "unit "+unit)
 	o.Arguments(a, "state", "enabled", "masked")
 	if a.Masked == nil && a.needsUnit() {
 		o.Set("masked", "false")
@@ -133,7 +133,7 @@ func (a serviceArgs) claim(t module.Target, unit string) {
 }
 
 func (a sysctlArgs) claim(t module.Target) {
-	o := claim.OnHost(t, "sysctl")
+	o := module.ClaimOnHost(t, "sysctl")
 	o.Same = func(_, a, b string) bool { return spelt(a) == spelt(b) }
 	for key, value := range a.Values {
 		o.Set(key, string(value))

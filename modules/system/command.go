@@ -146,20 +146,18 @@ func readCommand(ctx context.Context, t module.Target, a commandArgs) (commandRe
 		return commandResult{}, err
 	}
 	c := a.workplace().asUser(a.command())
-	c.Timeout, c.Secrets = limit(ctx, attachedLimit), module.SecretsOf(t)
+	c.Timeout, c.Secrets = limit(ctx, attachedLimit), t.Output().Secrets()
 	r, err := look(ctx, t, c)
 	if err != nil {
 		return commandResult{}, err
 	}
 	c.Secrets.Recognize(string(r.Stdout)) // an expression may take one line of a key
 	c.Secrets.Recognize(string(r.Stderr))
-	if echoer, ok := t.(module.Echoer); ok {
-		shown := r.Abridged(c.Secrets)
-		if shown.Dropped > 0 {
-			shown.Stderr = fmt.Appendf(shown.Stderr, "… %d bytes were omitted from the middle\n", shown.Dropped)
-		}
-		echoer.Echo(t.Host().Name, shown.Stdout, shown.Stderr)
+	shown := r.Abridged(c.Secrets)
+	if shown.Dropped > 0 {
+		shown.Stderr = fmt.Appendf(shown.Stderr, "… %d bytes were omitted from the middle\n", shown.Dropped)
 	}
+	t.Output().Echo(t.Host().Name, shown.Stdout, shown.Stderr)
 	if err = a.judge(t, r, a.name(), a.OKExit); err == nil {
 		return resultOf(r), nil
 	}
@@ -255,7 +253,7 @@ func (a commandArgs) command() transport.Command {
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
 func (cs conditions) perform(ctx context.Context, t module.Target, c transport.Command, secretInput bool, name string, detach bool, ok []int) error {
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
-	if keeper, ok := t.(traits.OutputKeeper); cs.useOutput() || (ok && keeper.OutputsUsed()) {
+	if cs.useOutput() || t.Output().OutputsUsed() {
 		c.Keep = transport.AnswerLimit
 	}
 	var r transport.Result
@@ -277,26 +275,24 @@ func (cs conditions) perform(ctx context.Context, t module.Target, c transport.C
 
 // keepOutputs makes what a command printed the result of its task. An output of which a part is missing is no result.
 func keepOutputs(t module.Target, r transport.Result) {
-	keeper, ok := t.(traits.OutputKeeper)
 	switch {
-	case !ok:
 	case r.Dropped == 0:
-		keeper.KeepOutputs(resultOf(r))
-	case keeper.OutputsUsed():
+		t.Output().KeepOutputs(resultOf(r))
+	case t.Output().OutputsUsed():
 		t.Warn(t.Host().Name, "the command's output is too large for later tasks to use; write it to a file instead")
 	}
 }
 
 // probes are the reads of the guards and of learnSecrets.
 func (g guards) probes(t module.Target, w workplace) []module.Probe {
-	return probesOf(t, append(g.reads(w), pve.SecretReads(module.SecretsOf(t), t.Host(), t.Run())...)...)
+	return probesOf(t, append(g.reads(w), pve.SecretReads(t.Output().Secrets(), t.Host(), t.Run())...)...)
 }
 
 // learnSecrets precedes a command of the user, which may print what the host's cluster holds.
 func learnSecrets(ctx context.Context, t module.Target) error {
 	conn, err := t.Conn(ctx, t.Host().Name)
 	if err == nil {
-		pve.LearnSecrets(ctx, conn, module.SecretsOf(t), t.Host(), t.Run(), t.Warn)
+		pve.LearnSecrets(ctx, conn, t.Output().Secrets(), t.Host(), t.Run(), t.Warn)
 	}
 	return err
 }
@@ -312,8 +308,8 @@ func failed(r transport.Result, name string) error {
 // jobName names a detached command. Every user of the host can see a digest of the name in the job's unit, and could
 // test guesses of a secret input against it. So the task's place in the runbook stands in for such an input.
 func jobName(t module.Target, c transport.Command, secretInput bool) string {
-	if secretInput || isSensitiveTask(t) && len(c.Stdin) > 0 {
-		c.Stdin = []byte(module.SituationOf(t).Step)
+	if secretInput || t.Output().Sensitive() && len(c.Stdin) > 0 {
+		c.Stdin = []byte(t.Situation().Step)
 	}
 	return "command-" + fingerprint(c)
 }

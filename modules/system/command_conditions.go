@@ -41,8 +41,8 @@ func (cs conditions) judge(t module.Target, r transport.Result, name string, okE
 	}
 	result := traits.CommandResult{Exit: r.Exit, Stdout: r.Out(), Stderr: strings.TrimRight(string(r.Stderr), "\r\n")}
 	changed, changedErr := cs.ChangedWhen.Holds(result, true)
-	if reporter, ok := t.(traits.UnchangedReporter); ok && changedErr == nil && !changed {
-		reporter.ReportUnchanged()
+	if changedErr == nil && !changed {
+		t.Output().ReportUnchanged()
 	}
 	hasFailed, err := cs.FailedWhen.Holds(result, !slices.Contains(okExit, r.Exit))
 	exit := &transport.ExitError{Command: name, Exit: r.Exit, Stdout: string(r.Stdout), Stderr: string(r.Stderr)}

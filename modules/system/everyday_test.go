@@ -139,10 +139,6 @@ func TestStoredDigestsOfOctalModes(t *testing.T) {
 		`"Mode":416,"Owner":"","Group":"","Parents":false,"Backup":false,"Force":false,"Validator":"","AllowLost":null,"AllowInUse":null}`)
 }
 
-type conditionalTask struct{ *testkit.Target }
-
-func (conditionalTask) HasCondition() bool { return true }
-
 func TestAConditionalReplacementInsertsOnce(t *testing.T) {
 	for rule, want := range map[string]string{
 		`match = "^(A=.*)$" | replace = "\\1,fast"`:      "A='foo',fast",
@@ -154,7 +150,8 @@ func TestAConditionalReplacementInsertsOnce(t *testing.T) {
 		_, err := s.planAll(lineAt("x", rule))
 		require.Error(t, err, "without a condition")
 		for range 2 {
-			changes, err := line.Plan(t.Context(), conditionalTask{s.Target}, testkit.Args(t, line, s.args(`path = "@/x" | `+rule)))
+			s.Conditional = true
+			changes, err := line.Plan(t.Context(), s.Target, testkit.Args(t, line, s.args(`path = "@/x" | `+rule)))
 			require.NoError(t, err)
 			require.NoError(t, testkit.Apply(t.Context(), s.Target, changes))
 			require.Equal(t, want, s.sh("cat x"))

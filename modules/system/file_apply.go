@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -207,9 +206,7 @@ func (w fileWork) put(ctx context.Context, t module.Target, a fileArgs, want con
 		}
 		return fmt.Errorf("cannot write %s: %w", a.Path, err)
 	}
-	if resumed, ok := t.(ability.Resumed); ok {
-		resumed.NoteWritten(a.Path, want.sum)
-	}
+	t.Memory().NoteWritten(a.Path, want.sum)
 	return nil
 }
 

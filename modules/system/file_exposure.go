@@ -17,14 +17,9 @@ const (
 	newPlainMode  fs.FileMode = 0o644
 )
 
-func isSensitiveTask(t module.Target) bool {
-	task, knows := t.(secret.Task)
-	return knows && task.Sensitive()
-}
-
 // classified notes whether a content is confidential although the task does not build it from a secret.
 func (c content) classified(t module.Target) content {
-	c.undeclaredSecret = c.given && (isSensitiveTask(t) || secret.HasKey(string(c.text)) || isKnownSecret(t, string(c.text)))
+	c.undeclaredSecret = c.given && (t.Output().Sensitive() || secret.HasKey(string(c.text)) || isKnownSecret(t, string(c.text)))
 	return c
 }
 
@@ -32,7 +27,7 @@ func (c content) classified(t module.Target) content {
 // a secret does not count, because a weak password may be an ordinary word.
 func isKnownSecret(t module.Target, text string) bool {
 	text = strings.TrimSpace(text)
-	secrets := module.SecretsOf(t)
+	secrets := t.Output().Secrets()
 	return secrets != nil && text != secret.Masked && secrets.Redact(text) == secret.Masked
 }
 
@@ -51,7 +46,7 @@ func (m fileMode) decidesOnOthers() bool {
 // refuseExposure refuses to put a secret into the existing file at the real path name, if the earlier tasks leave that
 // file public. If the plan cannot know what they leave, it returns the reason for a forecast, and the run decides.
 func refuseExposure(ctx context.Context, t module.Target, name string, shared bool) (doubt string, err error) {
-	if module.SituationOf(t).Comparing { // drift reports the difference
+	if t.Situation().Comparing { // drift reports the difference
 		return "", nil
 	}
 	host := t.Host().Name

@@ -176,7 +176,7 @@ func willBeFull(ctx context.Context, t module.Target, dir state) (bool, error) {
 
 // mayAlter is the reason for a forecast if an earlier task may change a path in a way that the plan cannot tell, and else "".
 func mayAlter(t module.Target, file string, shared bool) string {
-	if module.SituationOf(t).Comparing {
+	if t.Situation().Comparing {
 		return ""
 	}
 	earlier := forecast.BesidesFiles(t)

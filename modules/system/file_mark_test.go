@@ -4,17 +4,12 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
-
-type sensitiveTask struct{ *testkit.Target }
-
-func (sensitiveTask) Sensitive() bool { return true }
 
 // markedHost is a machine on which a task writes a secret, and a later site replaces it.
 type markedHost struct {
@@ -36,9 +31,9 @@ func (h markedHost) sh(script string) {
 	require.Zero(h.t, r.Exit, "%s: %s", script, r.Stderr)
 }
 
-func (h markedHost) write(as module.Target, args string) error {
+func (h markedHost) write(args string) error {
 	for _, c := range testkit.Plan(h.t, get(h.t, "file"), h.Target, args) {
-		if err := c.Apply(h.t.Context(), as); err != nil {
+		if err := c.Apply(h.t.Context(), h.Target); err != nil {
 			return err
 		}
 	}
@@ -77,11 +72,9 @@ func TestAnOldSecretStaysOutOfDiffs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newMarkedHost(t)
 			h.sh("mkdir -p /srv; " + c.before)
-			var as module.Target = h.Target
-			if c.sensitive {
-				as = sensitiveTask{h.Target}
-			}
-			require.NoError(t, h.write(as, c.task))
+			h.IsSensitive = c.sensitive
+			require.NoError(t, h.write(c.task))
+			h.IsSensitive = false
 			h.sh(":; " + c.after)
 			if c.shown {
 				require.Contains(t, h.oldText(c.read), "s3cret-x")
@@ -95,9 +88,9 @@ func TestAnOldSecretStaysOutOfDiffs(t *testing.T) {
 func TestAMarkThatCannotBeSetIsReported(t *testing.T) {
 	h := newMarkedHost(t)
 	h.sh("mkdir -p /var/lib/pxrun && : >/var/lib/pxrun/secret")
-	require.ErrorContains(t, h.write(h.Target, "path = \"/etc/a\"\nmode = \"0644\"\ncontent = secret.x"), "contains a secret")
+	require.ErrorContains(t, h.write("path = \"/etc/a\"\nmode = \"0644\"\ncontent = secret.x"), "contains a secret")
 	h.sh("! test -e /etc/a")
-	require.NoError(t, h.write(h.Target, "path = \"/etc/a\"\ncontent = secret.x"))
+	require.NoError(t, h.write("path = \"/etc/a\"\ncontent = secret.x"))
 	require.Len(t, h.Warnings(), 1)
 	require.Contains(t, h.Warnings()[0], "could not record that /etc/a contains a secret")
 }
@@ -105,7 +98,7 @@ func TestAMarkThatCannotBeSetIsReported(t *testing.T) {
 func TestASecretGoesToAStorageWithoutTheSharedMark(t *testing.T) {
 	h := newMarkedHost(t)
 	h.sh("mkdir -p /etc/pve/priv /mnt/pve/nas && mount -t tmpfs none /mnt/pve/nas && : >/etc/pve/priv/pxrun-secret")
-	require.NoError(t, h.write(h.Target, "path = \"/mnt/pve/nas/a\"\nmode = \"0644\"\ncontent = secret.x"))
+	require.NoError(t, h.write("path = \"/mnt/pve/nas/a\"\nmode = \"0644\"\ncontent = secret.x"))
 	require.Len(t, h.Warnings(), 1)
 	require.Contains(t, h.Warnings()[0], "only this node")
 	require.Contains(t, h.oldText("/mnt/pve/nas/a"), "has written a secret")

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
@@ -48,8 +47,7 @@ type overwrittenFile struct {
 // needsResumeCopy reports whether an earlier attempt of the run has begun a change of the file. The ID of such a change
 // is the host, a slash and the absolute path, followed by "[ITEM]" in a loop.
 func (f overwrittenFile) needsResumeCopy(t module.Target) bool {
-	resumed, ok := t.(ability.Resumed)
-	return ok && resumed.HasEarlierChange(func(id string) bool {
+	return t.Memory().HasEarlierChange(func(id string) bool {
 		host, item, hasPath := strings.Cut(id, "/"+f.path)
 		isSamePath := hasPath && (item == "" || item[0] == '[')
 		return isSamePath && (f.shared || host == t.Host().Name)
@@ -67,8 +65,7 @@ func (f overwrittenFile) addResumeCopy(t module.Target, change *module.Change) {
 // addRemovalCopy makes a removal save the path first, if the run has done this removal before. Somebody else may have put
 // the present content there.
 func (f overwrittenFile) addRemovalCopy(t module.Target, change *module.Change) {
-	resumed, ok := t.(ability.Resumed)
-	isRepeated := ok && resumed.RepeatsWork(t.Host().Name+"/"+f.path)
+	isRepeated := t.Memory().RepeatsWork(t.Host().Name + "/" + f.path)
 	if !isRepeated {
 		return
 	}
@@ -89,7 +86,7 @@ func noteAbsence(ctx context.Context, t module.Target, file string, have state) 
 	if !isAbsent || !followsEarlierWork(t, file) {
 		return
 	}
-	firstAbsence := ability.Counter(t, "first absence on "+t.Host().Name)
+	firstAbsence := t.Memory().Counter("first absence on " + t.Host().Name)
 	if firstAbsence.Load() == 0 {
 		firstAbsence.CompareAndSwap(0, readUnixTime(ctx, t, "date", "+%s"))
 	}
@@ -98,14 +95,13 @@ func noteAbsence(ctx context.Context, t module.Target, file string, have state) 
 
 // followsEarlierWork reports whether an earlier attempt of the run has done this task, or has changed anything.
 func followsEarlierWork(t module.Target, file string) bool {
-	resumed, ok := t.(ability.Resumed)
 	anyChange := func(string) bool { return true }
-	return ok && (resumed.HasEarlierChange(anyChange) || resumed.RepeatsWork(t.Host().Name+"/"+file))
+	return t.Memory().HasEarlierChange(anyChange) || t.Memory().RepeatsWork(t.Host().Name+"/"+file)
 }
 
 // absentSince holds the time that noteAbsence has recorded for a path, or 0.
 func absentSince(t module.Target, file string) *atomic.Int64 {
-	return ability.Counter(t, "absence of "+t.Host().Name+"/"+path.Clean(file))
+	return t.Memory().Counter("absence of " + t.Host().Name + "/" + path.Clean(file))
 }
 
 // readUnixTime runs a command that prints a time in seconds. After a failure it returns 0, which causes a copy.
@@ -138,8 +134,8 @@ func (f overwrittenFile) saveResumeCopy(ctx context.Context, t module.Target) er
 		return nil
 	}
 	host := t.Host().Name
-	handled := ability.Counter(t, "resume copies of "+host+"/"+f.path)
-	if resumed, ok := t.(ability.Resumed); ok && resumed.HasWritten(f.path, f.sum) { // it has no repair, and may be a temporary secret
+	handled := t.Memory().Counter("resume copies of " + host + "/" + f.path)
+	if t.Memory().HasWritten(f.path, f.sum) { // it has no repair, and may be a temporary secret
 		handled.Add(1)
 	}
 	if handled.Load() > 0 {

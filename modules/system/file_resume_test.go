@@ -1,9 +1,7 @@
 package system_test
 
 import (
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -11,22 +9,6 @@ import (
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
-
-// resumedTarget has the IDs of the changes that an earlier attempt has begun.
-type resumedTarget struct {
-	*testkit.Target
-	begun []string
-}
-
-func (r resumedTarget) HasEarlierChange(matches func(string) bool) bool {
-	return slices.ContainsFunc(r.begun, matches)
-}
-
-func (r resumedTarget) RepeatsWork(changeID string) bool { return slices.Contains(r.begun, changeID) }
-
-func (resumedTarget) NoteWritten(_, _ string) {}
-
-func (resumedTarget) HasWritten(_, _ string) bool { return false }
 
 // withRepairedFiles returns a lab host with the local file x and the shared file nas/x.
 func withRepairedFiles(t *testing.T) scratch {
@@ -40,7 +22,8 @@ func withRepairedFiles(t *testing.T) scratch {
 
 func (s scratch) resumeTask(task, begun string) error {
 	name, args, _ := strings.Cut(task, " ")
-	target := resumedTarget{s.Target, []string{begun}}
+	target := s.Target
+	target.Begun = []string{begun}
 	m := get(s.t, name)
 	changes, err := m.Plan(s.t.Context(), target, testkit.Args(s.t, m, s.args(args)))
 	require.NoError(s.t, err)
@@ -111,25 +94,13 @@ func TestAResumeDoesNotRemoveAgainWhatItCannotSave(t *testing.T) {
 	}
 }
 
-// countingResume keeps its counters between tasks, as a run does.
-type countingResume struct {
-	resumedTarget
-	counters map[string]*atomic.Int64
-}
-
-func (r countingResume) Counter(name string) *atomic.Int64 {
-	if r.counters[name] == nil {
-		r.counters[name] = new(atomic.Int64)
-	}
-	return r.counters[name]
-}
-
 func TestAResumeSavesOldDataThatAppearsAtAnAbsentPath(t *testing.T) {
 	for appearance, saved := range map[string]string{"ln -s nas current": "repaired", "mkdir current; echo secret >current/x": ""} {
 		synctest.Test(t, func(t *testing.T) {
 			s := withRepairedFiles(t)
 			s.sh("sleep 5")
-			target := countingResume{resumedTarget{s.Target, []string{"pve1//srv/current/x"}}, map[string]*atomic.Int64{}}
+			target := s.Target
+			target.Begun = []string{"pve1//srv/current/x"}
 			m := get(t, "file")
 			args := testkit.Args(t, m, s.args(strings.TrimPrefix(remove("current/x"), "file ")))
 			changes, err := m.Plan(t.Context(), target, args)

@@ -42,7 +42,7 @@ mkdir -p "$mark" || { [ "$mark" != "$own" ] && mkdir -p "$own" && echo own; }`
 // mark precedes the writing of a secret. A file that all may read is not written without it, if its content is known to
 // be secret. A closed file gets the mark too, since it may be opened later.
 func (c content) mark(ctx context.Context, t module.Target, file string, mode fs.FileMode) error {
-	sensitive := isSensitiveTask(t) && c.given
+	sensitive := t.Output().Sensitive() && c.given
 	if hidden := c.secret || sensitive; !hidden || privateToPVE.MatchString(file) {
 		return nil
 	}

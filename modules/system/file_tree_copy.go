@@ -249,7 +249,7 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 		return nil, err
 	}
 	quotePath(&changes[0], a.Path)
-	guarded := inCluster || isSensitiveTask(t) || e.want.isConfidential() || logins.Concerns(a.touches(e.have))
+	guarded := inCluster || t.Output().Sensitive() || e.want.isConfidential() || logins.Concerns(a.touches(e.have))
 	needsCopy := e.have.kind == "file" && overwrittenFile{path: a.Path, shared: e.have.shared}.needsResumeCopy(t)
 	if step, plain := e.step(a); plain && !guarded && !needsCopy {
 		changes[0].Apply = batcher.add(step)

@@ -96,7 +96,7 @@ func (a fileArgs) refuseEntries(host, gate string, entries []*treeEntry) error {
 	for _, e := range entries {
 		for _, m := range containerVolume.FindAllStringSubmatch(e.have.path, 1) {
 			if guest := "guest " + m[1]; !slices.Contains(a.AllowInUse, guest) {
-				return permit.With(&module.Refusal{
+				return module.WithOverride(&module.Refusal{
 					Host: host, Gate: gate, Saw: printable(e.have.path) + " belongs to a volume of " + guest, Fix: "run the task inside the guest",
 				}, permit.List("allow_in_use", guest))
 			}

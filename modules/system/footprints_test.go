@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -51,16 +50,6 @@ func TestWhichTasksAffectEachOther(t *testing.T) {
 	}
 }
 
-// outputTarget takes the outputs of a command, as the engine's target does.
-type outputTarget struct {
-	module.Target
-	used    bool
-	outputs any
-}
-
-func (o *outputTarget) KeepOutputs(outputs any) { o.outputs = outputs }
-func (o *outputTarget) OutputsUsed() bool       { return o.used }
-
 func TestAChangingCommandHasItsOutput(t *testing.T) {
 	for _, test := range []struct {
 		module, args string
@@ -72,30 +61,30 @@ func TestAChangingCommandHasItsOutput(t *testing.T) {
 		{"command", `run = "echo why; exit 2"`, true, "why", 2},
 		{"script", `content = "echo from a script"`, false, "from a script", 0},
 	} {
-		plain, _ := local(t)
-		target := &outputTarget{Target: plain, used: true}
+		target, _ := local(t)
+		target.UsesOutputs = true
 		m := get(t, test.module)
-		changes, err := m.Plan(t.Context(), plain, testkit.Args(t, m, test.args))
+		changes, err := m.Plan(t.Context(), target, testkit.Args(t, m, test.args))
 		require.NoError(t, err)
 		assert.Equal(t, test.fails, changes[0].Apply(t.Context(), target) != nil)
 		want := cty.ObjectVal(map[string]cty.Value{"stdout": cty.StringVal(test.stdout), "stderr": cty.StringVal(""), "exit": cty.NumberIntVal(test.exit)})
-		assert.True(t, want.RawEquals(m.Outputs().Encode(target.outputs)), "%#v", target.outputs)
+		assert.True(t, want.RawEquals(m.Outputs().Encode(target.Outputs)), "%#v", target.Outputs)
 	}
 }
 
 func TestAShortenedOutputIsNoResult(t *testing.T) {
 	const size = 3 << 20
 	for _, used := range []bool{true, false} {
-		plain, _ := local(t)
-		target := &outputTarget{Target: plain, used: used}
+		target, _ := local(t)
+		target.UsesOutputs = used
 		m := get(t, "command")
-		changes, err := m.Plan(t.Context(), plain, testkit.Args(t, m, `run = "yes | head -c `+strconv.Itoa(size)+`"`))
+		changes, err := m.Plan(t.Context(), target, testkit.Args(t, m, `run = "yes | head -c `+strconv.Itoa(size)+`"`))
 		require.NoError(t, err)
 		require.NoError(t, changes[0].Apply(t.Context(), target))
 		if used {
-			assert.Len(t, m.Outputs().Encode(target.outputs).GetAttr("stdout").AsString(), size-1)
+			assert.Len(t, m.Outputs().Encode(target.Outputs).GetAttr("stdout").AsString(), size-1)
 		} else {
-			assert.Nil(t, target.outputs)
+			assert.Nil(t, target.Outputs)
 		}
 	}
 }

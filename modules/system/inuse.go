@@ -99,7 +99,7 @@ func (k taking) check(ctx context.Context, t module.Target) (cleared clearance, 
 		return cleared, nil
 	}
 	if !slices.ContainsFunc(uses, func(u inuse.Use) bool { return u.Kind == k.firm }) {
-		permit.Offer(r, permit.List("allow_in_use", slices.Concat(k.allowed, names)...))
+		module.Offer(r, permit.List("allow_in_use", slices.Concat(k.allowed, names)...))
 	}
 	return clearance{}, r
 }

@@ -94,7 +94,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 		return nil, err
 	}
 	a.claim(t, have.path)
-	e := a.edit(host, isConditional(t))
+	e := a.edit(host, t.Tasks().HasCondition())
 	have, coming := have.behind(t, a.Path)
 	if then, _ := have.afterPlanned(t); !then.exists {
 		coming = cmp.Or(coming, mayBring(t, a.Path), mayBring(t, have.path))
@@ -104,7 +104,7 @@ func planLine(ctx context.Context, t module.Target, a lineArgs) ([]module.Change
 				Fix: "correct the path",
 			}
 			if !a.Replace.Given() {
-				permit.Offer(r, permit.Set("create", true))
+				module.Offer(r, permit.Set("create", true))
 			}
 			return nil, r
 		}

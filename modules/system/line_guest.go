@@ -28,7 +28,7 @@ func (a lineArgs) awaitStart(ctx context.Context, t module.Target, e *edit, path
 	waits := transport.Command{Script: guestconf.SameProcess, Argv: argv}
 	r, err := look(ctx, t, waits)
 	if err == nil && r.Exit == 0 {
-		finding.Report(t, finding.Finding{
+		t.Output().Found(finding.Finding{
 			Subject: guest, Host: t.Host().Name, State: finding.Pending,
 			Text: guest + " still runs with its old configuration, so the changed line is not in effect", Fix: "shut down the guest and start it again",
 		})

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 )
 
@@ -88,11 +87,6 @@ func replaceUnlessInserted(re *regexp.Regexp, text, template string) string {
 		done = at[1]
 	}
 	return out.String() + text[done:]
-}
-
-func isConditional(t module.Target) bool {
-	task, knows := t.(ability.Conditional)
-	return knows && task.HasCondition()
 }
 
 // replaced is the new text, and whether a second replacement would keep it. A task with a condition may insert text

@@ -106,7 +106,7 @@ func planMount(ctx context.Context, t module.Target, a mountArgs) ([]module.Chan
 	if r := a.refuse(s); r != nil {
 		r.Host, r.Look = host, "findmnt"
 		if s.facts["dead"] != "" && a.Ensure != "absent" {
-			return nil, finding.Refuse(t, "mount "+a.Path, finding.Unreachable, r)
+			return nil, module.RefuseAsFinding(t, "mount "+a.Path, finding.Unreachable, r)
 		}
 		return nil, r
 	}
@@ -202,7 +202,7 @@ func (a mountArgs) changes(t module.Target, s mountState) ([]module.Change, erro
 		if _, old := a.oldEntry(s); mounted && edited && strings.Join(old, ",") != a.entry()[3] {
 			t.Warn(host, a.Path+" is not remounted. Changed options take effect when it is mounted again")
 		} else if how := a.otherwise(s); mounted && how != "" {
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "mount " + a.Path, Host: host, State: finding.Overruled,
 				Text: a.Path + " is mounted " + how, Fix: "mount it again (check: findmnt " + a.Path + "; dmesg)",
 			})

@@ -36,7 +36,7 @@ func mayBringFolder(t module.Target, folder string) bool {
 
 // awaitsFolder is the reason for a forecast if the directory of the file is missing, so that an earlier task must create it.
 func (a fileArgs) awaitsFolder(t module.Target, have state) string {
-	if !have.noFolder || a.Parents || have.unmounted != "" || module.SituationOf(t).Comparing {
+	if !have.noFolder || a.Parents || have.unmounted != "" || t.Situation().Comparing {
 		return ""
 	}
 	return "an earlier task may create " + path.Dir(path.Clean(a.Path))
@@ -75,7 +75,7 @@ func mayBringName(t module.Target, more forecast.Effect, noun, name string) stri
 
 // mayAppear is the reason for a forecast if an earlier task may put something at a path where nothing is.
 func (a fileArgs) mayAppear(t module.Target, have state) string {
-	if have.kind != "absent" || module.SituationOf(t).Comparing {
+	if have.kind != "absent" || t.Situation().Comparing {
 		return ""
 	}
 	earlier := forecast.BesidesFiles(t).On(t.Host().Name)
@@ -94,14 +94,14 @@ func (a fileArgs) mayAppear(t module.Target, have state) string {
 
 // checkNeeds refuses a folder, an owner or a group that is missing and that no earlier task can bring.
 func (a fileArgs) checkNeeds(ctx context.Context, t module.Target, have state, todo fileWork) error {
-	if module.SituationOf(t).Comparing || todo.nothing() || todo.action == module.Delete {
+	if t.Situation().Comparing || todo.nothing() || todo.action == module.Delete {
 		return nil
 	}
 	r := &module.Refusal{Host: t.Host().Name, Gate: todo.summary(a), Fix: "correct the name, or create it with an earlier task"}
 	folder := path.Dir(path.Clean(a.Path))
 	if have.noFolder && !a.Parents && have.unmounted == "" && !mayBringFolder(t, folder) {
 		r.Saw = "the directory " + folder + " does not exist"
-		permit.Offer(r, permit.Set("parents", true))
+		module.Offer(r, permit.Set("parents", true))
 		return r
 	}
 	if have.ownersChecked {

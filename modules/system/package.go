@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -122,7 +121,7 @@ func planPackage(ctx context.Context, t module.Target, a packageArgs) ([]module.
 	}
 	r := a.request()
 	for _, name := range a.Names {
-		claimed := claim.OnHost(t, "package "+name)
+		claimed := module.ClaimOnHost(t, "package "+name)
 		claimed.Ensure(a.State)
 		if a.State == apt.Latest || r.Versions[name] != "" {
 			claimed.Set("version", cmp.Or(r.Versions[name], apt.Latest))

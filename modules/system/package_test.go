@@ -255,7 +255,8 @@ func TestPackageWaitsForTheLockOnTheLists(t *testing.T) {
 		OnOutput("apt-get -s", "Inst jq (1 Debian:13 [amd64])\n").
 		OnOutput("without a subscription", "").
 		OnOutput("touch -c -d now /var/lib/apt/lists", "").
-		OnOutput("touch -c -d @0 /var/lib/apt/lists", "")
+		OnOutput("touch -c -d @0 /var/lib/apt/lists", "").
+		On("true") // the proof that a new login works
 	target := testkit.NewTarget(t, "pve1", conn)
 	locked := 3
 	target.OnDetach = func(_ string, j module.Job) (transport.Result, error) {

@@ -48,7 +48,7 @@ func planPause(_ context.Context, t module.Target, a pauseArgs) ([]module.Change
 	} else {
 		c.Summary, c.Shown = fmt.Sprintf("wait for %s", a.Duration), "wait for "+humanize.Span(a.Duration)
 		c.Apply = func(ctx context.Context, t module.Target) error {
-			saw, end := module.ReportWait(ctx, t, "the pause is over", a.Duration)
+			saw, end := t.Output().ReportWait(ctx, "the pause is over", a.Duration)
 			saw(errors.New("pausing"))
 			err := t.Sleep(ctx, a.Duration)
 			end(err)

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -195,7 +194,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 			refusal := add(fmt.Sprintf("%s has %s enabled with the suite %s", e.File, e.Address(), suite),
 				"the suites of "+s.codename+" only, because another suite would mix Debian releases at the next upgrade", "cat "+e.File,
 				"change or disable that entry; a release upgrade is a separate procedure")
-			permit.Offer(refusal, permit.Attribute("allow_repositories").After("list the repository in "))
+			module.Offer(refusal, permit.Attribute("allow_repositories").After("list the repository in "))
 		}
 	}
 	enterprise := func(w pve.RepoWish) bool { return w.Kind == pve.RepoEnterprise && !w.Mirrored(s.files) }
@@ -224,7 +223,7 @@ func (a repositoryArgs) refuse(host string, s repositoryState) module.Refusals {
 }
 
 func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]module.Change, error) {
-	claim.OnHost(t, "repositories").Arguments(a, "pve", "ceph", "ceph_release")
+	module.ClaimOnHost(t, "repositories").Arguments(a, "pve", "ceph", "ceph_release")
 	s, err := readRepositories(ctx, t)
 	if err != nil {
 		return nil, err
@@ -262,7 +261,7 @@ func planRepository(ctx context.Context, t module.Target, a repositoryArgs) ([]m
 // the task's own refresh would fail, and otherwise warns.
 func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh bool) (out module.Refusals) {
 	host := t.Host().Name
-	fails := refresh && !module.SituationOf(t).Comparing
+	fails := refresh && !t.Situation().Comparing
 	for _, e := range s.sources {
 		if !e.NeedsSubscription() || s.subscription == "active" || a.settles(e) {
 			continue
@@ -280,7 +279,7 @@ func (a repositoryArgs) judgeLeftOn(t module.Target, s repositoryState, refresh 
 			Host: host, Gate: "choose the repositories", Saw: saw, Want: "no repository that returns HTTP 401 to apt-get update",
 			Look: "pvesubscription get", Fix: fix,
 		})
-		permit.Offer(refusal, permit.List("allow_repositories", e.Address()))
+		module.Offer(refusal, permit.List("allow_repositories", e.Address()))
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package system_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,27 +13,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// jobRecorder is the target of a step. It notes the name of a job instead of starting the job.
-type jobRecorder struct {
-	*testkit.Target
-	step, job string
-}
-
-func (r *jobRecorder) Situation() module.Situation { return module.Situation{Step: r.step} }
-
-func (r *jobRecorder) Detach(_ context.Context, _ string, j module.Job) (transport.Result, error) {
-	r.job = j.Name
-	return transport.Result{}, nil
-}
-
 func TestTheNameOfAJobDoesNotDependOnASecret(t *testing.T) {
 	h := newMarkedHost(t)
+	h.OnDetach = func(string, module.Job) (transport.Result, error) { return transport.Result{}, nil }
 	for name, args := range map[string]string{"command": "run = \"chpasswd\"\nstdin = \"%s\"", "script": "content = \"%s\""} {
 		jobOf := func(step, input string) string {
-			r := &jobRecorder{Target: h.Target, step: step}
+			h.Situated.Step = step
 			changes := testkit.Plan(t, get(t, name), h.Target, fmt.Sprintf(args, input)+"\ndetach = true")
-			require.NoError(t, changes[0].Apply(t.Context(), r))
-			return r.job
+			require.NoError(t, changes[0].Apply(t.Context(), h.Target))
+			jobs := h.Jobs()
+			return jobs[len(jobs)-1].Name
 		}
 		require.Equal(t, jobOf("a", "1${secret.x}"), jobOf("a", "2${secret.x}"), name)
 		require.NotEqual(t, jobOf("a", "1${secret.x}"), jobOf("b", "2${secret.x}"), "each task has its own job")

@@ -193,8 +193,8 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 		}
 	}
 	steps, err := a.decide(t.Host().Name, u)
-	if err != nil && u.load == "masked" && module.SituationOf(t).Comparing {
-		finding.Report(t, finding.Finding{Subject: unit, Host: t.Host().Name, State: finding.Disabled, Text: err.Error()})
+	if err != nil && u.load == "masked" && t.Situation().Comparing {
+		t.Output().Found(finding.Finding{Subject: unit, Host: t.Host().Name, State: finding.Disabled, Text: err.Error()})
 		return nil, nil
 	}
 	if err != nil {
@@ -234,7 +234,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 
 // mayAppear is the reason for a forecast if an earlier task may bring the unit, and else "".
 func (a serviceArgs) mayAppear(t module.Target) string {
-	if !a.needsUnit() && module.SituationOf(t).Comparing {
+	if !a.needsUnit() && t.Situation().Comparing {
 		return ""
 	}
 	earlier := forecast.Of(t).On(t.Host().Name)

@@ -33,10 +33,10 @@ func (u unitState) looping() bool {
 // reportBoot says where the next boot will not do what enabled declares, although the unit's links are right.
 func (a serviceArgs) reportBoot(t module.Target, u unitState) {
 	report := func(state finding.State, text, fix string) {
-		finding.Report(t, finding.Finding{Subject: a.unit(), Host: t.Host().Name, State: state, Text: a.unit() + text, Fix: fix})
+		t.Output().Found(finding.Finding{Subject: a.unit(), Host: t.Host().Name, State: state, Text: a.unit() + text, Fix: fix})
 	}
 	if (a.State == "started" || a.Enabled != nil && *a.Enabled) && !strings.HasSuffix(a.unit(), ".service") {
-		finding.Intended(t, "the start by "+a.unit(), t.Host().Name) // a timer or socket is on in order to start its service
+		t.Output().Intended("the start by "+a.unit(), t.Host().Name) // a timer or socket is on in order to start its service
 	}
 	switch {
 	case a.Enabled == nil || a.masks() || u.file == "masked":
@@ -58,7 +58,7 @@ func (a serviceArgs) reportBoot(t module.Target, u unitState) {
 func (a serviceArgs) reportStarters(t module.Target, u unitState) {
 	for _, name := range u.starters {
 		if !strings.HasPrefix(u.file, "enabled") || !strings.HasSuffix(name, ".target") { // else by its own links
-			finding.Report(t, finding.Finding{
+			t.Output().Found(finding.Finding{
 				Subject: "the start by " + name, Host: t.Host().Name, State: finding.Overruled,
 				Text: a.unit() + " is started by " + name + " although it is not enabled", Fix: "disable the unit that starts it, or set masked = true",
 			})

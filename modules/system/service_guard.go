@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/depends"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -155,7 +154,7 @@ func guardGuests(ctx context.Context, t module.Target, c *module.Change, unit st
 			"Otherwise, use the runbook maintenance or rolling_reboot, which take one node at a time and wait for Ceph"
 	case !guestUnit.MatchString(unit) || t.Host().Node == nil:
 		return nil
-	case forecast.Of(t).On(c.Host).May(forecast.Drains), !module.Performing(t) && expect.RunsEarlierInBlock(t, "drain", c.Host):
+	case forecast.Of(t).On(c.Host).May(forecast.Drains), !t.Performing() && t.Tasks().RunsEarlierInBlock("drain", c.Host):
 		c.Predicted = "an earlier task drains the node"
 		return nil
 	default:

@@ -202,5 +202,5 @@ func ownerReads(key string) (ofFirewall, ofModule []transport.Command) {
 }
 
 func reportOverruled(t module.Target, subject, text, fix string) {
-	finding.Report(t, finding.Finding{Subject: subject, Host: t.Host().Name, State: finding.Overruled, Text: text, Fix: fix})
+	t.Output().Found(finding.Finding{Subject: subject, Host: t.Host().Name, State: finding.Overruled, Text: text, Fix: fix})
 }

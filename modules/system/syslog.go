@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
@@ -81,10 +80,10 @@ func (a syslogArgs) config(string) (string, error) {
 }
 
 func planSyslog(ctx context.Context, t module.Target, a syslogArgs) ([]module.Change, error) {
-	if o := claim.OnHost(t, "log forwarding"); o.Ensure(a.Ensure) {
+	if o := module.ClaimOnHost(t, "log forwarding"); o.Ensure(a.Ensure) {
 		o.Arguments(a, "server", "port", "protocol", "severity")
-		claim.OnHost(t, "package rsyslog").Ensure("present")
-		claim.OnHost(t, "unit rsyslog.service").Set("state", "started")
+		module.ClaimOnHost(t, "package rsyslog").Ensure("present")
+		module.ClaimOnHost(t, "unit rsyslog.service").Set("state", "started")
 	}
 	have, err := readText(ctx, t, syslogFile, textProbe(syslogFile))
 	if err != nil {

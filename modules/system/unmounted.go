@@ -79,7 +79,7 @@ func needMount(t module.Target, gate, file, point string) (coming string, err er
 func needWritable(t module.Target, gate, file string) error {
 	earlier := forecast.BesidesFiles(t).On(t.Host().Name)
 	point := earlier.ReadOnlyAbove(file)
-	if point == "" || earlier.May(forecast.Opaque) || module.SituationOf(t).Comparing {
+	if point == "" || earlier.May(forecast.Opaque) || t.Situation().Comparing {
 		return nil
 	}
 	return &module.Refusal{

@@ -33,12 +33,11 @@ const censusRefresh = 120
 // recordCensus writes a census of each node, the list of its running guests, to the run's journal. It uses the cluster
 // state that w already holds, and reads nothing from the nodes.
 func (w *world) recordCensus(t module.Target) {
-	keeper, ok := t.(module.CensusKeeper)
-	if !ok || t.Run() == "" {
+	if t.Run() == "" {
 		return
 	}
 	latest := map[string]module.Census{}
-	for _, census := range keeper.Censuses() {
+	for _, census := range t.Upgrade().Censuses() {
 		latest[census.Node] = census
 	}
 	for _, s := range w.states {
@@ -101,14 +100,6 @@ type guestHistory struct {
 type outage struct {
 	node        string
 	maxDuration time.Duration
-}
-
-// guestHistories returns the history of each guest in this run, by guest ID.
-func guestHistories(t module.Target) map[int]*guestHistory {
-	if keeper, ok := t.(module.CensusKeeper); ok {
-		return buildGuestHistories(keeper.Censuses())
-	}
-	return nil
 }
 
 // buildGuestHistories compares each census with the previous one of the same node.
@@ -245,7 +236,7 @@ type lossReporter struct{ module.Module }
 
 // ReportEarlyEnd warns about the guests that have been down during the run, and about those that still are.
 func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
-	if len(guestHistories(t)) == 0 {
+	if len(buildGuestHistories(t.Upgrade().Censuses())) == 0 {
 		return
 	}
 	w, err := readWholeCluster(ctx, t) // This also updates the histories.
@@ -253,7 +244,7 @@ func (lossReporter) ReportEarlyEnd(ctx context.Context, t module.Target) {
 		t.Warn("", "cannot verify that all guests still run: the cluster state cannot be read (check: pxrun status)")
 		return
 	}
-	histories := guestHistories(t)
+	histories := buildGuestHistories(t.Upgrade().Censuses())
 	readDrainRecords := sync.OnceValue(func() *ledger { return new(readBaseline(ctx, t).ledger) })
 	for _, g := range w.Guests {
 		history := histories[g.ID]

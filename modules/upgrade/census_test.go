@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
@@ -30,28 +29,11 @@ func TestFollowGuests(t *testing.T) {
 	}, all)
 }
 
-// censusTarget is a lab in a run that is being performed, and has taken its first census.
-type censusTarget struct{ *labkit.Target }
-
-func (c censusTarget) Censuses() []module.Census { return records[module.Census](c.Target) }
-func (censusTarget) Performing() bool            { return true }
-
-func beginCensus(t *testing.T, tgt *labkit.Target) censusTarget {
+func beginCensus(t *testing.T, tgt *labkit.Target) {
 	t.Helper()
-	_, err := look(t.Context(), censusTarget{tgt}, "", nil)
+	tgt.KeepsCensus, tgt.Performs = true, true
+	_, err := look(t.Context(), tgt, "", nil)
 	require.NoError(t, err)
-	return censusTarget{tgt}
-}
-
-func (c censusTarget) converge(t *testing.T, m module.Module) []string {
-	t.Helper()
-	changes, err := m.Plan(t.Context(), c, testkit.Args(t, m, ""))
-	require.NoError(t, err)
-	require.NoError(t, c.Apply(changes))
-	again, err := m.Plan(t.Context(), c, testkit.Args(t, m, ""))
-	require.NoError(t, err)
-	require.Empty(t, testkit.Summaries(again))
-	return testkit.Summaries(changes)
 }
 
 func TestGuestsThatWentDownWithTheirNodeAreStarted(t *testing.T) {
@@ -63,13 +45,13 @@ func TestGuestsThatWentDownWithTheirNodeAreStarted(t *testing.T) {
 		addGuest(t, tgt, "pve3", onSAN(100))
 		addGuest(t, tgt, "pve3", onSAN(101))
 		addGuest(t, tgt, "pve3", dormant)
-		run := beginCensus(t, tgt)
+		beginCensus(t, tgt)
 		tgt.Must("pve3", "qm shutdown 101 && sync")
 		tgt.Lab.Machine("pve3").PowerOff()
 		tgt.Lab.Machine("pve3").PowerOn()
 		tgt.Eventually("pve3", "qm status 102 | grep -q running")
 
-		require.Equal(t, []string{"start vm 100 (guest100) on pve3 again: it ran before, and went down with its node"}, run.converge(t, guestsRunning()))
+		require.Equal(t, []string{"start vm 100 (guest100) on pve3 again: it ran before, and went down with its node"}, tgt.Converge(guestsRunning(), ""))
 		require.Equal(t, map[int][]string{100: {"pve3"}, 102: {"pve3"}}, tgt.Lab.Guests().Places())
 		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "vm 102 (guest102) was stopped when the run started, but is running now. The guest has onboot enabled, so it started when")
 		down := records[module.Downtime](tgt)
@@ -85,10 +67,10 @@ func TestAGuestThatHAIsAboutToStartIsWaitedFor(t *testing.T) {
 		addGuest(t, tgt, "pve3", onSAN(100))
 		tgt.Must("pve1", "ha-manager add vm:100 --state started")
 		tgt.Eventually("pve1", "ha-manager status | grep -q 'vm:100 (pve3, started)'")
-		run := beginCensus(t, tgt)
+		beginCensus(t, tgt)
 		tgt.Fault(lab.Fault{Kind: "guest-poweroff", Target: "pve3", Value: "100"})
 		tgt.Eventually("pve3", "! test -e /run/qemu-server/100.pid")
-		c, err := guestsRunningArgs{Start: time.Minute}.compareAfterHA(t.Context(), run)
+		c, err := guestsRunningArgs{Start: time.Minute}.compareAfterHA(t.Context(), tgt)
 		require.NoError(t, err)
 		require.Empty(t, c.lost)
 		require.Equal(t, []string{"pve3"}, tgt.Lab.Guests().Where(100))
@@ -104,14 +86,14 @@ func TestAGuestStoppedDuringTheRunStaysStoppedOverTheRestart(t *testing.T) {
 			vm.Running, vm.OnBoot = running, true
 			addGuest(t, tgt, "pve2", vm)
 		}
-		run := beginCensus(t, tgt)
+		beginCensus(t, tgt)
 		tgt.Must("pve2", "qm shutdown 100")
 
-		run.converge(t, drainModule())
+		tgt.Converge(drainModule(), "")
 		tgt.Converge(reboot(nobody), `mode = "always"`)
 		tgt.Eventually("pve2", "qm status 101 | grep -q running")
-		run.converge(t, release())
-		require.Empty(t, run.converge(t, guestsRunning()))
+		tgt.Converge(release(), "")
+		require.Empty(t, tgt.Converge(guestsRunning(), ""))
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 		require.Contains(t, tgt.Must("pve2", "qm config 100"), "onboot: 1")
 	})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -81,7 +80,7 @@ func (plan rollback) demand(ctx context.Context, t module.Target) packages.Deman
 // it is done only while a rolling block is planned, and only if the node is not already exempt from a drain.
 func demandOf(ctx context.Context, t module.Target, s packages.State, sim packages.Simulation) packages.Demand {
 	d, host := s.Demand(sim), t.Host().Name
-	if block := t.Block(); block != nil && block.Planning && !expect.KeptInPlace(t, host) {
+	if block := t.Block(); block != nil && block.Planning && !t.Upgrade().KeptInPlace(host) {
 		d.Foreign = readForeignPackages(ctx, t, host, s, sim)
 	}
 	return d

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -102,7 +101,7 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 	host := t.Host().Name
 	// By default, the last upgrade is rolled back. A run that reverts its own upgrade must not rely on that: if it has
 	// installed nothing, the last upgrade is an earlier, good one.
-	if rollbacks.OfOwnRun(t) {
+	if t.Upgrade().RollsItselfBack() {
 		a.Run = t.Run()
 	}
 	plan, err := a.readRollback(ctx, t)

@@ -240,7 +240,7 @@ func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since 
 // warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
 // for the rollback. A guest that went down with its node has left no trace of a crash, but its last order is a start.
 func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
-	if !rollbacks.IsRollback(t) || rollbacks.OfOwnRun(t) { // a run that rolls back its own upgrade starts these guests
+	if !t.Upgrade().RollsBack() || t.Upgrade().RollsItselfBack() { // a run that rolls back its own upgrade starts these guests
 		return
 	}
 	var nodes []string
@@ -249,7 +249,7 @@ func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
 	}
 	r := incident.Read(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
 	down := r.StillDown()
-	histories, yesterday := guestHistories(t), module.WallTime(t).Add(-24*time.Hour).Unix()
+	histories, yesterday := buildGuestHistories(t.Upgrade().Censuses()), t.WallTime().Add(-24*time.Hour).Unix()
 	failed := wait.All(guests, maxParallelOrderReads, func(g guest.Guest) bool {
 		if crashed := slices.Contains(down, nameInIncidents(g)); crashed || histories[g.ID] != nil || g.ByHA() || g.Lock != "" {
 			return crashed

@@ -15,11 +15,9 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/guestrule"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
@@ -162,7 +160,7 @@ func (d drainer) situation(t module.Target, w *world, args drainArgs, node strin
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
 		DeferStops: args.DeferStops && w.isSmallCluster(), QuorumLoss: args.QuorumLoss, Servers: w.servers, Spares: w.spares,
-		Apart: sitegate.Tags(t), Rollback: rollbacks.IsRollback(t),
+		Apart: sitegate.Tags(t), Rollback: t.Upgrade().RollsBack(),
 	}
 }
 
@@ -175,7 +173,7 @@ func (d drainer) plan(ctx context.Context, t module.Target, args drainArgs) ([]m
 		return args.predictDrain(ctx, t)
 	}
 	// Once the drain has stopped or moved a container that needs cgroup v1, major_install cannot see it.
-	if h, _ := blockwatch.RollOf(t).Find(t.Host().Name); forecast.Work(h).Will(forecast.NextRelease) {
+	if h, _ := t.Upgrade().LastRoll().Find(t.Host().Name); forecast.Work(h).Will(forecast.NextRelease) {
 		if err := refuseIncompatible(ctx, t); err != nil {
 			return nil, err
 		}
@@ -257,12 +255,12 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		policy = policy.ForRepairOf(node)
 	}
 	work, check := args.decideDrain(t, old), mayGoDown
-	if work.Reboot == rolling.Yes && module.Performing(t) { // wait for what delays the reboot before any guest stops
+	if work.Reboot == rolling.Yes && t.Performing() { // wait for what delays the reboot before any guest stops
 		check = mayReboot
 	}
 	options := gateOptions{
 		Gate: "drain " + node, Away: away, Policy: policy, Outage: e.drainOutage(plans, work),
-		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, module.Performing(t)),
+		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, t.Performing()),
 		BackupWait: args.backupWait(t),
 	}
 	refusals, waitedForOthers, err := e.askOtherClusters(ctx, t, w.interruptedGuests(plans, work.Reboot), options)
@@ -299,11 +297,11 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 	e.deferring = s.DeferStops
 	if b != nil {
 		s.Favor, e.inTrial, s.Stays = b.Favor, b.InTrial, decidedStays(t, node)
-		h, _ := blockwatch.RollOf(t).Find(node)
+		h, _ := t.Upgrade().LastRoll().Find(node)
 		s.Nodes[0].Work.KeepsGuests = args.keepsGuests(h, e.old, t.Run(), w.HA)
 	}
 	for _, name := range later {
-		h, _ := blockwatch.RollOf(t).Find(name)
+		h, _ := t.Upgrade().LastRoll().Find(name)
 		work := rolling.Work{InPlace: args.workFor(t, h, w.ledgers[name]).InPlace}
 		work.KeepsGuests = args.keepsGuests(h, w.ledgers[name], t.Run(), w.HA)
 		s.Nodes = append(s.Nodes, rolling.Node{Name: name, Work: work}) // so that room is left for what must leave them
@@ -391,7 +389,7 @@ func refusalsOf(blocks []rolling.Block) module.Refusals {
 		if b.Guest != "" {
 			saw = b.Guest + ": " + saw
 		}
-		out = append(out, permit.With(&module.Refusal{
+		out = append(out, module.WithOverride(&module.Refusal{
 			Host: b.Node, Gate: gateTitles[b.Gate], Guest: b.Guest, Problem: b.Name(),
 			Saw: saw, Want: b.Want, Look: b.Look, Fix: b.Fix, Advice: b.Advice,
 		}, b.Override))

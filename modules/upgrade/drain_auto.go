@@ -8,8 +8,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -75,14 +73,14 @@ func (a drainArgs) workFor(t module.Target, h module.RollHost, drainRecord *ledg
 	if a.Mode != drainAuto {
 		return workOf(h)
 	}
-	w := workInAutoMode(h, drainRecord, expect.KeptInPlace(t, h.Name))
-	w.MayStay = w.MayStay && !module.Performing(t) // during the run, an undecided node is drained
+	w := workInAutoMode(h, drainRecord, t.Upgrade().KeptInPlace(h.Name))
+	w.MayStay = w.MayStay && !t.Performing() // during the run, an undecided node is drained
 	return w
 }
 
 // decideDrain calls workFor for the task's node. Outside a rolling block, the work is unknown.
 func (a drainArgs) decideDrain(t module.Target, drainRecord *ledger) rolling.Work {
-	h, found := blockwatch.RollOf(t).Find(t.Host().Name)
+	h, found := t.Upgrade().LastRoll().Find(t.Host().Name)
 	if !found {
 		return rolling.Work{}
 	}

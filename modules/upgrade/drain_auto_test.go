@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/stretchr/testify/require"
@@ -44,27 +44,12 @@ func TestTheLeastForANode(t *testing.T) {
 	}
 }
 
-// approvedTurn is a node's turn under an approved plan.
-type approvedTurn struct {
-	module.Target
-	kept  bool
-	shown module.Action
-}
-
-func (approvedTurn) Host() inventory.Host      { return inventory.Host{Name: "pve1"} }
-func (approvedTurn) Performing() bool          { return true }
-func (approvedTurn) KeepInPlace(string)        {}
-func (a approvedTurn) KeptInPlace(string) bool { return a.kept }
-func (a approvedTurn) Situation() module.Situation {
-	return module.Situation{Approved: []module.Change{{Action: a.shown}}}
-}
-
 func TestAnUnshownRebootIsWithheld(t *testing.T) {
 	due, auto := decision{restart: true}, rebootArgs{OnlyPlanned: true}
-	require.True(t, due.isUnapproved(approvedTurn{kept: true, shown: module.Reboot}, rebootArgs{}))
-	require.True(t, due.isUnapproved(approvedTurn{}, auto))
-	require.False(t, due.isUnapproved(approvedTurn{shown: module.Reboot}, auto))
-	require.False(t, due.isUnapproved(approvedTurn{}, rebootArgs{}))
+	require.True(t, due.isUnapproved(approvedTurn(module.Reboot, "pve1"), rebootArgs{}))
+	require.True(t, due.isUnapproved(approvedTurn(""), auto))
+	require.False(t, due.isUnapproved(approvedTurn(module.Reboot), auto))
+	require.False(t, due.isUnapproved(approvedTurn(""), rebootArgs{}))
 }
 
 func TestNewPinsAreNoNewLists(t *testing.T) {
@@ -90,7 +75,15 @@ func TestNewPinsAreNoNewLists(t *testing.T) {
 func TestARollbackDoesNotAnnounceTheKernelThatItRemoves(t *testing.T) {
 	d := decision{
 		restart: true, predicted: "a downgrade comes first", reasons: []string{"kernel 1 → 2"},
-		expected: expect.Reboot{Likelihood: expect.NotExpected},
+		expected: module.PlannedReboot{Likelihood: module.RebootNotExpected},
 	}
 	require.NotContains(t, changesOf("n", start{}, rebootArgs{}, d)[0].Summary, "kernel")
+}
+
+// approvedTurn is the target of pve1 in a run whose plan has shown an action.
+func approvedTurn(shown module.Action, inPlace ...string) module.Target {
+	return &testkit.Target{
+		Of: inventory.Host{Name: "pve1"}, Performs: true, InPlace: inPlace,
+		Situated: module.Situation{Approved: []module.Change{{Action: shown}}},
+	}
 }

@@ -28,7 +28,7 @@ func (d drainer) locateController(ctx context.Context, t module.Target, cluster 
 	work := workOf(h)
 	mayBeRebooted := work.Reboot != rolling.No && !work.Manual
 	if own.Container || mayBeRebooted {
-		if err := module.CanRestart(ctx, t); err != nil {
+		if err := t.Outside().CanRestart(ctx); err != nil {
 			own.Obstacle = err.Error()
 		}
 	}

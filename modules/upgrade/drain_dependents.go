@@ -65,7 +65,7 @@ func (e emptying) askOtherClusters(ctx context.Context, t module.Target, sids []
 		return nil, false, nil
 	}
 	q := inquiryAboutGuests(t, e.node, sids)
-	if !module.Performing(t) {
+	if !t.Performing() {
 		return q.Look(ctx).Refusals(t, e.node, o.Gate), false, nil
 	}
 	left, waited, err := q.Await(ctx, t, o.Settle, o.BackupWait)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -18,7 +17,7 @@ import (
 // With drain = "auto", a node whose update does not disturb guests is upgraded "in place": its
 // guests keep running on it. decideDrain makes that decision, and this file carries it out:
 //
-//  1. In the plan, predictDrain shows the decision. Through expect.KeepInPlace, the approval makes it binding.
+//  1. In the plan, predictDrain shows the decision. Through Upgrade.KeepInPlace, the approval makes it binding.
 //  2. In the run, planInPlace replaces the drain (type emptying). It still writes a drain record (type ledger), so that
 //     pxrun can check after the upgrade that the same guests run.
 //  3. Before the installation, refuseIfDrainNeeded checks that the update still needs no drain.
@@ -43,7 +42,7 @@ func (a drainArgs) predictDrain(ctx context.Context, t module.Target) ([]module.
 	}
 	switch {
 	case work.InPlace:
-		expect.KeepInPlace(t, node)
+		t.Upgrade().KeepInPlace(node)
 		c.ID, c.Summary = inPlaceID(node), "record the guests and the health of "+node+"; no guest migrates"
 		c.Predicted = "the guests and the health are read when the node's upgrade starts"
 	case work.MayStay: // undecided until the packages are known
@@ -62,7 +61,7 @@ func inPlaceID(node string) string { return node + "/in-place" }
 // planInPlace checks the gates, and returns the change that writes the drain record. If it has waited for a gate,
 // guests may have moved meanwhile, and the caller must plan again.
 func (e emptying) planInPlace(ctx context.Context, t module.Target) (_ []module.Change, waited bool, _ error) {
-	expect.KeepInPlace(t, e.node)
+	t.Upgrade().KeepInPlace(e.node)
 	if alreadyRecorded := e.old != nil && e.old.Run == t.Run(); alreadyRecorded {
 		return nil, false, nil
 	}

@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/expect"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -61,7 +59,7 @@ func requireUnarmed(ctx context.Context, t module.Target, heading string, demand
 		return nil
 	}
 	// EmptyAgain repeats this check if the second drain finds the node unarmed, and so changes nothing.
-	return &blockwatch.NeedsDrainError{EmptyAgain: true, Why: why, Cause: module.Refusals{{
+	return &module.NeedsDrainError{EmptyAgain: true, Why: why, Cause: module.Refusals{{
 		Host: host, Gate: heading, Saw: "guests run on the node, and HA could reset it during the installation: " + why,
 		Want: "a node without guests, or without an active HA agent", Look: "ha-manager status",
 	}}}
@@ -69,10 +67,10 @@ func requireUnarmed(ctx context.Context, t module.Target, heading string, demand
 
 // runsKeptGuests reports whether this run's drain has left guests running, because it expected no reboot.
 func runsKeptGuests(ctx context.Context, t module.Target) bool {
-	if !module.Performing(t) || expect.AsksOnlyForWork(ctx) { // a reboot that is known before the drain stops those guests
+	if !t.Performing() || module.AsksOnlyForWork(ctx) { // a reboot that is known before the drain stops those guests
 		return false
 	}
-	h, _ := blockwatch.RollOf(t).Find(t.Host().Name)
+	h, _ := t.Upgrade().LastRoll().Find(t.Host().Name)
 	if args, _ := h.Args.(*drainArgs); args == nil || args.Mode != drainAuto || workOf(h).Reboot == rolling.Yes {
 		return false
 	}

@@ -44,7 +44,7 @@ func (a drainArgs) lockWait(t module.Target) time.Duration {
 
 // backupWait returns how long to wait for a backup job: as long as for its locks, but not in a plan.
 func (a drainArgs) backupWait(t module.Target) time.Duration {
-	if !module.Performing(t) {
+	if !t.Performing() {
 		return 0
 	}
 	return a.lockWait(t)

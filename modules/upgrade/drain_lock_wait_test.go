@@ -6,15 +6,9 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
-
-type targetInWindow struct {
-	module.Target
-	spare time.Duration
-}
-
-func (t targetInWindow) SpareTime() time.Duration { return t.spare }
 
 func TestALockIsAwaitedAsLongAsTheWindowAllows(t *testing.T) {
 	for _, c := range []struct {
@@ -28,7 +22,7 @@ func TestALockIsAwaitedAsLongAsTheWindowAllows(t *testing.T) {
 		{new(time.Duration(0)), 3 * time.Hour, 0},
 		{new(5 * time.Hour), time.Hour, 5 * time.Hour},
 	} {
-		require.Equal(t, c.want, drainArgs{Lock: c.set}.lockWait(targetInWindow{spare: c.spare}))
+		require.Equal(t, c.want, drainArgs{Lock: c.set}.lockWait(&testkit.Target{Spare: c.spare}))
 	}
 }
 

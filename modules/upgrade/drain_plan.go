@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -370,7 +369,7 @@ func (e emptying) move(t module.Target, g guest.Guest, p rolling.Plan) module.Ch
 		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("migrate %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,
 		}, Anywhere: true, Apart: true, ByHand: homeByHand(g, p.To, e.node), Guest: &module.Moved{Guest: g.String(), From: p.To, To: e.node, Way: string(p.Way), Why: "put back"}}
-		if w := blockwatch.Of(t); w != nil && w.EndangersGuests(e.node) {
+		if w := t.Upgrade().BlockWatch(); w != nil && w.EndangersGuests(e.node) {
 			c.Undo.Command.Argv = append(c.Undo.Command.Argv, e.node+" has an incident that endangers guests")
 		}
 	}

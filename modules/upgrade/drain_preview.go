@@ -84,7 +84,7 @@ func deleteRecordChangeID(node string) string { return node + "/forget" }
 // followsRelease reports whether the plan first returns another drained node to service. The present state of the
 // cluster then says nothing about this drain, so its gates and targets are evaluated during the run.
 func followsRelease(t module.Target) bool {
-	return !module.Performing(t) && forecast.Of(t).Some(func(c forecast.Change) bool {
+	return !t.Performing() && forecast.Of(t).Some(func(c forecast.Change) bool {
 		return c.Host != t.Host().Name && c.ID == deleteRecordChangeID(c.Host)
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -282,7 +281,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 	}
 	s := d.situation(t, w, args.fallback, "", r.Away)
 	s.Settings, s.Stays = args.settings(w, left), decidedStays(t, left...)
-	for _, gate := range module.GatesOf(t) {
+	for _, gate := range t.Rules().Gates() {
 		if gate.HasBefore {
 			s.Withdrawn = lists.AppendNew(s.Withdrawn, gate.Tag)
 		}
@@ -301,8 +300,8 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			asked = append(asked, name)
 		}
 	}
-	s.Policies.NoSuccessor = s.Policies.Permanent && len(r.Hosts) == 1 && !expect.RunsLater(t, "node_join", r.Hosts[0].Name)
-	if rollbacks.OfOwnRun(t) { // An automatic rollback may begin seconds after a boot, and is not tried again.
+	s.Policies.NoSuccessor = s.Policies.Permanent && len(r.Hosts) == 1 && !t.Tasks().RunsLater("node_join", r.Hosts[0].Name)
+	if t.Upgrade().RollsItselfBack() { // An automatic rollback may begin seconds after a boot, and is not tried again.
 		w.awaitRecovery(ctx, t)
 	}
 	s.Ceph = w.cephFacts(ctx, t, asked, slices.Concat(r.Away, r.Failed))
@@ -327,11 +326,11 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 		rank := slices.Index(args.forHost(h.Name).Canary, h.Name)
 		n := rolling.Node{Name: h.Name, Site: siteOf(host), Idle: h.Idle, Canary: rank >= 0, Rank: rank}
 		// A node that has closed a gate is rolled back first, so that the gate can pass before the others.
-		n.Canary = n.Canary || !rollbacks.OfOwnRun(t) && sitegate.QuestionOf(ctx, t, h.Name).Repairs
+		n.Canary = n.Canary || !t.Upgrade().RollsItselfBack() && sitegate.QuestionOf(ctx, t, h.Name).Repairs
 		n.Work = args.forHost(h.Name).workFor(t, h, w.ledgers[h.Name])
 		n.Work.KeepsGuests = args.forHost(h.Name).keepsGuests(h, w.ledgers[h.Name], t.Run(), w.HA)
 		n.Work.OldVMs = args.forHost(h.Name).OnlyOld
-		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && expect.RunsLater(t, "ceph_restart", h.Name)
+		n.Work.Ceph = n.Work.Ceph && w.ceph != nil && t.Tasks().RunsLater("ceph_restart", h.Name)
 		if n.Work.InPlace {
 			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })
 		}
@@ -413,10 +412,10 @@ func workOf(h module.RollHost) rolling.Work {
 		case c.Does(forecast.HandsOver | forecast.Replaces):
 			w.Reboot, w.Manual = rolling.Yes, true
 		case c.Action == module.Reboot:
-			reboot, _ := forecast.Value[expect.Reboot](c)
-			if c.Predicted == "" || reboot.Likelihood == expect.Certain {
+			reboot, _ := forecast.Value[module.PlannedReboot](c)
+			if c.Predicted == "" || reboot.Likelihood == module.RebootCertain {
 				w.Reboot, w.Why = rolling.Yes, cmp.Or(reboot.Why, c.String())
-			} else if reboot.Likelihood == expect.Possible && w.Reboot == rolling.No {
+			} else if reboot.Likelihood == module.RebootPossible && w.Reboot == rolling.No {
 				w.Reboot, w.Why = rolling.Perhaps, reboot.Why
 			}
 		}

@@ -91,14 +91,14 @@ func (b blockArgs) guestsAllowedToStayDown(t module.Target, simulation rolling.P
 
 // findUnstartable returns, by guest ID, why some of the given guests could not start again. The simulation uses this
 // for its advice and warnings. If the check itself fails, the guest is omitted, and refuseToStop reports the failure.
-func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int) map[int]checks.Diagnosis {
-	failures := map[int]checks.Diagnosis{}
+func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int) map[int]module.Diagnosis {
+	failures := map[int]module.Diagnosis{}
 	refusals := provision.StartRefusals(ctx, t, ids...)
 	for _, id := range ids {
 		g, _ := w.Guest(id)
 		name := pve.CannotStartProblem(problemSubject(g)).Name()
 		if r, found := lists.Find(refusals, func(r *module.Refusal) bool { return r.Problem == name }); found {
-			failures[id] = checks.Diagnosis{Saw: r.Saw, Fix: r.Fix}
+			failures[id] = module.Diagnosis{Saw: r.Saw, Fix: r.Fix}
 		}
 	}
 	return failures

@@ -35,7 +35,7 @@ func readClusterAfterStarts(ctx context.Context, t module.Target, node string, a
 	timeLeft := startLimit
 	for {
 		w, err := readClusterWithRecords(ctx, t, node, away)
-		if err != nil || !module.Performing(t) { // a plan does not wait
+		if err != nil || !t.Performing() { // a plan does not wait
 			return w, err
 		}
 		starting, err := w.readStartingGuests(ctx, t, node)

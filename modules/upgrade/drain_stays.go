@@ -7,7 +7,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -20,10 +19,10 @@ import (
 // decidedStays returns the run's decisions in the form of rolling.Situation.Stays. It is nil if no container may stay, because no
 // later task would start the container again.
 func decidedStays(t module.Target, nodes ...string) map[int]bool {
-	if slices.ContainsFunc(nodes, func(node string) bool { return !expect.RunsLater(t, "release", node) }) {
+	if slices.ContainsFunc(nodes, func(node string) bool { return !t.Tasks().RunsLater("release", node) }) {
 		return nil
 	}
-	decided, open := expect.DecidedStays(t)
+	decided, open := t.Upgrade().DecidedStays()
 	if !open {
 		return nil
 	}
@@ -43,7 +42,7 @@ func recordStays(t module.Target, stays map[int]bool) {
 		return
 	}
 	ids := slices.Sorted(maps.Keys(stays))
-	expect.DecideStays(t, lists.Filter(ids, func(id int) bool { return stays[id] }), lists.Filter(ids, func(id int) bool { return !stays[id] }))
+	t.Upgrade().DecideStays(lists.Filter(ids, func(id int) bool { return stays[id] }), lists.Filter(ids, func(id int) bool { return !stays[id] }))
 }
 
 // settledStays omits the migrations that a plan has chosen without knowing whether the nodes reboot. Without a reboot, a shutdown is

@@ -106,7 +106,7 @@ func (u *unparsedByNode) refuseUnaccepted(t module.Target) (refusals module.Refu
 func oncePerProblem(all module.Refusals) module.Refusals {
 	offered := map[string]bool{}
 	return slices.DeleteFunc(all, func(r *module.Refusal) bool {
-		if permit.OverrideOf(r) != permit.Accept(r.Problem) {
+		if module.OverrideOf(r) != permit.Accept(r.Problem) {
 			return false
 		}
 		repeated := offered[r.Problem]

@@ -3,22 +3,11 @@ package upgrade
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/testkit/canned"
 	"github.com/stretchr/testify/require"
 )
-
-// rollbackTarget is the target of a task in a rollback.
-type rollbackTarget struct {
-	module.Target
-	rollbacks.Informed
-}
-
-func (rollbackTarget) RollsBack() bool       { return true }
-func (rollbackTarget) RollsItselfBack() bool { return false }
 
 func TestAnUnreadMigrationCheckIsNoObstacleInARollback(t *testing.T) {
 	target := canned.New(t, canned.Missing("conf"), canned.Guest(100, "pve1"), canned.Running(100),
@@ -27,7 +16,8 @@ func TestAnUnreadMigrationCheckIsNoObstacleInARollback(t *testing.T) {
 	require.NoError(t, err)
 	nodes := []string{"pve1"}
 	require.Error(t, w.consult(t.Context(), target, nodes)[100].NotUnderstood)
-	require.Empty(t, w.consult(t.Context(), rollbackTarget{Target: target}, nodes))
+	target.InRollback = true
+	require.Empty(t, w.consult(t.Context(), target, nodes))
 }
 
 func TestAnUnknownManagerStatusIsUnread(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/pxrun/pxrun/engine/module"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -20,7 +19,7 @@ import (
 
 // addDowngrades sets the future versions of the nodes that are going to be rolled back.
 func (w *world) addDowngrades(t module.Target, nodes []rolling.Node) {
-	blockPlan := blockwatch.RollOf(t)
+	blockPlan := t.Upgrade().LastRoll()
 	for i, n := range nodes {
 		hostPlan, _ := blockPlan.Find(n.Name)
 		future := w.versionsAfterBlock(n.Name, hostPlan)

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
@@ -11,17 +10,16 @@ import (
 // incident is a failure after a node's upgrade, such as a crashed guest. It stops the upgrade of the other nodes.
 type watchingDrain struct{ module.Roller }
 
-var _ blockwatch.Keeper = watchingDrain{}
+var _ module.Watcher = watchingDrain{}
 
 // Watch returns the incident watcher for a block. args holds the *drainArgs of the block's hosts, and the watcher
 // accepts the incidents and the absent nodes that any of them lists.
 //
 // Watch returns nil for manual work and for a node's permanent removal: neither spreads a bad update, and both are ways
 // to fix an incident.
-func (watchingDrain) Watch(t module.Target, args []any) blockwatch.Watch {
+func (watchingDrain) Watch(t module.Target, args []any) module.Watch {
 	// The work is manual if "handover", which waits for a person, is the first of these modules to follow the drain.
-	tasks, ok := t.(module.PackageKeeper)
-	manual := ok && tasks.NextModule(t.Host().Name, "handover", "upgrade", "major_install", "release") == "handover"
+	manual := t.Tasks().NextModule(t.Host().Name, "handover", "upgrade", "major_install", "release") == "handover"
 	if t.Cluster() == nil || manual {
 		return nil
 	}

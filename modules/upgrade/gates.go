@@ -9,9 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -29,7 +27,7 @@ func mayGoDown(ctx context.Context, t module.Target, node string, o gateOptions)
 	}
 	refused, waited, err = gates.Check(ctx, t, node, o)
 	if err == nil && len(refused) == 0 {
-		err = module.GoOn(ctx, t, node) // it may have waited
+		err = t.Rules().GoOn(ctx, node) // it may have waited
 	}
 	return refused, waited, err
 }
@@ -93,7 +91,7 @@ func fromLedger(ctx context.Context, t module.Target, node string) (o gateOption
 
 // whileDrained is the error of gates that want a drained node to be empty still.
 func whileDrained(refusals module.Refusals) error {
-	return &blockwatch.NeedsDrainError{Cause: refusals}
+	return &module.NeedsDrainError{Cause: refusals}
 }
 
 // gatePolicy is what the gates of a task let pass.
@@ -108,5 +106,5 @@ func (a drainArgs) gatePolicy(t module.Target) checks.Policy {
 // isForRepair reports whether the drained node goes to a person, or leaves for good. Its own dead OSDs do not stop such a drain:
 // Ceph has lost those already, and is still asked whether it tolerates the stop of the others.
 func (a drainArgs) isForRepair(t module.Target, node string) bool {
-	return a.Permanent || expect.RunsLater(t, handoverModule, node)
+	return a.Permanent || t.Tasks().RunsLater(handoverModule, node)
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -60,15 +59,15 @@ func guestsRunning() module.Module {
 				return nil, err
 			}
 			changes := args.changes(t, c.lost)
-			if len(changes) == 0 && module.Performing(t) {
+			if len(changes) == 0 && t.Performing() {
 				c.report(t)
 				warnOfCrashed(ctx, t, c.guests)
 			}
-			if len(c.lost) == 0 && module.Performing(t) {
+			if len(c.lost) == 0 && t.Performing() {
 				module.Note(t, args.noneLostFact())
 			}
-			if len(changes) == 0 && len(c.lost) > 0 && rollbacks.OfOwnRun(t) { // the cluster is not whole
-				if !module.Performing(t) {
+			if len(changes) == 0 && len(c.lost) > 0 && t.Upgrade().RollsItselfBack() { // the cluster is not whole
+				if !t.Performing() {
 					return []module.Change{guestsLater()}, nil
 				}
 				return nil, errors.New(c.lost[0].saw + ", but was running before")
@@ -131,10 +130,10 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 	if t.Cluster() == nil {
 		return comparison{}, errNoCluster
 	}
-	c := comparison{ran: readBaseline(ctx, t), histories: guestHistories(t)}
+	c := comparison{ran: readBaseline(ctx, t), histories: buildGuestHistories(t.Upgrade().Censuses())}
 	// A run that is planned for the first time has only just taken its census.
 	changed := slices.ContainsFunc(slices.Collect(maps.Values(c.histories)), func(h *guestHistory) bool { return h.lostWithNode })
-	if len(c.ran.Guests) == 0 && !changed && (len(c.histories) == 0 || !module.Performing(t)) {
+	if len(c.ran.Guests) == 0 && !changed && (len(c.histories) == 0 || !t.Performing()) {
 		return c, nil
 	}
 	w, err := readCensus(ctx, t)
@@ -142,7 +141,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 		return c, err
 	}
 	c.actor = w.actor
-	c.guests, c.histories = w.Guests, guestHistories(t)
+	c.guests, c.histories = w.Guests, buildGuestHistories(t.Upgrade().Censuses())
 	c.ran.include(c.guests, c.histories)
 	for _, d := range findDeadGuests(ctx, t, c.ran.ledger, w.Site) {
 		g, h := d.guest, c.histories[d.guest.ID]
@@ -161,7 +160,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 			lost.cause = "the run had stopped or migrated it"
 		case h != nil && h.lostWithNode && h.node == g.Node && t.Selected(g.Node):
 			lost.cause = "went down with its node"
-		case h != nil && rollbacks.OfOwnRun(t) && t.Selected(g.Node) && hasCrashedSince(ctx, t, g, h.since):
+		case h != nil && t.Upgrade().RollsItselfBack() && t.Selected(g.Node) && hasCrashedSince(ctx, t, g, h.since):
 			lost.cause = "crashed after the update"
 		}
 		c.lost = append(c.lost, lost)
@@ -172,7 +171,7 @@ func (a guestsRunningArgs) compare(ctx context.Context, t module.Target) (compar
 // compareAfterHA gives the HA manager the time of a start for guests that it has just moved.
 func (a guestsRunningArgs) compareAfterHA(ctx context.Context, t module.Target) (comparison, error) {
 	c, err := a.compare(ctx, t)
-	if err != nil || !module.Performing(t) || c.awaitsHA() == nil {
+	if err != nil || !t.Performing() || c.awaitsHA() == nil {
 		return c, err
 	}
 	partialPolls := 0

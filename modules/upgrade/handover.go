@@ -173,7 +173,7 @@ func handoverState(host string, running []string, closed module.Refusals, single
 
 // await waits for the person's confirmation, and then for the node to respond.
 func (h *manualHandover) await(ctx context.Context, t module.Target) error {
-	err := module.HandOver(ctx, t, module.Handover{Host: h.host, State: h.state, RemindEvery: h.args.NotifyAfter})
+	err := t.Outside().HandOver(ctx, module.Handover{Host: h.host, State: h.state, RemindEvery: h.args.NotifyAfter})
 	if err == nil {
 		err = t.WaitFor(ctx, module.Condition{
 			Name: h.host + " responds", Timeout: h.args.Return,

@@ -46,8 +46,7 @@ func planHolds(t module.Target, s packages.State) []module.Change {
 
 // planHoldsBeforeUpgrade lets a download set the holds of the upgrade that follows, so that no node is drained only for a hold.
 func planHoldsBeforeUpgrade(t module.Target, s packages.State) []module.Change {
-	keeper, ok := t.(module.PackageKeeper)
-	upgradeFollows := ok && keeper.NextModule(t.Host().Name, string(minorUpgrade)) != ""
+	upgradeFollows := t.Tasks().NextModule(t.Host().Name, string(minorUpgrade)) != ""
 	if !upgradeFollows || s.Interrupted || len(s.Busy) > 0 { // apt-mark needs dpkg
 		return nil
 	}

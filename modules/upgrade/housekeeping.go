@@ -90,8 +90,8 @@ func (h housekeeping) planKernelRemoval(
 // approvedKernels keeps only the kernels whose removal the approved plan shows. A kernel that has become old during
 // the run is left for the next run.
 func approvedKernels(t module.Target, old packages.OldKernels) packages.OldKernels {
-	approved := module.SituationOf(t).Approved
-	if !module.Performing(t) || len(approved) == 0 {
+	approved := t.Situation().Approved
+	if !t.Performing() || len(approved) == 0 {
 		return old
 	}
 	maps.DeleteFunc(old, func(kernel string, _ []string) bool {

@@ -163,7 +163,7 @@ func (a MajorArgs) sources(host string, s packages.State) (major.Sources, error)
 	s.Files = sources.Files
 	refusals := unsubscribed(host, majorGate, s, a.limits())
 	for _, r := range refusals { // WithFix changes r
-		_ = permit.WithFix(r, permit.Set("channel", "no-subscription").After("enter a subscription, or set "))
+		_ = module.WithFix(r, permit.Set("channel", "no-subscription").After("enter a subscription, or set "))
 	}
 	return sources, asError(refusals)
 }
@@ -255,7 +255,7 @@ func updateStagedLists(ctx context.Context, t module.Target) error {
 	if len(unauthorized(string(result.Stdout)+"\n"+string(result.Stderr))) > 0 {
 		fix = permit.Set("channel", "no-subscription").After("renew apt's credentials with pvesubscription update --force, or set ")
 	}
-	return permit.WithFix(&module.Refusal{
+	return module.WithFix(&module.Refusal{
 		Host: host, Gate: majorGate, Saw: err.Error(), Want: "access to all Proxmox VE 9 repositories", Look: strings.Join(update.Argv, " "),
 	}, fix)
 }

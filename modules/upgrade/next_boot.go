@@ -180,7 +180,7 @@ type nextBoot struct {
 // readForRelease calls readNextBoot for the module release. During a plan, it reads only the drain record if the node is
 // in service, or if earlier tasks will change its next boot anyway.
 func readForRelease(ctx context.Context, t module.Target, node string) (nextBoot, error) {
-	if !module.Performing(t) {
+	if !t.Performing() {
 		l, err := readLedger(ctx, t, node)
 		if l == nil || forecast.Of(t).On(node).Will(forecast.Upgrades|forecast.Reboots|forecast.RepairsBoot) {
 			return nextBoot{drain: l}, err

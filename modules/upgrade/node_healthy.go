@@ -16,8 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/expect"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -80,7 +78,7 @@ func nodeHealthy() module.Module {
 	}, module.Funcs[nodeHealthyArgs, nodeHealthyOut]{
 		Plan: planHealthy,
 		Read: func(ctx context.Context, t module.Target, args nodeHealthyArgs) (nodeHealthyOut, error) {
-			if module.Performing(t) && !args.OnlyDrained { // The checks have just passed.
+			if t.Performing() && !args.OnlyDrained { // The checks have just passed.
 				return nodeHealthyOut{Healthy: true, Problems: []string{}}, nil
 			}
 			bad := examine(ctx, t, t.Host().Name, args).failing()
@@ -163,7 +161,7 @@ func judgeHealth(t module.Target, host string, args nodeHealthyArgs, f gates.Fac
 	policy := args.policy(t)
 	all := gates.Well(f, gates.WellOptions{
 		Away: t.Block().Out(), Policy: policy, MaxOffset: args.MaxOffset,
-		Before: storedBaseline(f.Own), AfterManualWork: expect.RunsEarlierInBlock(t, handoverModule, host),
+		Before: storedBaseline(f.Own), AfterManualWork: t.Tasks().RunsEarlierInBlock(handoverModule, host),
 	})
 	if args.UpgradedTo != nil && f.Err == nil {
 		all = append(all, decideOutcome(host, policy, upgradedVerdicts(f.Own)...)...)
@@ -239,7 +237,7 @@ func texts(bad []gates.Verdict) []string {
 
 // neighbour is another node of the cluster that is not under way itself; the node itself if there is none.
 func neighbour(t module.Target, host string) string {
-	away := slices.Concat(t.Block().Out(), offline.Nodes(t))
+	away := slices.Concat(t.Block().Out(), t.Rules().OfflineNodes())
 	if h, ok := t.Site().Host(host); ok {
 		if c, ok := t.Site().Cluster(h.Cluster); ok {
 			if i := slices.IndexFunc(c.Nodes, func(n string) bool { return n != host && !slices.Contains(away, n) }); i >= 0 {

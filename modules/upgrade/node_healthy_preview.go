@@ -20,7 +20,7 @@ import (
 func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealthyArgs) error {
 	host := t.Host().Name
 	manualWork := forecast.Of(t).On(host).Changes(HoldID(host)) // an earlier task hands the node over to a person
-	if module.Performing(t) || !manualWork {                    // in an upgrade, the preview of the final health check finds them
+	if t.Performing() || !manualWork {                          // in an upgrade, the preview of the final health check finds them
 		return nil
 	}
 	// A node that is down for its maintenance gives no answer, and so no verdict.

@@ -143,7 +143,7 @@ func (w *waiting) refusals(bad []gates.Verdict, limit time.Duration, stalled str
 			r.Fix += "; then resume"
 		} else {
 			fix := permit.Attribute(argument).After("resolve the cause, then resume; or set a longer ")
-			_ = permit.WithFix(r, fix.Then(" (a time limit of this task)"))
+			_ = module.WithFix(r, fix.Then(" (a time limit of this task)"))
 		}
 		out = append(out, r)
 	}

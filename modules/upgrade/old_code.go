@@ -47,7 +47,7 @@ func oldCode() module.Module {
 				return nil, errNoCluster
 			}
 			// Findings would be outdated if earlier changes are still to come. A plan that only shows drift (Comparing) omits them too.
-			if !forecast.Of(t).Any() && !module.SituationOf(t).Comparing {
+			if !forecast.Of(t).Any() && !t.Situation().Comparing {
 				reportOldCode(ctx, t)
 			}
 			return nil, nil
@@ -75,7 +75,7 @@ func readCode(ctx context.Context, t module.Target, host string) (n nodeCode) {
 
 func reportOldCode(ctx context.Context, t module.Target) {
 	report := func(host, subject, text, fix string) {
-		finding.Report(t, finding.Finding{Subject: subject, Host: host, State: finding.Outdated, Text: text, Fix: fix})
+		t.Output().Found(finding.Finding{Subject: subject, Host: host, State: finding.Outdated, Text: text, Fix: fix})
 	}
 	hosts := lists.Map(t.Hosts(), func(h inventory.Host) string { return h.Name })
 	byNode := map[string]oldcode.Processes{}
@@ -132,7 +132,7 @@ func planOldCodeRestart(ctx context.Context, t module.Target, a oldCodeRestartAr
 		return lists.Map(outdated, func(p oldcode.Process) module.Change { return restartService(host, p) }), nil
 	case t.Block() == nil:
 		return nil, errors.New(`of = "vms" needs a rolling block with a drain: use the runbook rolling_restart`)
-	case module.Performing(t):
+	case t.Performing():
 		// The run has reached this task, so the drain is over. The VMs that are still outdated have stayed on the node because
 		// of their guest policies. The module old_code reports them.
 		return nil, nil

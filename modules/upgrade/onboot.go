@@ -187,7 +187,7 @@ func (e emptying) startsAfterServer(record *ledger, g guest.Guest) bool {
 // start. The drain keeps the result in e.keepStopped.
 func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]guest.Guest, error) {
 	var stopped []guest.Guest
-	histories := guestHistories(t)
+	histories := buildGuestHistories(t.Upgrade().Censuses())
 	for _, g := range e.w.Guests {
 		history := histories[g.ID]
 		stoppedDuringRun := history != nil && !history.running // only guests that were seen running have a history

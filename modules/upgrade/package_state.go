@@ -147,7 +147,7 @@ func unsubscribed(host, gate string, s packages.State, l packages.Limits) module
 		return nil
 	}
 	allowed := slices.Compact(slices.Concat(l.Repositories, uris)) // the override replaces the whole list
-	return module.Refusals{permit.With(&module.Refusal{
+	return module.Refusals{module.WithOverride(&module.Refusal{
 		Host: host, Gate: gate, Saw: "there is no subscription key, so apt would get 401 Unauthorized from " + strings.Join(uris, ", "),
 		Want: "accessible repositories", Look: "pvesubscription get",
 		Problem: checks.Problem{Check: "apt", Node: host, Subject: "subscription"}.Name(),

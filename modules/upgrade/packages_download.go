@@ -77,7 +77,7 @@ func planDownload(ctx context.Context, t module.Target, args downloadArgs) ([]mo
 
 func planDownloadOf(ctx context.Context, t module.Target, args downloadArgs, s packages.State) ([]module.Change, error) {
 	host := t.Host().Name
-	if !module.Performing(t) {
+	if !t.Performing() {
 		apt.WarnOfUnlike(t, host, s)
 	}
 	const gate = "download packages"
@@ -182,8 +182,7 @@ func (a downloadArgs) download(ctx context.Context, t module.Target, host, gate 
 // upgradeIsNext reports whether a host is upgraded before any task compares the nodes or changes the repositories. Its
 // download then fixes the versions.
 func upgradeIsNext(t module.Target, host string) bool {
-	keeper, ok := t.(module.PackageKeeper)
-	return ok && keeper.NextModule(host, string(minorUpgrade), checkModule, "repository") == string(minorUpgrade)
+	return t.Tasks().NextModule(host, string(minorUpgrade), checkModule, "repository") == string(minorUpgrade)
 }
 
 // warnOfNotOffered names packages that stay older than the tested ones, because the host's lists have no update at all.

@@ -44,10 +44,6 @@ func TestALockIsReadAfreshBeforeItCountsAsStale(t *testing.T) {
 	})
 }
 
-type previewingTarget struct{ *labkit.Target }
-
-func (previewingTarget) Performing() bool { return false }
-
 func TestOnlyProblemsFromBeforeTheDrainAreCalledOld(t *testing.T) {
 	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
 		tgt.Lab.Machine("pve2").LogResult("early.service", "exit-code")
@@ -61,7 +57,8 @@ func TestOnlyProblemsFromBeforeTheDrainAreCalledOld(t *testing.T) {
 		require.Len(t, found.Names("pve2"), 2)
 
 		before := len(tgt.Warnings())
-		warnOfOldProblems(t.Context(), previewingTarget{tgt}, "pve2", found)
+		tgt.Previews = true
+		warnOfOldProblems(t.Context(), tgt, "pve2", found)
 		warned := strings.Join(tgt.Warnings()[before:], "\n")
 		require.Contains(t, warned, "early.service")
 		require.NotContains(t, warned, "late.service")

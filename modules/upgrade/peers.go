@@ -41,7 +41,7 @@ func planGateCheck(node string, next guest.Guest, tags []string) module.Change {
 		ID: node + "/gates/" + next.SID(), Host: node, Action: module.Run, Summary: "check the gates before " + next.String() + " stops",
 		Imperative: true, Asks: true, Implied: true, Impact: module.Impact{Routine: true},
 		Apply: func(ctx context.Context, t module.Target) error {
-			return module.Untouched(sitegate.Ask(ctx, t, node, sitegate.Between, tags...))
+			return module.Untouched(sitegate.Ask(ctx, t, node, module.Between, tags...))
 		},
 	}
 }
@@ -63,7 +63,7 @@ func askGatesBeforeReboot(ctx context.Context, t module.Target, node string) err
 	if len(tags) == 0 {
 		return nil
 	}
-	return sitegate.Ask(ctx, t, node, sitegate.Between, tags...)
+	return sitegate.Ask(ctx, t, node, module.Between, tags...)
 }
 
 // planRestarts migrates containers of gates one after the other.

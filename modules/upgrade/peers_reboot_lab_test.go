@@ -15,9 +15,9 @@ func TestARebootAsksOnlyTheGatesOfRunningGuests(t *testing.T) {
 			spec.Tags, spec.Running = []string{"db"}, node == "pve1"
 			addGuest(t, tgt, node, spec)
 		}
-		closed := gatedTarget{tgt, errGateClosed}
-		require.NoError(t, askGatesBeforeReboot(t.Context(), closed, "pve2"))
+		tgt.SiteGates = dbGate(errGateClosed)
+		require.NoError(t, askGatesBeforeReboot(t.Context(), tgt, "pve2"))
 		tgt.Must("pve2", "qm start 102")
-		require.ErrorIs(t, askGatesBeforeReboot(t.Context(), closed, "pve2"), errGateClosed)
+		require.ErrorIs(t, askGatesBeforeReboot(t.Context(), tgt, "pve2"), errGateClosed)
 	})
 }

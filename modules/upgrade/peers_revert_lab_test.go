@@ -18,7 +18,8 @@ func TestARevertStartsAMemberButRestartsNone(t *testing.T) {
 			spec.Type, spec.Tags = "lxc", []string{"db"}
 			addGuest(t, tgt, "pve2", spec)
 		}
-		changes, err := drainModule().Plan(t.Context(), gatedTarget{Target: tgt}, testkit.Args(t, drainModule(), everyGuestReturns))
+		tgt.SiteGates = dbGate(nil)
+		changes, err := tgt.Plan(drainModule(), everyGuestReturns)
 		require.NoError(t, err)
 		require.NoError(t, tgt.Apply(changes))
 		away := tgt.Lab.Guests().Where(101)

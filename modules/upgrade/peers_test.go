@@ -18,16 +18,6 @@ import (
 
 var errGateClosed = errors.New("the gate is closed")
 
-// gatedTarget has one gate, which selects the tag db and gives a fixed answer.
-type gatedTarget struct {
-	module.Target
-	answer error
-}
-
-func (g gatedTarget) Gates() []module.Gate {
-	return []module.Gate{{Name: "db", Host: "pve2", Tag: "db", Ask: func(context.Context) error { return g.answer }}}
-}
-
 // memberOn is a running container of the gate.
 func memberOn(node string, id int) guest.Guest {
 	return guest.Guest{ID: id, Kind: guest.CT, Node: node, Status: "running", Tags: []string{"db"}}
@@ -121,14 +111,14 @@ func TestTheOrderOfADrainsChanges(t *testing.T) {
 	} {
 		c.plans[0].ID, c.plans[1].ID = 101, 102
 		e := emptying{node: "pve2", w: worldOf(c.guests[:]...), old: c.old, inTrial: c.inTrial}
-		require.Equal(t, c.want, stepsOf(e.changes(gatedTarget{Target: &testkit.Target{}}, c.plans[:])), name)
+		require.Equal(t, c.want, stepsOf(e.changes(&testkit.Target{SiteGates: dbGate(nil)}, c.plans[:])), name)
 	}
 }
 
 func TestADrainRestartsPeersAloneAndStopsAtAClosedGate(t *testing.T) {
 	e := emptying{node: "pve2", w: worldOf(memberOn("pve2", 101), memberOn("pve2", 102))}
 	plans := []rolling.Plan{{ID: 101, Fate: rolling.Moves, Way: guest.Restart}, {ID: 102, Fate: rolling.Moves, Way: guest.Restart}}
-	target := gatedTarget{Target: &testkit.Target{}}
+	target := &testkit.Target{SiteGates: dbGate(nil)}
 	changes := e.changes(target, plans)
 	for _, c := range changes {
 		require.Empty(t, c.Group, c.ID)
@@ -136,7 +126,7 @@ func TestADrainRestartsPeersAloneAndStopsAtAClosedGate(t *testing.T) {
 	}
 	check := changes[2]
 	require.NoError(t, check.Apply(t.Context(), target))
-	target.answer = errGateClosed
+	target.SiteGates = dbGate(errGateClosed)
 	require.ErrorIs(t, check.Apply(t.Context(), target), errGateClosed)
 }
 
@@ -200,9 +190,14 @@ func TestAMemberReturnsAloneAndStaysAtAClosedGate(t *testing.T) {
 	require.Equal(t, "home/vm:102 home/ct:103 gates/ct:101 home/ct:101", stepsOf(changes))
 	require.Empty(t, changes[3].Group)
 
-	target := &testkit.Target{}
+	target := &testkit.Target{SiteGates: dbGate(errGateClosed)}
 	for _, c := range changes[2:] {
-		require.NoError(t, c.Apply(t.Context(), gatedTarget{target, errGateClosed}))
+		require.NoError(t, c.Apply(t.Context(), target))
 	}
 	require.Len(t, target.Warnings(), 1)
+}
+
+// dbGate is a gate on pve2 for the guests with the tag db.
+func dbGate(answer error) []module.Gate {
+	return []module.Gate{{Name: "db", Host: "pve2", Tag: "db", Ask: func(context.Context) error { return answer }}}
 }

@@ -100,7 +100,7 @@ func (s *clusterStop) readAndDecideOrder(ctx context.Context, t module.Target, r
 	neededByRun, servers := s.lastGuests()
 	stopsLast := func(g guest.Guest) bool { return slices.Contains(neededByRun, g.ID) || slices.Contains(servers, g.ID) }
 	haActive := s.site.HA.Armed() != "" // Armed says why HA's watchdog could reset a node that loses quorum.
-	s.Stop = power.Stop{ID: module.WallTime(t).Unix(), HA: haActive}
+	s.Stop = power.Stop{ID: t.WallTime().Unix(), HA: haActive}
 	s.Last = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && stopsLast(g) })
 	s.LastServers = s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && slices.Contains(servers, g.ID) })
 	s.Stages = power.Stages(s.guestsWhere(func(g guest.Guest) bool { return s.runs(g) && !stopsLast(g) }))
@@ -144,7 +144,7 @@ func (s *clusterStop) powerOffSummary() string {
 }
 
 func (s *clusterStop) announcePowerOff(t module.Target) {
-	module.Tell(t, "", fmt.Sprintf("the nodes start to power off within %s. To start the cluster: pxrun apply cluster_start",
+	t.Output().Tell("", fmt.Sprintf("the nodes start to power off within %s. To start the cluster: pxrun apply cluster_start",
 		humanize.Duration(s.Delay(len(s.Waves)-1))))
 }
 

@@ -125,7 +125,7 @@ func shutdownProblem(subject string) checks.Problem {
 // siteGates returns the site's gate blocks for the reachable nodes. It returns none after a partial stop, which would
 // itself make these gates fail.
 func (s *clusterStop) siteGates(t module.Target) []module.Gate {
-	all := slices.DeleteFunc(module.GatesOf(t), func(g module.Gate) bool {
+	all := slices.DeleteFunc(t.Rules().Gates(), func(g module.Gate) bool {
 		// A gate may take long, so it is not asked if its failure is accepted anyway.
 		return slices.Contains(s.unreachableNodes, g.Host) || s.policy(t).Allows(siteGateProblem(g))
 	})

@@ -38,7 +38,7 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if gatesMayHaveWaited := len(siteGates) > 0 && module.Performing(t); gatesMayHaveWaited {
+	if gatesMayHaveWaited := len(siteGates) > 0 && t.Performing(); gatesMayHaveWaited {
 		s.readAndDecideOrder(ctx, t, readTimeout)
 		if len(s.up) == 0 {
 			return nil, s.unreachableErr

@@ -48,8 +48,8 @@ func (s *clusterStop) planUrgent(ctx context.Context, t module.Target) ([]module
 	c := powerStep(s.declaredNodes[0], "deadline", summary, h.stopCluster)
 	c.Risk, c.Impact = module.RiskDisruptive, module.Impact{Takes: s.args.Deadline, Outages: []string{"all guests", allNodes}}
 	// The timetable costs a read of the cluster, so only a plan that somebody has time to review gets one.
-	skipsReview := module.SituationOf(t).Urgent // false for "pxrun plan"
-	if !module.Performing(t) && !skipsReview {
+	skipsReview := t.Situation().Urgent // false for "pxrun plan"
+	if !t.Performing() && !skipsReview {
 		s.readAndDecideOrder(ctx, t, urgentTimeout)
 		s.Within = s.args.Deadline
 		c.After = s.timetable()
@@ -96,7 +96,7 @@ type emergencyStop struct {
 
 // elapsed returns the time since the start of the schedule.
 func (h *emergencyStop) elapsed() time.Duration {
-	return module.SituationOf(h.t).Elapsed - h.scheduleOffset
+	return h.t.Situation().Elapsed - h.scheduleOffset
 }
 
 func (h *emergencyStop) warnAndContinue(host, what string) {
@@ -117,7 +117,7 @@ func (h *emergencyStop) begin(ctx context.Context, t module.Target) {
 	for _, r := range checkSiteGates(gateCtx, h.siteGates(t)) {
 		h.warnAndContinue(r.Host, r.Saw)
 	}
-	h.scheduleOffset = module.SituationOf(t).Elapsed
+	h.scheduleOffset = t.Situation().Elapsed
 	h.Within = max(h.args.Deadline-h.scheduleOffset, 2*urgentTimeout) // the time that is left for the schedule
 }
 
@@ -301,7 +301,7 @@ func (h *emergencyStop) awaitStage(ctx context.Context, stage int, bootPrepared 
 		return wait.cancelled
 	}
 	if err != nil {
-		if runMustEnd := module.GoOn(ctx, h.t, h.declaredNodes[0]); runMustEnd != nil {
+		if runMustEnd := h.t.Rules().GoOn(ctx, h.declaredNodes[0]); runMustEnd != nil {
 			return runMustEnd
 		}
 		h.warnAndContinue("", err.Error())

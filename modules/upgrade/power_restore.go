@@ -255,7 +255,7 @@ func onlyWarn(ctx context.Context, t module.Target, err error) error {
 	if err == nil {
 		return nil
 	}
-	if stop := module.GoOn(ctx, t, t.Host().Name); stop != nil {
+	if stop := t.Rules().GoOn(ctx, t.Host().Name); stop != nil {
 		return stop
 	}
 	t.Warn(t.Host().Name, err.Error())

@@ -127,7 +127,7 @@ func (r clusterRestore) startOne(ctx context.Context, t module.Target, g guest.G
 func (r clusterRestore) clearHAError(ctx context.Context, t module.Target, g guest.Guest) error {
 	// Only the state "disabled" clears the error, but an interruption would leave the guest disabled. So first add an entry
 	// that is not yet done to the shutdown record, which makes a later run set the state back to "started".
-	entry := power.Entry{Stop: module.WallTime(t).Unix(), Kind: power.HAState, Name: g.SID()}
+	entry := power.Entry{Stop: t.WallTime().Unix(), Kind: power.HAState, Name: g.SID()}
 	const done = false
 	note := power.Append(power.Record{entry: done})
 	if err := runOnEach(ctx, t, r.up, "write the shutdown record", note); err != nil {

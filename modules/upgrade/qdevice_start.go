@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -66,10 +65,10 @@ func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gat
 	if _, replaced := installs.Find(qdevice); !replaced || slices.Contains(a.Hold, qdevice) {
 		return nil
 	}
-	if module.Performing(t) {
+	if t.Performing() {
 		return nil
 	}
-	if len(offline.Nodes(t)) == 0 { // with all nodes online, quorum does not depend on the QDevice
+	if len(t.Rules().OfflineNodes()) == 0 { // with all nodes online, quorum does not depend on the QDevice
 		return nil
 	}
 	// The empty Only turns the usual gates off. StopsQDevice is checked regardless.

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
@@ -168,7 +167,7 @@ func (r rebooter) refuseOwn(ctx context.Context, t module.Target, host string, s
 	if !r.isOwn(s) {
 		return nil
 	}
-	err := module.CanRestart(ctx, t)
+	err := t.Outside().CanRestart(ctx)
 	if err == nil {
 		return nil
 	}
@@ -185,7 +184,7 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	if err != nil {
 		return nil, err
 	}
-	if module.Performing(t) && s.wasRebootedBy(t.Run()) {
+	if t.Performing() && s.wasRebootedBy(t.Run()) {
 		awaitClusterFilesystem(ctx, t)
 	}
 	if rollbacks.Tolerates(t).PendingReboot && forecast.Of(t).On(host).Will(forecast.Upgrades) { // the downgrade drops the upgrade's notes
@@ -215,11 +214,11 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		next.warnOfSkippedReboot(t)
 		return nil, nil
 	}
-	if next.restart && !expect.AsksOnlyForWork(ctx) {
+	if next.restart && !module.AsksOnlyForWork(ctx) {
 		refusals := append(alone(t, host), rejected.RefuseBoot(host, s.Boot)...)
 		if own := r.refuseOwn(ctx, t, host, s); own != nil {
 			if args.Mode != rebootMajor {
-				permit.Offer(own, permit.Set("mode", "never").Then(", which skips all reboots"))
+				module.Offer(own, permit.Set("mode", "never").Then(", which skips all reboots"))
 			}
 			refusals = append(refusals, own)
 		}
@@ -300,7 +299,7 @@ func alone(t module.Target, host string) module.Refusals {
 		return nil
 	}
 	var others []string
-	for _, name := range module.TaskHosts(t) {
+	for _, name := range t.Tasks().TaskHosts() {
 		if o, ok := t.Site().Host(name); ok && name != host && o.Cluster == h.Cluster {
 			others = append(others, name)
 		}
@@ -319,7 +318,7 @@ type decision struct {
 	restart, pin, unpin bool
 	reasons             []string
 	predicted           string
-	expected            expect.Reboot
+	expected            module.PlannedReboot
 	stops               []module.Stop
 	own                 bool // pxrun runs on the node
 	cycle               bool // a hang may end in a power cycle
@@ -394,13 +393,13 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 			if d.predicted == comingSettings {
 				c.Summary = "reboot " + host + " for its new kernel settings"
 			}
-			if len(d.reasons) > 0 && d.expected.Likelihood != expect.NotExpected { // a downgrade may remove the reasons
+			if len(d.reasons) > 0 && d.expected.Likelihood != module.RebootNotExpected { // a downgrade may remove the reasons
 				c.Summary = "reboot " + host + ": " + strings.Join(d.reasons, "; ")
 			}
 		}
 		c.Shown, c.Intent = d.displayText(host), d.expected
 		if d.predicted == "" {
-			c.Intent = expect.Reboot{Likelihood: expect.Certain, Why: d.expected.Why}
+			c.Intent = module.PlannedReboot{Likelihood: module.RebootCertain, Why: d.expected.Why}
 		}
 		if d.cycle {
 			const cycle = "; if a new kernel hangs, power-cycle the node once"

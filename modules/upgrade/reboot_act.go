@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -72,8 +71,8 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 			return send(ctx, t, host, s, expect, o.Stay, delay)
 		})
 	}
-	if run, ok := t.(module.Restartable); ok && d.own {
-		return run.Restart(ctx, host, func() error { return order(handOverDelay) })
+	if d.own {
+		return t.Outside().Restart(ctx, host, func() error { return order(handOverDelay) })
 	}
 	if err := order(replyDelay); err != nil {
 		return err
@@ -129,7 +128,7 @@ func cameBack(t module.Target, host, before, expect, running string) error {
 		return fmt.Errorf("%s booted kernel %s instead of %s\n  check: uname -r; proxmox-boot-tool kernel list; proxmox-boot-tool status; journalctl -b -1 -e\n"+
 			"  next: if the node hung on %s and was power-cycled, find the cause (console, journalctl -b -1); otherwise %s", host, running, expect, expect, bootLoaderHelp)
 	}
-	module.Tell(t, host, "the node is up again with kernel "+running)
+	t.Output().Tell(host, "the node is up again with kernel "+running)
 	return nil
 }
 
@@ -196,7 +195,7 @@ type watch struct {
 func waitForStart(
 	ctx context.Context, t module.Target, host, before string, limit time.Duration, breaker *powercycle.Switch,
 ) (time.Duration, error) {
-	endReboot := blockwatch.ExpectReboot(t, host)
+	endReboot := t.Upgrade().BeginActivity(host, module.Rebooting)
 	defer endReboot()
 	var w watch
 	var took time.Duration

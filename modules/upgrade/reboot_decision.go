@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -55,7 +54,7 @@ func decideReboot(ctx context.Context, t module.Target, bootState start, args re
 	if err != nil {
 		return decision{}, fmt.Errorf("%s: %w", host, err)
 	}
-	predicting := !module.Performing(t) || forecast.Of(t).Any()
+	predicting := !t.Performing() || forecast.Of(t).Any()
 	return decideMajor(bootState, stage, args, t.Run(), predicting)
 }
 
@@ -117,20 +116,20 @@ func (s start) laterKernel() string {
 }
 
 // predictRebootNeed says whether a node will need a reboot once the changes of the earlier tasks are made.
-func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Earlier) expect.Reboot {
+func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Earlier) module.PlannedReboot {
 	demand := sumOfDemands(earlier) // what the packages to be installed require
 	certain, possible := futureRebootReasons(bootState, demand, earlier)
 	switch {
 	case mode == rebootMajor:
-		return expect.Reboot{Likelihood: expect.Certain, Why: "into Proxmox VE 9"}
+		return module.PlannedReboot{Likelihood: module.RebootCertain, Why: "into Proxmox VE 9"}
 	case len(certain) > 0:
-		return expect.Reboot{Likelihood: expect.Certain, Why: certain[0]}
+		return module.PlannedReboot{Likelihood: module.RebootCertain, Why: certain[0]}
 	case mode == packages.RebootAlways:
-		return expect.Reboot{Likelihood: expect.Certain, Why: "as requested"}
+		return module.PlannedReboot{Likelihood: module.RebootCertain, Why: "as requested"}
 	case demand.Unsure || len(possible) > 0:
-		return expect.Reboot{Likelihood: expect.Possible, Why: humanize.Few(possible, 2)}
+		return module.PlannedReboot{Likelihood: module.RebootPossible, Why: humanize.Few(possible, 2)}
 	}
-	return expect.Reboot{Likelihood: expect.NotExpected}
+	return module.PlannedReboot{Likelihood: module.RebootNotExpected}
 }
 
 // futureRebootReasons lists the reasons for a reboot that the earlier tasks create. Unless their packages already make the
@@ -170,9 +169,9 @@ func (d decision) dependsOnEarlierTasks() bool { return d.predicted != "" }
 // itself must keep its wording, because old saved plans compare it.
 func (d decision) displayText(host string) string {
 	switch {
-	case !d.dependsOnEarlierTasks() || d.expected.Likelihood == expect.Possible:
+	case !d.dependsOnEarlierTasks() || d.expected.Likelihood == module.RebootPossible:
 		return ""
-	case d.expected.Likelihood == expect.Certain:
+	case d.expected.Likelihood == module.RebootCertain:
 		return "reboot " + host + ": " + d.expected.Why
 	}
 	return "no reboot is expected; reboot " + host + " only if necessary"
@@ -182,11 +181,11 @@ func (d decision) displayText(host string) string {
 // it does not expect, and the run skips a reboot that the plan has omitted.
 func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 	switch {
-	case expect.KeptInPlace(t, t.Host().Name):
+	case t.Upgrade().KeptInPlace(t.Host().Name):
 		return true // the node is upgraded without a drain, so it still runs its guests
 	case !args.OnlyPlanned:
 		return false
-	case module.Performing(t): // during the run
+	case t.Performing(): // during the run
 		return !approvedPlanHasReboot(t)
 	default:
 		return d.canOmitFromPlan()
@@ -194,13 +193,13 @@ func (d decision) isUnapproved(t module.Target, args rebootArgs) bool {
 }
 
 func approvedPlanHasReboot(t module.Target) bool {
-	return slices.ContainsFunc(module.SituationOf(t).Approved, func(c module.Change) bool { return c.Action == module.Reboot })
+	return slices.ContainsFunc(t.Situation().Approved, func(c module.Change) bool { return c.Action == module.Reboot })
 }
 
 // canOmitFromPlan reports whether no reboot is expected and the task has no other work. A task that skips its reboot
 // makes no changes at all.
 func (d decision) canOmitFromPlan() bool {
-	noRebootExpected := d.dependsOnEarlierTasks() && d.expected.Likelihood == expect.NotExpected
+	noRebootExpected := d.dependsOnEarlierTasks() && d.expected.Likelihood == module.RebootNotExpected
 	mustRemoveKernelPins := d.unpin
 	return noRebootExpected && !mustRemoveKernelPins
 }

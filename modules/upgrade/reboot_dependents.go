@@ -5,7 +5,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -18,21 +17,21 @@ func inquiryAbout(t module.Target, host string, stay []string) gates.Inquiry {
 	if block := t.Block(); block != nil {
 		q.Along = block.Away
 	} else {
-		q.Along = lists.Without(module.TaskHosts(t), host)
+		q.Along = lists.Without(t.Tasks().TaskHosts(), host)
 	}
 	return q
 }
 
 // previewDependents refuses the plan of a reboot that would harm others. It only warns if the run may not meet the problem.
 func previewDependents(ctx context.Context, t module.Target, args rebootArgs, d decision) (refusals module.Refusals) {
-	if module.Performing(t) || d.dependsOnEarlierTasks() && d.expected.Likelihood == expect.NotExpected {
+	if t.Performing() || d.dependsOnEarlierTasks() && d.expected.Likelihood == module.RebootNotExpected {
 		return nil
 	}
 	host := t.Host().Name
 	for _, v := range inquiryAbout(t, host, args.Guests).Look(ctx) {
 		condition := ""
 		switch {
-		case d.dependsOnEarlierTasks() && d.expected.Likelihood != expect.Certain:
+		case d.dependsOnEarlierTasks() && d.expected.Likelihood != module.RebootCertain:
 			condition = "if a reboot is needed"
 		case forecast.Of(t).On(nodesOfOtherClusters(t)...).Some(mayOpenGates):
 			condition = unlessRepaired

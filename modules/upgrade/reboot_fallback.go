@@ -171,7 +171,7 @@ func checkFallbackSupport(ctx context.Context, t module.Target, host string) (ma
 		t.Warn(host, "fallback_kernel is limited: "+limit)
 		return false, nil
 	}
-	if !module.Performing(t) {
+	if !t.Performing() {
 		verifyPowerSwitch(ctx, t, host) // only for the warning: the decisive check is the one right before the reboot
 	}
 	return powercycle.Allowed(t, host) != nil, nil

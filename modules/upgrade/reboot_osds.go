@@ -101,5 +101,5 @@ func awaitCephWithout(ctx context.Context, t module.Target, host string, ids []s
 			Fix: "find out why the other OSDs did not take over, then resume",
 		}}
 	}
-	return module.GoOn(ctx, t, host)
+	return t.Rules().GoOn(ctx, host)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/kernel"
@@ -22,20 +21,20 @@ import (
 // certain to meet it, and otherwise a warning.
 //
 // It does nothing if the node is drained first, because the drain makes the same checks in previewGates.
-func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expected expect.Reboot) (refusals module.Refusals) {
+func previewReboot(ctx context.Context, t module.Target, args rebootArgs, expected module.PlannedReboot) (refusals module.Refusals) {
 	host := t.Host().Name
-	if module.Performing(t) || t.Host().Cluster == "" || expected.Likelihood == expect.NotExpected {
+	if t.Performing() || t.Host().Cluster == "" || expected.Likelihood == module.RebootNotExpected {
 		return nil
 	}
 	earlier := forecast.Of(t)
 	// A rolling block plans its drain after its other tasks, so the earlier changes do not include that drain.
-	drainedByBlock := expect.RunsEarlierInBlock(t, "drain", host)
+	drainedByBlock := t.Tasks().RunsEarlierInBlock("drain", host)
 	if drainedByBlock || earlier.May(forecast.Drains|forecast.Joins) || mayBeDrained(ctx, t, host) {
 		return nil
 	}
 	condition := "" // when a problem stops the run; empty if it always does
 	switch {
-	case expected.Likelihood != expect.Certain:
+	case expected.Likelihood != module.RebootCertain:
 		condition = "if a reboot is needed"
 	case earlier.Some(mayOpenGates):
 		condition = unlessRepaired
@@ -66,7 +65,7 @@ func checkRebootGatesOnce(ctx context.Context, t module.Target, node string, arg
 // default before the reboot.
 func planNextBoot(ctx context.Context, t module.Target, host string, acceptedWarnings map[string]string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
-	checkedLater := module.Performing(t) && t.Block() != nil // A running rolling block checks just before the node goes down.
+	checkedLater := t.Performing() && t.Block() != nil // A running rolling block checks just before the node goes down.
 	if checkedByEarlierTask := earlier.Will(forecast.RepairsBoot); checkedByEarlierTask || checkedLater {
 		return nil
 	}

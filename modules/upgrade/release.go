@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -108,7 +107,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	f.doubts = &suspectMigrations{}
 	f.drainPlanned = drained
 	f.apart = sitegate.Tags(t)
-	f.workers = cmp.Or(args.Parallel, workersOf(w, blockArgsOf(blockwatch.RollOf(t).Hosts).forHost(node)))
+	f.workers = cmp.Or(args.Parallel, workersOf(w, blockArgsOf(t.Upgrade().LastRoll().Hosts).forHost(node)))
 	if n := w.Nodes[node]; n == nil || n.Err != nil || !w.Online(node) {
 		return nil, module.Refusals{{
 			Host: node, Gate: "return " + node + " to service",
@@ -135,7 +134,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 
 // planRefusal refuses a return. A run first starts the guests that went down with the node, since they can run nowhere else.
 func (f filling) planRefusal(t module.Target, refusal error) ([]module.Change, error) {
-	if !module.Performing(t) || !slices.ContainsFunc(f.l.Guests, ledgerGuest.DownWithNode) {
+	if !t.Performing() || !slices.ContainsFunc(f.l.Guests, ledgerGuest.DownWithNode) {
 		return nil, refusal
 	}
 	return []module.Change{f.startingGuestsOnFailure(module.Change{

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -354,7 +353,7 @@ func heldBack(ctx context.Context, t module.Target, j *moves.Move, failure error
 		return fmt.Sprintf("%s has stopped during its migration, and stays on %s", g, g.Node)
 	}
 	unmoved := runs && g.Node == j.Guest.Node
-	if unmoved && g.Lock == "" && rollbacks.IsRollback(t) { // its node may still have the bad update
+	if unmoved && g.Lock == "" && t.Upgrade().RollsBack() { // its node may still have the bad update
 		return fmt.Sprintf("%s stays on %s: %s", g, g.Node, moves.FirstLine(failure))
 	}
 	if !unmoved || g.Lock == "" || g.Lock == "migrate" {

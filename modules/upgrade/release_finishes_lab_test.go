@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -75,16 +74,6 @@ func TestAReplicaKeepsNoNodeOutOfService(t *testing.T) {
 	}
 }
 
-// accepting is a target whose site accepts one problem.
-type accepting struct {
-	*labkit.Target
-	name string
-}
-
-func (a accepting) AcceptPolicy() checks.Policy {
-	return checks.PolicyOf(checks.FromFlags([]string{a.name}), "")
-}
-
 func TestOneNameAcceptsADisabledJobInBothDirections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -95,13 +84,13 @@ func TestOneNameAcceptsADisabledJobInBothDirections(t *testing.T) {
 		require.Equal(t, "replication:200-0", refusals[0].Problem)
 
 		for _, name := range []string{refusals[0].Problem, "replication:pve2:200"} { // the second is what sites have accepted so far
-			site := accepting{tgt, name}
+			tgt.Accepted = []string{name}
 			perform := func(m module.Module, args, runsOn string) {
 				tgt.Must("pve2", "sleep 1000")
-				changes, err := m.Plan(t.Context(), site, testkit.Args(t, m, args))
+				changes, err := m.Plan(t.Context(), tgt, testkit.Args(t, m, args))
 				require.NoError(t, err, name)
 				for _, change := range changes {
-					require.NoError(t, change.Apply(t.Context(), site), name)
+					require.NoError(t, change.Apply(t.Context(), tgt), name)
 				}
 				require.Equal(t, []string{runsOn}, tgt.Lab.Guests().Where(200), name)
 			}

@@ -230,7 +230,7 @@ func (f filling) judgeDead(t module.Target, dead []deadGuest) error {
 		cure = fmt.Sprintf("if no task is running for the guest, remove the lock (%s unlock %d) and %s", g.Kind.Tool(), g.ID, cure)
 	}
 	cure += ", then pxrun resume\nOnly if the guest is meant to stay down, add its ID to the argument "
-	return module.Refusals{permit.WithFix(&module.Refusal{
+	return module.Refusals{module.WithFix(&module.Refusal{
 		Host: f.node, Gate: "return " + f.node + " to service (" + gate + ")", Saw: strings.Join(sawOf(refused), "; "), Want: want, Look: look,
 	}, permit.Attribute("may_stop").After(cure))}
 }

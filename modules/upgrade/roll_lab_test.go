@@ -129,7 +129,8 @@ func TestARollbackDrainsNoDisconnectedNode(t *testing.T) {
 	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
 		tgt.Must("pve2", "systemctl stop corosync")
 		tgt.Eventually("pve1", `grep pve2 /etc/pve/.members | grep -q '"online": 0'`)
-		c := rollOn(t, rollbackTarget{Target: tgt}, asPlan(blockOver(t, "", "pve2")))
+		tgt.InRollback = true
+		c := rollOn(t, tgt, asPlan(blockOver(t, "", "pve2")))
 		require.ErrorContains(t, c.Refusals, "disconnected")
 	})
 }
@@ -143,7 +144,8 @@ func TestAnUpgradeTestsItsCanaryAndARollbackDoesNot(t *testing.T) {
 			r.Hosts[i].Unknown = "the packages are not known yet"
 		}
 		require.NotEmpty(t, rollOn(t, tgt, r).Trials)
-		require.Empty(t, rollOn(t, rollbackTarget{Target: tgt}, r).Trials)
+		tgt.InRollback = true
+		require.Empty(t, rollOn(t, tgt, r).Trials)
 	})
 }
 

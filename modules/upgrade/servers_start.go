@@ -78,7 +78,7 @@ func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerG
 			return err
 		}
 	}
-	module.Tell(t, f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
+	t.Output().Tell(f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
 	return f.start(ctx, t, g, entry, nil)
 }
 

@@ -23,13 +23,15 @@ const (
 // withShareClient has the running VM 100 on pve1, and on pve2 the running VM 101 with a disk on an NFS storage.
 func withShareClient(t *testing.T, storageNodes string, facts ...canned.Fact) module.Target {
 	t.Helper()
-	return rollbackTarget{Target: canned.New(t,
+	target := canned.New(t,
 		canned.Missing("conf"), canned.Says(ledgerFile, ""),
 		canned.Read("storages", "nfs: share\n\tserver 192.0.2.99\n\texport /a\n\tpath /mnt/pve/share\n\tnodes "+storageNodes+"\n"),
 		canned.Guest(100, "pve1", "net0: virtio=BC:24:11:00:00:01,bridge=vmbr0"), canned.Running(100),
 		canned.Guest(101, "pve2", "scsi0: share:101/vm-101-disk-0.raw"), canned.Running(101),
 		canned.All(facts...),
-	).Target}
+	).Target
+	target.InRollback = true
+	return target
 }
 
 func harmNames(o infra.Outage) []string {

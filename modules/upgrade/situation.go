@@ -68,7 +68,7 @@ func lookWith(ctx context.Context, t module.Target, avoid string, away []string,
 	}
 	names := t.Cluster().Nodes
 	asked := lists.Without(names, away...)
-	w := &world{spares: offline.Nodes(t)}
+	w := &world{spares: t.Rules().OfflineNodes()}
 	first := likely(offline.Without(t, asked), avoid)
 	var site *guest.Site
 	var nodes map[string]*guest.Node

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -78,12 +77,12 @@ func (w *world) cephBlocks(
 	}
 	for _, v := range gates.Decide("", o.Policy, verdicts...) {
 		if v.Stops() {
-			override := permit.OverrideOf(v.Refusal("", ""))
+			override := module.OverrideOf(v.Refusal("", ""))
 			blocks = append(blocks, rolling.Block{
 				Gate: rolling.CephGate, Problem: v.Problem, Override: override,
 				Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix,
 			})
-		} else if !v.OK && !module.Performing(t) { // in a run, each drain records it
+		} else if !v.OK && !t.Performing() { // in a run, each drain records it
 			t.Record("", v.Reading)
 		}
 	}

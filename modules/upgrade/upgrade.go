@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -138,7 +137,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 		changes = append(changes, c)
 	}
 	if s.RolledBack() {
-		rollbacks.NoteRolledBack(t, host)
+		t.Upgrade().NoteRolledBack(host)
 	}
 	if overtaken := s.Overtaken(); len(overtaken) > 0 {
 		t.Warn(host, "newer versions were installed in the meantime and are kept: "+strings.Join(overtaken, ", "))
@@ -164,7 +163,7 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 	}
 	rs := append(together(t, host), refused(host, "upgrade "+host, objections)...)
 	rs = append(rs, args.refuseQDeviceStop(ctx, t, "upgrade "+host, s.Upgrade)...)
-	if !module.Performing(t) && !s.Upgrade.Nothing() {
+	if !t.Performing() && !s.Upgrade.Nothing() {
 		rs = append(rs, gates.RefuseInstallation(ctx, t, host, "upgrade "+host)...)
 	}
 	if s.ListAge > args.MaxAge && !planned(t, forecast.Sources|forecast.Downloads) {
@@ -182,8 +181,8 @@ func planUpgradeOf(ctx context.Context, t module.Target, args upgradeArgs, s pac
 
 // reportListAge says how old the lists are in which a plan has found no update.
 func reportListAge(t module.Target, s packages.State) {
-	if !module.Performing(t) && !s.Terms.Pinned && !module.SituationOf(t).Comparing {
-		module.Tell(t, t.Host().Name, "no updates to install; the package lists are "+old(s.ListAge))
+	if !t.Performing() && !s.Terms.Pinned && !t.Situation().Comparing {
+		t.Output().Tell(t.Host().Name, "no updates to install; the package lists are "+old(s.ListAge))
 	}
 }
 
@@ -192,7 +191,7 @@ func together(t module.Target, host string) module.Refusals {
 	if t.Block() != nil || t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return nil
 	}
-	nodes := lists.Common(module.TaskHosts(t), t.Cluster().Nodes)
+	nodes := lists.Common(t.Tasks().TaskHosts(), t.Cluster().Nodes)
 	if len(nodes) < 2 {
 		return nil
 	}

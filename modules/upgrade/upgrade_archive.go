@@ -78,7 +78,7 @@ func keepOldVersions(ctx context.Context, t module.Target, host string, state pa
 // describeRollback adds two texts to an upgrade's plan. impact.Permanent says what cannot be rolled back, and impact.WayBack
 // says how to roll back the rest.
 func describeRollback(ctx context.Context, t module.Target, state packages.State, limits packages.Limits, impact *module.Impact) module.Refusals {
-	if module.Performing(t) { // the plan is already approved, so nobody would read the description
+	if t.Performing() { // the plan is already approved, so nobody would read the description
 		return nil
 	}
 	// If an error says that pxrun does not understand the archive or one of its records, the user must accept that problem.

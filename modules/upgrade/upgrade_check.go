@@ -31,7 +31,7 @@ import (
 //  3. Compare the simulated upgrades, and refuse if they differ in important packages.
 //  4. Record the compared versions with minorUpgrade.Pin, so that the run installs exactly these.
 //
-// planUpgradeCheck is called for the plan, and again when the run reaches the task. module.Performing is true only then.
+// planUpgradeCheck is called for the plan, and again when the run reaches the task. Target.Performing is true only then.
 //
 // A lag is a package that would end up older on one node than on another. It is vital if it decides whether guests can migrate.
 // The comparison becomes a later change if apt's view of the available versions is about to change:
@@ -113,7 +113,7 @@ func planUpgradeCheck(ctx context.Context, t module.Target, a upgradeCheckArgs) 
 	}
 	// Versions from old lists are not recorded: the later task "upgrade" refreshes those lists, and records its own result.
 	hasOldLists := func(n packages.Node) bool { return n.ListAge > packages.FreshLists }
-	if module.Performing(t) && !slices.ContainsFunc(nodes, hasOldLists) {
+	if t.Performing() && !slices.ContainsFunc(nodes, hasOldLists) {
 		minorUpgrade.Pin(t, nodes...)
 	}
 	return nil, nil
@@ -157,7 +157,7 @@ func (a upgradeCheckArgs) readNodeForCheck(ctx context.Context, t module.Target,
 // warnOfOldProblems warns about existing problems that will not prevent the node's return to service. On a drained
 // node, only the problems in the baseline count.
 func warnOfOldProblems(ctx context.Context, t module.Target, host string, found gates.Baseline) {
-	if len(found.Problems()) == 0 || module.Performing(t) {
+	if len(found.Problems()) == 0 || t.Performing() {
 		return
 	}
 	if mayBeDrained(ctx, t, host) {
@@ -173,7 +173,7 @@ func warnOfOldProblems(ctx context.Context, t module.Target, host string, found 
 // checkUpgrades refuses an upgrade that would fail on a node or leave the nodes with different versions. During
 // planning, the task upgrade reports the objections for each node itself.
 func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) error {
-	if module.Performing(t) {
+	if t.Performing() {
 		t.Record("", module.VersionCheck{Differ: packages.Differences(nodes, a.Hold)})
 	}
 	hasUpdates := func(n packages.Node) bool { return !n.Upgrade.Nothing() }
@@ -184,7 +184,7 @@ func (a upgradeCheckArgs) checkUpgrades(t module.Target, nodes []packages.Node) 
 	lags := a.laggingPackages(nodes)
 	for _, n := range nodes {
 		_, alreadyInstalling := n.Running(Job)
-		if module.Performing(t) && !alreadyInstalling && !n.Upgrade.Nothing() {
+		if t.Performing() && !alreadyInstalling && !n.Upgrade.Nothing() {
 			rs = append(rs, refused(n.Name, checkHeading, n.Objections(a.limits()))...)
 		}
 		rs = append(rs, lagRefusals(n.Name, lags)...)
@@ -211,7 +211,7 @@ func lagRefusals(node string, lags []packages.Lag) module.Refusals {
 	if len(names) == 0 {
 		return nil
 	}
-	return module.Refusals{permit.With(&module.Refusal{
+	return module.Refusals{module.WithOverride(&module.Refusal{
 		Host: node, Gate: checkHeading, Saw: "the node would end up with " + strings.Join(saw, ", "),
 		Want: "the same versions on all nodes, because guests cannot migrate to a node with older versions",
 		Look: "apt-cache policy " + names[0],
@@ -377,7 +377,7 @@ func awaitsAptPins(t module.Target, host string) bool {
 // the packages whose versions differ between the nodes, and warns unless they are held or allowed to differ. It never
 // fails the run, because the work is already done.
 func (a upgradeCheckArgs) compareInstalled(ctx context.Context, t module.Target) {
-	if !module.Performing(t) {
+	if !t.Performing() {
 		return
 	}
 	nodes := iter.Mapper[inventory.Host, packages.Node]{MaxGoroutines: 64}.Map(t.Hosts(), func(h *inventory.Host) packages.Node {

@@ -8,8 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/expect"
-	blockwatch "github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
@@ -53,7 +51,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 			return s, err
 		}
 	}
-	if notDrained := expect.KeptInPlace(t, host); notDrained {
+	if notDrained := t.Upgrade().KeptInPlace(host); notDrained {
 		if rs := refuseIfDrainNeeded(host, heading, s.Demand(s.Upgrade).Drain); len(rs) > 0 {
 			return s, rs
 		}
@@ -113,7 +111,7 @@ func (a upgradeArgs) downloadForLaterHosts(ctx context.Context, t module.Target)
 	if !isFirstHost {
 		return nil
 	}
-	hosts := module.TaskHosts(t)
+	hosts := t.Tasks().TaskHosts()
 	_, err := iter.Mapper[string, struct{}]{MaxGoroutines: 64}.MapErr(b.Later, func(host *string) (none struct{}, _ error) {
 		if !slices.Contains(hosts, *host) {
 			return none, nil
@@ -227,7 +225,7 @@ func evaluateInstallGates(ctx context.Context, t module.Target, heading string, 
 	// Whichever gate is closed, the node may need another drain, and NeedsDrainError makes the engine check that. EmptyAgain says
 	// that guests were on the node but have left, so that the engine can start the task again.
 	hasGuests := slices.ContainsFunc(verdicts, func(v gates.Verdict) bool { return v.Gate == gates.Guests && !v.OK })
-	return &blockwatch.NeedsDrainError{Cause: refusals, EmptyAgain: hasGuests && becomesEmpty(ctx, t, host, o)}
+	return &module.NeedsDrainError{Cause: refusals, EmptyAgain: hasGuests && becomesEmpty(ctx, t, host, o)}
 }
 
 // reconsiderInstallQuorum opens a closed quorum gate if the user has accepted its problem, for example with --accept. On a

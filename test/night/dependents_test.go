@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -256,8 +256,8 @@ func patchingAServer(t *testing.T, test func(t *testing.T, n *night)) {
 func TestPatchingLeavesTheRebootOfAServerToAPerson(t *testing.T) {
 	patchingAServer(t, func(t *testing.T, n *night) {
 		ann, command := n.laptop("ann"), patchCommand("--arg", "reboot=needed")
-		require.Contains(t, ann.expectPatch(command, 0, guestpatch.Updated, guestpatch.Updated), "needs a reboot")
-		require.Contains(t, ann.expectPatch(command, 0, guestpatch.UpToDate), "infrastructure:ct200:clients")
+		require.Contains(t, ann.expectPatch(command, 0, module.PatchUpdated, module.PatchUpdated), "needs a reboot")
+		require.Contains(t, ann.expectPatch(command, 0, module.PatchUpToDate), "infrastructure:ct200:clients")
 		require.Equal(t, 1, n.bootsOf(200))
 		ann.requirePatched()
 
@@ -272,7 +272,7 @@ func TestPatchingDoesNotRollAServerBack(t *testing.T) {
 		plan := ann.must(append([]string{"plan", "guest_upgrade", "--arg", "guests=[200]"}, flags...)...)
 		require.Contains(t, plan, "infrastructure:ct200:clients")
 		require.NotContains(t, plan, "only if its upgrade fails")
-		require.NotContains(t, ann.expectPatch(patchCommand(flags...), exitFailed, guestpatch.Failed), "pct rollback")
+		require.NotContains(t, ann.expectPatch(patchCommand(flags...), exitFailed, module.PatchFailed), "pct rollback")
 		require.Zero(t, n.tasksOf(200, "rollback"))
 	})
 }
@@ -318,7 +318,7 @@ func TestPatchingDoesNotStopItsOwnContainer(t *testing.T) {
 		edit := fmt.Sprintf("sed -i '/^net0:/d' %[1]s; echo 'net0: name=eth0,bridge=vmbr0,hwaddr=%s' >>%[1]s", "/etc/pve/lxc/200.conf", cards[i].HardwareAddr)
 		require.Zero(t, n.shell(t.Context(), "pve1", edit))
 		require.Zero(t, n.shell(t.Context(), "in200", "touch /run/reboot-required"))
-		require.Contains(t, n.laptop("ann").expectPatch(patchCommand("--arg", "reboot=needed"), 0, guestpatch.Updated), "infrastructure:ct200:controller")
+		require.Contains(t, n.laptop("ann").expectPatch(patchCommand("--arg", "reboot=needed"), 0, module.PatchUpdated), "infrastructure:ct200:controller")
 		require.Equal(t, 1, n.bootsOf(200))
 	})
 }

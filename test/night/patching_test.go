@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -67,13 +67,13 @@ func patchCommand(flags ...string) []string {
 }
 
 // expectPatch runs a command, and checks its exit code and the results of the first guests. It returns the output.
-func (c *controller) expectPatch(command []string, code int, results ...guestpatch.Result) string {
+func (c *controller) expectPatch(command []string, code int, results ...module.PatchResult) string {
 	c.n.t.Helper()
 	got, out := c.run(command...)
 	require.Equal(c.n.t, code, got, out)
-	var rows []guestpatch.Row
+	var rows []module.PatchedGuest
 	for line := range strings.Lines(out) {
-		var row guestpatch.Row
+		var row module.PatchedGuest
 		if json.Unmarshal([]byte(line), &row) == nil && row.Result != "" {
 			rows = row.AddTo(rows)
 		}
@@ -132,7 +132,7 @@ func TestScenarioGuestsArePatchedFromASchedule(t *testing.T) {
 		ann.requirePatched()
 		require.False(t, n.isPatched(202))
 
-		ann.expectPatch(patchCommand(), 0, guestpatch.UpToDate, guestpatch.UpToDate)
+		ann.expectPatch(patchCommand(), 0, module.PatchUpToDate, module.PatchUpToDate)
 		require.Equal(t, 1, n.tasksOf(200, "snapshot"), "a guest with nothing to install gets no snapshot")
 		require.Equal(t, 1, n.bootsOf(200))
 	})
@@ -176,7 +176,7 @@ func TestAGuestThatStopsBeforeItsTurnIsSkipped(t *testing.T) {
 			}
 			return 0, false
 		})
-		ann.expectPatch(patchCommand(withRollbacks), 0, guestpatch.Updated, guestpatch.Skipped)
+		ann.expectPatch(patchCommand(withRollbacks), 0, module.PatchUpdated, module.PatchSkipped)
 	})
 }
 
@@ -228,12 +228,12 @@ func TestAFailedUpgradeIsRolledBackOnlyByTheRule(t *testing.T) {
 				if c.cause != nil {
 					c.cause(n)
 				}
-				ann, result := n.laptop("ann"), guestpatch.Failed
+				ann, result := n.laptop("ann"), module.PatchFailed
 				if c.rollsBack {
-					result = guestpatch.RolledBack
+					result = module.PatchRolledBack
 				}
 				within := "rollback_within=" + cmp.Or(c.within, "30m")
-				ann.expectPatch(patchCommand("--arg", within, "--arg", cmp.Or(c.argument, "check=true")), exitFailed, result, guestpatch.NotAttempted)
+				ann.expectPatch(patchCommand("--arg", within, "--arg", cmp.Or(c.argument, "check=true")), exitFailed, result, module.PatchNotAttempted)
 				require.Equal(t, c.rollsBack, n.bootsOf(200) > 1)
 				require.Equal(t, c.keepsSnapshot, n.hasSnapshot())
 				require.False(t, n.isPatched(201))
@@ -251,7 +251,7 @@ func TestPatchingDiscardsNoWritesByDefault(t *testing.T) {
 			patching(t, func(t *testing.T, n *night) {
 				n.site += "runbook \"patch\" {\n cluster = cluster.pve\n task \"guest_upgrade\" \"all\" { guests = [200] }\n}\n"
 				n.fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
-				n.laptop("ann").expectPatch(command, exitFailed, guestpatch.Failed)
+				n.laptop("ann").expectPatch(command, exitFailed, module.PatchFailed)
 				require.Zero(t, n.tasksOf(200, "rollback"))
 				require.Equal(t, 1, n.bootsOf(200))
 				require.True(t, n.hasSnapshot())
@@ -263,14 +263,14 @@ func TestPatchingDiscardsNoWritesByDefault(t *testing.T) {
 func TestABrokenGuestFailsEachRunUntilSomebodyActs(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")
-		out := ann.expectPatch(patchCommand("--arg", "check="+untilUpgrade), exitFailed, guestpatch.Failed)
+		out := ann.expectPatch(patchCommand("--arg", "check="+untilUpgrade), exitFailed, module.PatchFailed)
 		require.Regexp(t, `pct rollback 200 pxrun-patch-\w+ --start 1`, out)
 		ann.ask("pve1", "pct stop 200")
 		out = ann.expectPatch(patchCommand(), exitRefused)
-		ann.expectPatch(patchCommand("--accept", "patching:ct200:unfinished"), 0, guestpatch.Skipped, guestpatch.Updated)
+		ann.expectPatch(patchCommand("--accept", "patching:ct200:unfinished"), 0, module.PatchSkipped, module.PatchUpdated)
 
 		ann.ask("pve1", "pct start 200; "+regexp.MustCompile(`pct delsnapshot [\w -]+`).FindString(out))
-		ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.UpToDate)
+		ann.expectPatch(patchCommand(), 0, module.PatchUpdated, module.PatchUpToDate)
 		ann.requirePatched()
 	})
 }
@@ -284,7 +284,7 @@ func TestAResumeInstallsACorrectedPackage(t *testing.T) {
 				ann.expectPatch(patchCommand("--arg", "rollback_within="+within), exitFailed)
 				require.NoError(t, n.labs[0].ClearFault(1))
 				require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99"))
-				ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, 0, guestpatch.Updated, guestpatch.Updated)
+				ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, 0, module.PatchUpdated, module.PatchUpdated)
 				require.Contains(t, ann.ask("pve1", "pct exec 200 -- dpkg-query -W libc6"), "2.41-99")
 				ann.requirePatched()
 			})
@@ -301,7 +301,7 @@ func TestAResumeNeverReturnsToAnOldSnapshot(t *testing.T) {
 		ann = ann.kill()
 		n.pass(3 * time.Minute)
 		require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99")) // so that dpkg has work in the resume too
-		ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, engine.ExitFailed, guestpatch.Failed, guestpatch.NotAttempted)
+		ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, engine.ExitFailed, module.PatchFailed, module.PatchNotAttempted)
 		require.Equal(t, 1, n.bootsOf(200))
 		require.True(t, n.hasSnapshot())
 	})
@@ -322,10 +322,10 @@ func TestPatchingJudgesAServiceThatCrashesAfterTheUpgrade(t *testing.T) {
 				inside := n.labs[0].Machine("in200")
 				inside.AddUnit(machine.Unit{Name: "app.service", RestartAfter: c.restartAfter})
 				require.NoError(t, inside.StartUnit(t.Context(), "app.service"))
-				code, result := exitFailed, guestpatch.RolledBack
+				code, result := exitFailed, module.PatchRolledBack
 				if c.crashedBefore {
 					inside.CrashUnit("app.service", machine.SIGSEGV)
-					code, result = 0, guestpatch.Updated
+					code, result = 0, module.PatchUpdated
 				}
 				n.fault(lab.Fault{Kind: "daemon-crash", Target: "in200", Value: "app", Package: "libc6", After: 12 * time.Second})
 				n.laptop("ann").expectPatch(patchCommand(withRollbacks), code, result)
@@ -338,9 +338,9 @@ func TestAGuestIsRebootedOnlyIfAskedAndNeeded(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")
 		ann.ask("pve1", "pct exec 200 -- touch /run/reboot-required")
-		ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.Updated)
+		ann.expectPatch(patchCommand(), 0, module.PatchUpdated, module.PatchUpdated)
 		require.Equal(t, 1, n.bootsOf(200))
-		ann.expectPatch(patchCommand("--arg", "reboot=needed"), 0, guestpatch.Updated, guestpatch.UpToDate)
+		ann.expectPatch(patchCommand("--arg", "reboot=needed"), 0, module.PatchUpdated, module.PatchUpToDate)
 		require.Equal(t, []int{2, 1}, []int{n.bootsOf(200), n.bootsOf(201)})
 		ann.requirePatched()
 	})
@@ -368,7 +368,7 @@ func TestPatchingOutlastsOrdinaryTrouble(t *testing.T) {
 			patching(t, func(_ *testing.T, n *night) {
 				ann := n.laptop("ann")
 				cause(n, ann)
-				ann.expectPatch(patchCommand(), 0, guestpatch.Updated, guestpatch.Updated)
+				ann.expectPatch(patchCommand(), 0, module.PatchUpdated, module.PatchUpdated)
 				ann.requirePatched()
 			})
 		})

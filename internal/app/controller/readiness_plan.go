@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -273,11 +272,9 @@ func (m assumingModule) Plan(ctx context.Context, t module.Target, args any) ([]
 	}
 	for _, r := range refused {
 		if m.choices != nil {
-			r.Choices = new(m.choices(r))
+			r.Choices = m.choices(r)
 		}
-		if adviser, ok := t.(ability.Adviser); ok {
-			r.Fix = adviser.KeepRestrictions(r.Fix)
-		}
+		r.Fix = t.Output().KeepRestrictions(r.Fix)
 	}
 	m.rewriter.mu.Lock()
 	defer m.rewriter.mu.Unlock()

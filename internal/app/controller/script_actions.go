@@ -40,7 +40,7 @@ func (s *scriptRun) sendHTTPRequest(ctx context.Context, r lua.Request, send fun
 // runExternalAction adds the action to the plan in a preview, and sends it in the run. A mere read is sent in both.
 func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, send func(context.Context) error) error {
 	if a.Reads {
-		sender := outside.DoorOf(s.series.Target()) // It calls send, except in a rehearsal.
+		sender := s.series.Target().Outside() // It calls send, except in a rehearsal.
 		return sender.Send(ctx, a, send)
 	}
 	path := s.path(ctx, a.Name)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/lua"
@@ -66,7 +65,7 @@ func (s *session) beginPreview(ctx context.Context) (*scriptRun, *preview.Tracke
 	pass := s.newScriptRun(s.engine.Preview(ctx, s.book))
 	pass.previews = true
 	pass.silent = s.hasJournal || s.req.beforeApply // a run follows, which prints the script's output
-	s.plannedAt = module.WallTime(pass.series.Target())
+	s.plannedAt = pass.series.Target().WallTime()
 	if s.req.Saved != nil {
 		s.plannedAt = s.req.Saved.plan.Created
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/preview"
@@ -139,7 +138,7 @@ func (s *session) recordAnswers(series *engine.Series) {
 
 // newDryRunner returns a function that executes the script once, as a dry run.
 func (s *session) newDryRunner(ctx context.Context, series *engine.Series) replay.DryRunFunc {
-	began := module.WallTime(series.Target())
+	began := series.Target().WallTime()
 	identities := &identity.Digester{Store: s.run} // It computes the digests of task arguments.
 	return func(root *replay.Scope) error {
 		pass := s.newScriptRun(series)

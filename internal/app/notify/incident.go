@@ -6,16 +6,16 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // alertDelay is how long the message of an incident waits for the end of the run, whose message says more.
 const alertDelay = 15 * time.Second
 
 // alerted gives the alternatives for an incident that the run has just found. The run may end as failed or as refused.
-func (t *tracker) alerted(a watch.Alert) (all []Message) {
+func (t *tracker) alerted(a module.Alert) (all []Message) {
 	if len(a.Names) == 0 {
 		return nil
 	}
@@ -37,7 +37,7 @@ func (t *tracker) alerted(a watch.Alert) (all []Message) {
 
 // postUnlessEnded sends a message after alertDelay. If the run ends first, it leaves out the targets whose last message
 // names the incident.
-func (s *Sink) postUnlessEnded(a watch.Alert, alternatives []Message) {
+func (s *Sink) postUnlessEnded(a module.Alert, alternatives []Message) {
 	items := s.o.Outbox.route(alternatives)
 	select {
 	case <-time.After(alertDelay):

@@ -41,7 +41,7 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 
 func TestOneRollbackCommandComesBeforeTheAcceptance(t *testing.T) {
 	incident := &module.Refusal{Gate: "any words", Code: reasons.Incident, Problem: "function:pve3:api", Fix: rollbacks.IncidentFix + ": " + rollbacks.Command}
-	s := event.Summary{Refused: module.Refusals{permit.With(incident, permit.Accept(incident.Problem))}}
+	s := event.Summary{Refused: module.Refusals{module.WithOverride(incident, permit.Accept(incident.Problem))}}
 	s.Remedy = remedy.Merge(s.Refused, nil, remedy.Invocation{Resume: "pxrun resume R"})
 	for _, s.Rollback = range []*rollbacks.Report{nil, {Ahead: []string{"pve3"}}} {
 		m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Failed, Summary: s})

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // Run is what the messages of a run need to know beside its events.
@@ -240,7 +239,7 @@ func (t *tracker) messages(e event.Event, targets []Target) []Message {
 			}
 			return []Message{m}
 		}
-	case watch.Alert:
+	case module.Alert:
 		return t.alerted(b)
 	case event.HandedOver:
 		if !t.scheduled() && t.shared() && b.Restart == "" { // no other controller looks for it

@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
 
@@ -184,7 +183,7 @@ func TestAControllerThatWasReplacedDoesNotReportItsFailure(t *testing.T) {
 
 func TestTheEndOfARunReplacesTheMessageOfARecentIncident(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		events := attempt(watch.Alert{Names: []string{"crash:pve2:vm100"}}, event.RunDone{Status: event.Refused, Reason: "crash:pve2:vm100"})
+		events := attempt(module.Alert{Names: []string{"crash:pve2:vm100"}}, event.RunDone{Status: event.Refused, Reason: "crash:pve2:vm100"})
 		sent := hear(t, notify.Run{}, events, "failed", "refused")
 		require.Len(t, sent, 2)
 		require.Contains(t, sent[0], "has an incident: crash:pve2:vm100")

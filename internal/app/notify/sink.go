@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/outbox"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/sourcegraph/conc"
 )
 
@@ -91,7 +90,7 @@ func (s *Sink) Handle(_ context.Context, e event.Event) error {
 		s.end, s.failed = alternatives, Failure(done.Status)
 		return nil
 	}
-	if a, ok := e.Body.(watch.Alert); ok && !a.MayPass {
+	if a, ok := e.Body.(module.Alert); ok && !a.MayPass {
 		s.sending.Go(func() { s.postUnlessEnded(a, alternatives) })
 		return nil
 	}
@@ -162,7 +161,7 @@ func (o *Outbox) Replay(r Run) []outbox.Item {
 	for _, e := range events {
 		alternatives := t.messages(e, o.Targets)
 		switch e.Body.(type) {
-		case event.Paused, watch.Alert:
+		case event.Paused, module.Alert:
 		case event.RunDone:
 			items = append(items, o.route(alternatives)...)
 		default:

@@ -108,12 +108,10 @@ func (p *Page) completeCommands(text string) string {
 func withoutRollbackCommand(r *module.Refusal) *module.Refusal {
 	brief := *r
 	brief.Fix = rollbacks.WithoutCommand(r.Fix)
-	if r.Choices != nil {
-		brief.Choices = new(lists.Map(*r.Choices, func(c module.Choice) module.Choice {
-			c.Text = rollbacks.WithoutCommand(c.Text)
-			return c
-		}))
-	}
+	brief.Choices = lists.Map(r.Choices, func(c module.Choice) module.Choice {
+		c.Text = rollbacks.WithoutCommand(c.Text)
+		return c
+	})
 	return &brief
 }
 
@@ -121,9 +119,7 @@ func withoutRollbackCommand(r *module.Refusal) *module.Refusal {
 func withoutOverride(r *module.Refusal) *module.Refusal {
 	brief := *r
 	brief.Override = ""
-	if r.Choices != nil {
-		brief.Choices = new(lists.Filter(*r.Choices, func(c module.Choice) bool { return !c.Override }))
-	}
+	brief.Choices = lists.Filter(r.Choices, func(c module.Choice) bool { return !c.Override })
 	return &brief
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 )
 
@@ -183,8 +182,8 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		}
 		o.forecast = o.forecast || c.Predicted != ""
 		if c.Action == module.Reboot {
-			reboot, _ := c.Intent.(expect.Reboot)
-			unsure := c.Predicted != "" && reboot.Likelihood == expect.Possible
+			reboot, _ := c.Intent.(module.PlannedReboot)
+			unsure := c.Predicted != "" && reboot.Likelihood == module.RebootPossible
 			o.reboots, o.rebootsVary = o.reboots+1, o.rebootsVary || unsure
 		}
 		if c.Impact.WayBack != "" {
@@ -468,6 +467,6 @@ func roughly(d time.Duration) string {
 
 // unexpected reports whether a change is a reboot that the plan only allows for.
 func unexpected(c module.Change) bool {
-	reboot, _ := c.Intent.(expect.Reboot)
-	return reboot.Likelihood == expect.NotExpected
+	reboot, _ := c.Intent.(module.PlannedReboot)
+	return reboot.Likelihood == module.RebootNotExpected
 }

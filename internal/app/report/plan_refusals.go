@@ -1,6 +1,7 @@
 package report
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -12,7 +13,9 @@ import (
 func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 	var groups [][]*module.Refusal
 	for _, r := range refusals {
-		i := slices.IndexFunc(groups, func(g []*module.Refusal) bool { return r.Guest != "" && withoutGuest(g[0]) == withoutGuest(r) })
+		i := slices.IndexFunc(groups, func(g []*module.Refusal) bool {
+			return r.Guest != "" && reflect.DeepEqual(withoutGuest(g[0]), withoutGuest(r))
+		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
 		}
@@ -37,13 +40,10 @@ func mergeGuests(refusals []*module.Refusal) []*module.Refusal {
 			one.Fix = strings.Join(fixes, "\n")
 		}
 		one.Override = forAllGuests(one.Override, group)
-		if one.Choices != nil {
-			one.Choices = new(slices.Clone(*one.Choices))
-			for k, c := range *one.Choices {
-				c.Text, c.Arguments = forAllGuests(c.Text, group), forAllGuests(c.Arguments, group)
-				(*one.Choices)[k] = c
-			}
-		}
+		one.Choices = lists.Map(one.Choices, func(c module.Choice) module.Choice {
+			c.Text, c.Arguments = forAllGuests(c.Text, group), forAllGuests(c.Arguments, group)
+			return c
+		})
 		merged[i] = &one
 	}
 	return merged

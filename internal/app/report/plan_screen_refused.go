@@ -91,7 +91,7 @@ func (v *planView) writeRefusals(problems []Problem) {
 
 // hasOwnOverride reports whether a refusal has an override other than --accept.
 func hasOwnOverride(r *module.Refusal) bool {
-	return r.Override != "" && permit.OverrideOf(r) != permit.Accept(r.Problem)
+	return r.Override != "" && module.OverrideOf(r) != permit.Accept(r.Problem)
 }
 
 // adviceFor is the fix of a refusal, and its override unless the remedy decides whether to offer that override.

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 )
 
 // AcceptedText is one line on a problem that was excused.
@@ -42,7 +41,7 @@ func (l Look) remedyLines(r *remedy.Remedy, commands ...string) []string {
 	return append([]string{""}, lines...)
 }
 
-var incidentOverride = lazy.Compile(`(refused: ` + watch.Gate + `(?:\n  .*)*?)\n +override: --accept .*`)
+var incidentOverride = lazy.Compile(`(refused: ` + module.IncidentGate + `(?:\n  .*)*?)\n +override: --accept .*`)
 
 func withoutIncidentOverrides(text string) string {
 	return incidentOverride.ReplaceAllString(text, "$1")
@@ -106,7 +105,7 @@ func withoutRepeatedOffers(problems []Problem, all *remedy.Remedy) []Problem {
 			offer(i, "")
 			continue
 		}
-		if permit.OverrideOf(p.refusal) == permit.Accept(p.name()) && slices.Contains(all.Accept, p.name()) {
+		if module.OverrideOf(p.refusal) == permit.Accept(p.name()) && slices.Contains(all.Accept, p.name()) {
 			offer(i, "")
 		}
 		if choices := remedy.Preferred(p.refusal); len(choices) == 1 && !slices.Contains(all.Arguments, choices[0].Arguments) {

@@ -7,15 +7,14 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/require"
 )
 
 func TestOnlyTheRemedyOffersToAcceptAnIncident(t *testing.T) {
 	refusal := func(gate, name string) *module.Refusal {
-		return permit.With(&module.Refusal{Gate: gate, Problem: name, Saw: name + "\nand more"}, permit.Accept(name))
+		return module.WithOverride(&module.Refusal{Gate: gate, Problem: name, Saw: name + "\nand more"}, permit.Accept(name))
 	}
-	refused := module.Refusals{refusal(watch.Gate, "function:pve1:pct"), {Gate: watch.Gate, Code: reasons.Incident}, refusal("drain", "time:pve2")}
+	refused := module.Refusals{refusal(module.IncidentGate, "function:pve1:pct"), {Gate: module.IncidentGate, Code: reasons.Incident}, refusal("drain", "time:pve2")}
 	refused[0].Code = reasons.Incident
 	log := withoutRemedy(refused.Error())
 	require.NotContains(t, log, "--accept function")

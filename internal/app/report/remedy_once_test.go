@@ -17,7 +17,7 @@ import (
 
 func TestReadinessHasACommandOnlyIfStatusLacksIt(t *testing.T) {
 	const name = "crash:pve3:vm101"
-	refused := module.Refusals{permit.With(&module.Refusal{Problem: name, Code: reasons.Incident, Fix: rollbacks.Command}, permit.Accept(name))}
+	refused := module.Refusals{module.WithOverride(&module.Refusal{Problem: name, Code: reasons.Incident, Fix: rollbacks.Command}, permit.Accept(name))}
 	for finding, want := range map[string]int{name: 0, "kernel:pve1": 1} {
 		var r health.Report
 		r.Findings = []pve.Finding{{Name: finding, Remedy: rollbacks.Command}}

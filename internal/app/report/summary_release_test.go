@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -20,7 +19,7 @@ func TestNoReleaseOfAnUpgradedNodeIsAdvisedAfterAnIncident(t *testing.T) {
 	s := event.Summary{Left: []module.Undo{{}}, Nodes: nodestate.Nodes{{Run: "R", State: nodestate.Upgraded}}}
 	assert.Contains(t, strings.Join(run.releaseAdvice(s), "\n"), "pxrun release R")
 
-	s.Refused = module.Refusals{{Gate: watch.Gate, Code: reasons.Incident}}
+	s.Refused = module.Refusals{{Gate: module.IncidentGate, Code: reasons.Incident}}
 	assert.NotContains(t, strings.Join(run.releaseAdvice(s), "\n"), "pxrun release")
 }
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/guestpatch"
 )
 
 // Run is the summary of a run, over all of its attempts.
@@ -39,7 +39,7 @@ type Builder struct {
 	guests   guestLog
 	hosts    hostLog
 	packages packageLog
-	patched  []guestpatch.Row // the latest row of each guest
+	patched  []module.PatchedGuest // the latest row of each guest
 }
 
 // Add takes the next event.
@@ -55,7 +55,7 @@ func (b *Builder) Add(e event.Event) {
 		b.began = true
 	case event.RunDone:
 		b.end = body
-	case guestpatch.Row:
+	case module.PatchedGuest:
 		b.patched = body.AddTo(b.patched)
 	}
 	b.guests.add(e)
@@ -78,7 +78,7 @@ func (b *Builder) EndedBy(end event.RunDone) Run {
 		Causes:    causesOf(end, b.runbook),
 		Hosts:     b.hosts.list(end),
 		Installed: b.packages.installations(end.Summary.Nodes),
-		Patched:   lists.Map(b.patched, guestpatch.Row.String),
+		Patched:   lists.Map(b.patched, module.PatchedGuest.String),
 		Began:     b.began,
 		Drains:    hasDrain || len(end.Summary.Nodes) > 0,
 	}

@@ -57,6 +57,3 @@ func (s String) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // LogValue masks slog.
 func (s String) LogValue() slog.Value { return slog.StringValue(s.String()) }
-
-// Task is a module's target that knows whether its task is sensitive: all that such a task writes counts as secret.
-type Task interface{ Sensitive() bool }

@@ -9,19 +9,13 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
-
-// Informed is a module.Target that provides the acceptances of its run.
-type Informed interface{ AcceptPolicy() checks.Policy }
 
 // PolicyOf returns the problems that the site and the command line accept for the task's cluster. During a rollback,
 // it includes the problems that a rollback tolerates.
-func PolicyOf(t module.Target) (policy checks.Policy) {
-	if informed, ok := t.(Informed); ok {
-		policy = informed.AcceptPolicy()
-	}
-	if rollbacks.IsRollback(t) {
+func PolicyOf(t module.Target) checks.Policy {
+	policy := t.Rules().AcceptPolicy()
+	if t.Upgrade().RollsBack() {
 		return policy.ForRollback()
 	}
 	return policy
@@ -32,9 +26,9 @@ func PolicyOf(t module.Target) (policy checks.Policy) {
 func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
 	r.Problem = p.Name()
 	if p.Advisable() {
-		permit.Offer(r, permit.Accept(r.Problem))
+		module.Offer(r, permit.Accept(r.Problem))
 	} else if p.RisksOutage() {
-		permit.Offer(r, permit.Permission{})
+		module.Offer(r, permit.Permission{})
 	}
 	return r
 }

@@ -2,17 +2,15 @@
 // if nothing has to change. Modules make claims while they plan, and the engine compares the claims of all tasks. The
 // package does not contact hosts.
 //
-// For example, one task claims Guest(t, 100).Set("state", "running"), and another claims the state "stopped". Each run
+// For example, one task claims module.ClaimGuest(t, 100).Set("state", "running"), and another claims the state "stopped". Each run
 // would then start and stop the guest.
 package claim
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -21,9 +19,6 @@ type Sheet struct {
 	Claims       []Claim
 	KeyedObjects []KeyedObject // objects with values that must be unique; see duplicates.go
 }
-
-// Keeper is a module.Target that collects claims. Sheet returns nil while a plan is applied.
-type Keeper interface{ Sheet() *Sheet }
 
 // Imperative is implemented by the arguments of a task whose effect cannot be declared, such as a command. A runbook may set
 // a value before such a task and change it again afterwards.
@@ -59,22 +54,8 @@ type Claim struct {
 	isContradicted func(by Claim) bool // nil for a claim of a whole field
 }
 
-// Of returns an object of the task's cluster, on which the task can make claims.
-func Of(t module.Target, id, name string) Object {
-	o := Object{ID: id, Name: name}
-	if k, ok := t.(Keeper); ok {
-		o.sheet = k.Sheet()
-	}
-	return o
-}
-
-// OnHost is an object of the task's host.
-func OnHost(t module.Target, name string) Object { return Of(t, t.Host().Name+": "+name, name) }
-
-// Guest is a VM or container.
-func Guest(t module.Target, id any) Object {
-	return Of(t, fmt.Sprint("/guests/", id), fmt.Sprint("guest ", id))
-}
+// Object returns an object whose claims the sheet collects. A nil sheet discards them.
+func (s *Sheet) Object(id, name string) Object { return Object{ID: id, Name: name, sheet: s} }
 
 const existenceField, absent = "ensure", "absent"
 

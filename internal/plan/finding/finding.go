@@ -6,8 +6,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/pxrun/pxrun/engine/module"
 )
 
 // State says in which way something is not in effect.
@@ -95,44 +93,13 @@ func List(parts ...[]Finding) (all []Finding) {
 	return all
 }
 
-// Target is the part of a module's target that Report needs.
-type Target interface{ Warn(host, text string) }
-
-// Collector is a Target that keeps findings.
-type Collector interface {
-	Found(Finding)
-	Intended(subject, host string)
-}
-
-// Report passes a finding to the target. If the target is not a Collector, the finding becomes a warning.
-func Report(t Target, f Finding) {
+// Rated returns the finding with its Severity set.
+func (f Finding) Rated() Finding {
 	f.Severity = cmp.Or(f.Severity, f.State.severity())
-	if c, ok := t.(Collector); ok {
-		c.Found(f)
-		return
-	}
-	t.Warn(f.Host, f.Statement())
+	return f
 }
 
-// SwitchedOff reports an object that is disabled while its task does not say so. on is the attribute that enables it.
-func SwitchedOff(t Target, subject, on string) {
-	Report(t, Finding{Subject: subject, State: Disabled, Text: subject + " is disabled", Fix: on + " enables it"})
-}
-
-// Intended records that the task deliberately turns a subject off. This suppresses the findings about that subject
-// from all tasks of the runbook.
-func Intended(t Target, subject, host string) {
-	if c, ok := t.(Collector); ok {
-		c.Intended(subject, host)
-	}
-}
-
-// Refuse reports a refusal as a finding, and returns the refusal. If the plan only compares the cluster with the site,
-// the finding is sufficient and Refuse returns nil.
-func Refuse(t module.Target, subject string, state State, r *module.Refusal) error {
-	Report(t, Finding{Subject: subject, Host: r.Host, State: state, Text: subject + ": " + r.Saw, Fix: r.Fix})
-	if module.SituationOf(t).Comparing {
-		return nil
-	}
-	return r
+// SwitchedOff is the finding about an object that is disabled while its task does not say so. on is the attribute that enables it.
+func SwitchedOff(subject, on string) Finding {
+	return Finding{Subject: subject, State: Disabled, Text: subject + " is disabled", Fix: on + " enables it"}
 }

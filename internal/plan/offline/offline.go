@@ -2,7 +2,7 @@
 //
 // Suppose that pve3 is off for a repair, and the user has accepted that problem. The engine cannot reach pve3, and asks
 // the other nodes whether they see it as offline too (FindFunc, Finder). If they do, the run skips pve3. Modules learn of
-// that through Nodes, and the user through Skipped.
+// that through Skips, and the user through Skipped.
 package offline
 
 import (
@@ -28,19 +28,8 @@ type Finder interface {
 // that the node is off.
 type Tolerating interface{ ToleratedNodes() []string }
 
-// Informed is a target that knows which nodes its run skips.
-type Informed interface{ OfflineNodes() []string }
-
-// Nodes lists the nodes that were off when the run was planned. The run skips them, even if they are switched on later.
-func Nodes(t module.Target) []string {
-	if informed, ok := t.(Informed); ok {
-		return informed.OfflineNodes()
-	}
-	return nil
-}
-
-// Skips reports whether a node is among Nodes.
-func Skips(t module.Target, node string) bool { return slices.Contains(Nodes(t), node) }
+// Skips reports whether the run skips a node.
+func Skips(t module.Target, node string) bool { return slices.Contains(t.Rules().OfflineNodes(), node) }
 
 // Without returns the nodes that the run does not skip.
 func Without(t module.Target, nodes []string) []string {

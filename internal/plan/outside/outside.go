@@ -53,7 +53,7 @@ func (a Action) String() string {
 	return a.Summary
 }
 
-// Door is implemented by a module.Target that controls the external actions of its run.
+// Door controls the external actions of a run.
 type Door interface {
 	// Send records an action and calls send. In a rehearsal it lists the action instead, and returns a *LeftOutError.
 	Send(ctx context.Context, a Action, send func(context.Context) error) error
@@ -63,22 +63,6 @@ type Door interface {
 	// Incomplete reports whether an action of the task was skipped, so that the task's effect cannot be expected.
 	Incomplete() bool
 }
-
-// DoorOf returns the Door of a module's target. For a target outside a run, it returns a Door that allows everything.
-func DoorOf(target any) Door {
-	if door, ok := target.(Door); ok {
-		return door
-	}
-	return unrestrictedDoor{}
-}
-
-type unrestrictedDoor struct{}
-
-func (unrestrictedDoor) Send(ctx context.Context, _ Action, send func(context.Context) error) error {
-	return send(ctx)
-}
-func (unrestrictedDoor) LeaveOut(string) bool { return false }
-func (unrestrictedDoor) Incomplete() bool     { return false }
 
 // LeftOutError reports that a rehearsal has skipped an action. It is not a failure. The caller uses Door.LeaveOut to list the
 // work that depends on the action.

@@ -15,7 +15,7 @@ import (
 )
 
 // Permission is a sentence with the settings that it names. The zero value means no advice. It is comparable with ==, so that
-// refusals that hold it stay comparable.
+// equal advice, and diagnoses that hold it, can be merged.
 type Permission struct {
 	text string
 	// last holds the link of the last setting, or nil. It is an interface so that == compares the whole list by content.
@@ -161,4 +161,11 @@ func (p Permission) MarshalText() ([]byte, error) { return []byte(p.text), nil }
 func (p *Permission) UnmarshalText(text []byte) error {
 	*p = Text(string(text))
 	return nil
+}
+
+// Tabulated is implemented by the data behind a table in a plan, if cells of that table contain fixes or overrides. The
+// engine rewrites them like the advice of a refusal.
+type Tabulated interface {
+	// AdviceInTables returns the values of those cells.
+	AdviceInTables() []Permission
 }

@@ -1,10 +1,8 @@
 package permit
 
 import (
-	"encoding/json"
 	"testing"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,19 +26,4 @@ func TestSettingsKeepTheirPlaces(t *testing.T) {
 		{Attribute: "a", Value: `"x"`, Word: "x", From: 7, To: 14},
 		{Attribute: "c", Value: `{ "k" = "y" }`, Word: "y", From: 18, To: 35, Instead: true},
 	}, p.Settings())
-}
-
-func TestARefusalHoldsItsPermission(t *testing.T) {
-	made := func() *module.Refusal { return With(&module.Refusal{}, Join(", ", Set("a", 1), List("b", 2))) }
-	r := made()
-	require.True(t, *r == *made(), "refusals stay comparable")
-
-	stored, err := json.Marshal(r)
-	require.NoError(t, err)
-	require.JSONEq(t, `{"gate": "", "override": "a = 1, b = [2]"}`, string(stored))
-
-	require.Len(t, OverrideOf(r).Settings(), 2)
-
-	r.Override = "c = 3"
-	require.Equal(t, Text("c = 3"), OverrideOf(r))
 }

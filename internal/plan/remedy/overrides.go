@@ -34,11 +34,8 @@ func FirstOfferable(settings []permit.Setting, settable func(attribute string) b
 // Preferred returns the runbook arguments that get past a refusal. If ignoring its problem risks an outage, it returns only
 // those that say what to do with a guest, such as shutting it down.
 func Preferred(r *module.Refusal) []module.Choice {
-	if r.Choices == nil {
-		return nil
-	}
 	risky := checks.RisksOutage(r.Problem)
-	return lists.Filter(*r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || setsGuestPolicy(c)) })
+	return lists.Filter(r.Choices, func(c module.Choice) bool { return c.Preferred && (!risky || setsGuestPolicy(c)) })
 }
 
 // namesToAccept returns the names for --accept that get past a refusal, except those that risk an outage.
@@ -46,12 +43,11 @@ func namesToAccept(r *module.Refusal) (names []string) {
 	if r.Override == "" { // The refusal offers no override.
 		return nil
 	}
-	// permit.OverrideOf would lose the names: the engine may have reworded r.Override with the runbook's arguments by now.
-	override, _ := r.Permission.(permit.Permission)
+	// module.OverrideOf would lose the names: the engine may have reworded r.Override with the runbook's arguments by now.
 	// The runbook is not known here. Assume that it can set task attributes if it has supplied arguments for this refusal.
 	hasArguments := len(Preferred(r)) > 0
 	settable := func(string) bool { return hasArguments }
-	for _, s := range FirstOfferable(override.Settings(), settable) {
+	for _, s := range FirstOfferable(r.Permission.Settings(), settable) {
 		if s.Attribute == permit.AcceptFlag && !checks.RisksOutage(s.Word) {
 			names = append(names, s.Word)
 		}

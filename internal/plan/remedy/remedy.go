@@ -89,7 +89,7 @@ func Merge(refused module.Refusals, failures []Obstacle, in Invocation) *Remedy 
 		toAccept := namesToAccept(refusal)
 		choices = append(choices, preferred...)
 		if len(preferred) > 0 && preferred[0].Kind == "overcommit" {
-			safer = append(safer, lists.Filter(*refusal.Choices, setsGuestPolicy)...)
+			safer = append(safer, lists.Filter(refusal.Choices, setsGuestPolicy)...)
 		}
 		names = lists.AppendNew(names, toAccept...)
 		obstacle := Obstacle{Host: refusal.Host, Problem: refusal.Problem, Saw: cmp.Or(refusal.Saw, refusal.Gate), Fix: refusal.Fix}

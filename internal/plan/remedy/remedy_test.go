@@ -14,11 +14,11 @@ import (
 )
 
 func named(name string) *module.Refusal {
-	return permit.With(&module.Refusal{Problem: name}, permit.Accept(name))
+	return module.WithOverride(&module.Refusal{Problem: name}, permit.Accept(name))
 }
 
 func offering(kind, argument string) *module.Refusal {
-	return &module.Refusal{Choices: &[]module.Choice{{Kind: kind, Arguments: argument, Preferred: true}}}
+	return &module.Refusal{Choices: []module.Choice{{Kind: kind, Arguments: argument, Preferred: true}}}
 }
 
 func TestMergeKeepsWhatTheCommandHad(t *testing.T) {
@@ -54,10 +54,10 @@ func TestASelectionOfGuestsIsNotAdvisedAsADefault(t *testing.T) {
 }
 
 func TestARewordedOverrideKeepsItsNamesAndAReplacedOneDoesNot(t *testing.T) {
-	r := permit.With(&module.Refusal{}, permit.Join(", or ", permit.Accept("time:pve1"), permit.Set("force", true)))
+	r := module.WithOverride(&module.Refusal{}, permit.Join(", or ", permit.Accept("time:pve1"), permit.Set("force", true)))
 	r.Override = "--accept time:pve1, or --arg hurry=true"
 	require.Equal(t, []string{"time:pve1"}, remedy.Merge(module.Refusals{r}, nil, remedy.Invocation{}).Accept)
-	permit.Offer(r, permit.Set("force", true))
+	module.Offer(r, permit.Set("force", true))
 	require.Nil(t, remedy.Merge(module.Refusals{r}, nil, remedy.Invocation{}))
 }
 
@@ -147,7 +147,7 @@ func TestARemedyOfAnEarlierReleaseIsOfferedOnlyIfItIsSafe(t *testing.T) {
 func TestAShutdownIsOfferedBeforeOvercommit(t *testing.T) {
 	const stop = `guests={ "206" = "shutdown" }`
 	short := offering("overcommit", "overcommit=true")
-	*short.Choices = append(*short.Choices, module.Choice{Kind: "shutdown", Arguments: stop})
+	short.Choices = append(short.Choices, module.Choice{Kind: "shutdown", Arguments: stop})
 	r := remedy.Merge(module.Refusals{short}, nil, remedy.Invocation{Runbook: "up", BuiltIn: true})
 	require.Equal(t, [][]string{{stop}, {"overcommit=true"}}, lists.Map(r.Options, func(o remedy.Option) []string { return o.Arguments }))
 	require.Equal(t, r.Site, r.Options[1].Site, "the second option does not build on the first")

@@ -8,9 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -103,34 +101,6 @@ type Surveyor interface {
 	Granting() []string
 	// Survey lists the undeclared rights, except those that a task of the current command revokes or reports.
 	Survey(ctx context.Context, s Survey) ([]Right, error)
-}
-
-// Informed is a target that knows the whole site.
-type Informed interface{ SiteTasks() Site }
-
-// SurveyOf prepares the survey for a task. It returns a refusal if the site's other runbooks are not known.
-func SurveyOf(t module.Target, conn transport.Conn) (Survey, error) {
-	informed, ok := t.(Informed)
-	if !ok || informed.SiteTasks() == nil {
-		return Survey{}, &module.Refusal{
-			Gate: "revoke undeclared access", Saw: "this run cannot read all of the site's declarations",
-			Fix: "put the task into one of the site's HCL runbooks",
-		}
-	}
-	return Survey{Host: t.Host(), Conn: conn, Inventory: t.Site(), Declared: informed.SiteTasks(), Everything: true}, nil
-}
-
-// ReportDoubt reports a finding for a right that is not revoked because a runbook may declare it.
-func ReportDoubt(t module.Target, host string, r Right, holder string) {
-	revoke := `ignore_runbooks = ["` + r.Doubt + `"] revokes it`
-	taskPath := module.SituationOf(t).Step
-	if strings.HasPrefix(taskPath, r.Doubt+"/") { // a task cannot ignore its own runbook
-		revoke = "a separate task for this access can revoke it"
-	}
-	finding.Report(t, finding.Finding{
-		Subject: r.Object, Host: host, State: finding.Pending, Text: r.Line() + ", so it is not revoked",
-		Fix: `keep = ["` + holder + `"] accepts this access, and ` + revoke,
-	})
 }
 
 // Kept reports whether a pattern of a task's argument keep, which exempts access from being revoked,

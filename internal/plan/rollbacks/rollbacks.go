@@ -2,7 +2,7 @@
 // 111).
 //
 // A rollback installs the package versions from before the upgrade. Either the user starts it as a separate run, or an
-// upgrade rolls a failed node back automatically. The functions of this file tell a module which case its task is in.
+// upgrade rolls a failed node back automatically. module.Upgrade tells a task which case it is in.
 package rollbacks
 
 import (
@@ -23,31 +23,6 @@ const (
 	CephRestartModule = "ceph_restart"
 )
 
-// Informed is a target that knows whether its task is part of a rollback.
-type Informed interface {
-	// RollsBack reports whether the task is part of any rollback.
-	RollsBack() bool
-	// RollsItselfBack reports whether the task is part of the rollback of the run's own upgrade.
-	RollsItselfBack() bool
-	// InRun reports whether a host was within the run's --limit before its rollback began.
-	InRun(host string) bool
-	// NoteRolledBack says that a host no longer has the run's upgrade.
-	NoteRolledBack(host string)
-}
-
-// NoteRolledBack tells the engine that a host no longer has the run's upgrade, so that no hook has to test it there.
-func NoteRolledBack(t module.Target, host string) {
-	if informed, ok := t.(Informed); ok {
-		informed.NoteRolledBack(host)
-	}
-}
-
-// IsRollback reports whether a task is part of a rollback. A node's problems may then be the very reason for the run.
-func IsRollback(t module.Target) bool {
-	informed, ok := t.(Informed)
-	return ok && informed.RollsBack()
-}
-
 // Tolerances are the conditions in which a rollback continues, while any other run would stop, wait or warn.
 // A rollback has all of them. They are separate so that each module names the exception on which it relies.
 type Tolerances struct {
@@ -63,28 +38,13 @@ type Tolerances struct {
 
 // Tolerates returns the tolerances of a task. Outside a rollback it has none.
 func Tolerates(t module.Target) Tolerances {
-	if !IsRollback(t) {
+	if !t.Upgrade().RollsBack() {
 		return Tolerances{}
 	}
 	return Tolerances{
 		NoQuorum: true, BrokenNodes: true, BrokenTools: true, BrokenBaseline: true, DistantTrouble: true,
 		NoVersionTest: true, PendingReboot: true, CostlyPolicies: true,
 	}
-}
-
-// OfOwnRun reports whether a task is part of a run's automatic rollback of its own upgrade.
-func OfOwnRun(t module.Target) bool {
-	informed, ok := t.(Informed)
-	return ok && informed.RollsItselfBack()
-}
-
-// MayBlockVersionsOn reports whether the run may block the rolled-back package versions on a host, so that later
-// upgrades skip them. An automatic rollback selects only the failed hosts, but may block them on all hosts of the upgrade.
-func MayBlockVersionsOn(t module.Target, host string) bool {
-	if informed, ok := t.(Informed); ok {
-		return informed.InRun(host)
-	}
-	return t.Selected(host)
 }
 
 // Command rolls back the last upgrade.

@@ -1,6 +1,9 @@
+// Package salvage supports a recovery: a run that rebuilds a lost cluster and restores its guests, and continues after
+// failures. It defines the final report (ADR 117).
 package salvage
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -80,13 +83,6 @@ func (w Way) Lead() string {
 	return w.Text + ":"
 }
 
-// Chore is a manual step that a recovered object needs. Its command can run on any node.
-type Chore struct {
-	Object, Text, Command string
-	// Done, if set, is a read-only command that succeeds once the step is done.
-	Done []string
-}
-
 // Counts says how many guests are in each state: "5 running", "1 missing".
 func (r *Report) Counts() (counts []string) {
 	n := map[State]int{}
@@ -99,4 +95,11 @@ func (r *Report) Counts() (counts []string) {
 		}
 	}
 	return counts
+}
+
+// FinalReporter is implemented by the arguments of a task that can report the final state of the guests. The engine calls it
+// when the run ends.
+type FinalReporter interface {
+	// Close builds the report. It returns nil if the task has nothing to report.
+	Close(ctx context.Context, t module.Target) *Report
 }

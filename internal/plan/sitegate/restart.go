@@ -11,7 +11,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 )
 
@@ -22,12 +21,6 @@ type Guest struct {
 	Tags []string
 	// Starts says that the guest only starts. It waits for nobody, but restarts wait for it.
 	Starts bool
-}
-
-// Queue is a module.Target that makes the restarts of a run wait for each other.
-type Queue interface {
-	// Occupy waits until it can take all slots at once, so that two callers cannot block each other. leave may be called twice.
-	Occupy(ctx context.Context, slots map[string]int) (leave func(), err error)
 }
 
 // member is a guest with one of its gates.
@@ -52,26 +45,26 @@ func GuardRestart(ctx context.Context, t module.Target, first, last *module.Chan
 	enclose(first, last, guests, true)
 	names := lists.SortedSet(lists.Map(members, func(m member) string { return m.gate.Name }))
 	first.Shown = first.Text() + " (guarded by the gate " + strings.Join(names, " and the gate ") + ")"
-	if module.Performing(t) {
+	if t.Performing() {
 		return nil
 	}
-	return askMembers(ctx, t, members, Leaving)
+	return askMembers(ctx, t, members, module.Leaving)
 }
 
 // askOtherGates lets the gates that select none of the guests object, since a wrong tag may have been meant for these guests.
 func askOtherGates(ctx context.Context, t module.Target, guests []Guest) (err error) {
 	restarts := func(g Guest) bool { return !g.Starts && !HasMade(t, CreationID(g.ID)) }
-	if module.Performing(t) || module.SituationOf(t).Comparing || !slices.ContainsFunc(guests, restarts) {
+	if t.Performing() || t.Situation().Comparing || !slices.ContainsFunc(guests, restarts) {
 		return nil
 	}
 	asked := []string{""}
 	for _, g := range guests {
 		asked = append(asked, g.Tags...)
 	}
-	for _, gate := range module.GatesOf(t) {
+	for _, gate := range t.Rules().Gates() {
 		if !slices.Contains(asked, gate.Tag) {
 			asked = append(asked, gate.Tag)
-			err = Join(err, gate.Ask(context.WithValue(ctx, momentKey{}, OtherGuest)))
+			err = Join(err, gate.Ask(context.WithValue(ctx, momentKey{}, module.OtherGuest)))
 		}
 	}
 	return err
@@ -96,7 +89,7 @@ func enclose(first, last *module.Change, guests []Guest, asks bool) {
 	first.Apply = func(ctx context.Context, t module.Target) (err error) {
 		members = findMembers(t, guests)
 		if leave, err = takeTurn(ctx, t, members); err == nil && asks {
-			err = askMembers(ctx, t, members, Between)
+			err = askMembers(ctx, t, members, module.Between)
 		}
 		if err != nil {
 			leave()
@@ -114,8 +107,7 @@ func RecordCreation(t module.Target, guest int) { counter(t, CreationID(guest)).
 
 // HasMade reports whether the run has begun a change before a resume, or has recorded it as a creation.
 func HasMade(t module.Target, id string) bool {
-	resumed, ok := t.(ability.Resumed)
-	return counter(t, id).Load() != 0 || ok && resumed.HasEarlierChange(func(begun string) bool { return strings.HasPrefix(begun, id) })
+	return counter(t, id).Load() != 0 || t.Memory().HasEarlierChange(func(begun string) bool { return strings.HasPrefix(begun, id) })
 }
 
 // CreationID is the ID of the change that completes a new guest. That guest is exempt, because its service may need a restart to begin.
@@ -125,17 +117,17 @@ func CreationID(guest int) string { return fmt.Sprintf("guest/%d/finish", guest)
 func TagInUse(t module.Target, tag string) *atomic.Int64 { return counter(t, "uses "+tag) }
 
 func counter(t module.Target, name string) *atomic.Int64 {
-	return ability.Counter(t, "gate "+name)
+	return t.Memory().Counter("gate " + name)
 }
 
 // findMembers pairs guests with their gates. A gate is asked for the guest's node. If it does not run there, as with --limit, it
 // is asked for its other hosts.
 func findMembers(t module.Target, guests []Guest) (members []member) {
 	for _, g := range guests {
-		if len(g.Tags) == 0 || HasMade(t, CreationID(g.ID)) || module.SituationOf(t).Comparing {
+		if len(g.Tags) == 0 || HasMade(t, CreationID(g.ID)) || t.Situation().Comparing {
 			continue
 		}
-		gates := lists.Filter(module.GatesOf(t), func(gate module.Gate) bool { return gate.Invalid || slices.Contains(g.Tags, gate.Tag) })
+		gates := lists.Filter(t.Rules().Gates(), func(gate module.Gate) bool { return gate.Invalid || slices.Contains(g.Tags, gate.Tag) })
 		for _, gate := range gates {
 			runsOnNode := slices.ContainsFunc(gates, func(o module.Gate) bool { return o.Name == gate.Name && o.Host == g.Node })
 			if gate.Host == g.Node || !runsOnNode {
@@ -156,7 +148,7 @@ func takeTurn(ctx context.Context, t module.Target, members []member) (leave fun
 		}
 	}
 	if len(slots) > 0 {
-		leave, err = t.(Queue).Occupy(ctx, slots)
+		leave, err = t.Rules().Occupy(ctx, slots)
 	}
 	if leave == nil {
 		leave = func() {}
@@ -172,7 +164,7 @@ func recordRestart(members []member, sign int) {
 	}
 }
 
-func askMembers(ctx context.Context, t module.Target, members []member, moment Moment) (err error) {
+func askMembers(ctx context.Context, t module.Target, members []member, moment module.Moment) (err error) {
 	for _, m := range members {
 		if int(m.last.Load()) == m.ID {
 			continue

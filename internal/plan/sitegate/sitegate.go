@@ -37,55 +37,23 @@ func RoleOf(args any) Role {
 	return 0
 }
 
-// Moment says when a gate is asked.
-type Moment int
-
-// The moments.
-const (
-	// Anytime is for a gate task, and for a module that decides itself what a closed gate means.
-	Anytime Moment = iota
-	// Leaving is before a node leaves service, and Back is after its return.
-	Leaving
-	Back
-	// Between is before one of the gate's guests stops, after another has.
-	Between
-	// OtherGuest is before a guest restarts that the gate does not select. The gate only checks that it selects any guest.
-	OtherGuest
-)
-
-// Question is what the run knows when it asks a gate about a node.
-type Question struct {
-	// Name is the label of the gate block, or "" for a gate task.
-	Name   string
-	Moment Moment
-	// Repairs says that the run rolls back the node that may have closed the gate.
-	Repairs bool
-	// MayOpen says that the run may open the gate before it reaches the node, for example by returning another node to service.
-	MayOpen bool
-}
-
-// Informed is a module.Target that knows the Question of its task.
-type Informed interface{ GateQuestion(host string) Question }
-
 type (
 	momentKey struct{}
 	guestsKey struct{}
 )
 
 // QuestionOf returns the question about a host.
-func QuestionOf(ctx context.Context, t module.Target, host string) (q Question) {
-	if informed, ok := t.(Informed); ok {
-		q = informed.GateQuestion(host)
-	}
-	if moment, ok := ctx.Value(momentKey{}).(Moment); ok {
+func QuestionOf(ctx context.Context, t module.Target, host string) module.GateQuestion {
+	q := t.Rules().GateQuestion(host)
+	if moment, ok := ctx.Value(momentKey{}).(module.Moment); ok {
 		q.Moment = moment
 	}
 	return q
 }
 
 // Ask returns the first failure among the gates of a host. With tags, it asks only the gates that select one of them.
-func Ask(ctx context.Context, t module.Target, host string, moment Moment, tags ...string) error {
-	for _, gate := range module.GatesOf(t) {
+func Ask(ctx context.Context, t module.Target, host string, moment module.Moment, tags ...string) error {
+	for _, gate := range t.Rules().Gates() {
 		isSelected := len(tags) == 0 || slices.Contains(tags, gate.Tag)
 		if gate.Host != host || !isSelected {
 			continue
@@ -99,7 +67,7 @@ func Ask(ctx context.Context, t module.Target, host string, moment Moment, tags 
 
 // Tags are the tags by which the task's gates select their guests.
 func Tags(t module.Target) []string {
-	tags := lists.Map(module.GatesOf(t), func(g module.Gate) string { return g.Tag })
+	tags := lists.Map(t.Rules().Gates(), func(g module.Gate) string { return g.Tag })
 	return lists.Without(lists.SortedSet(tags), "")
 }
 

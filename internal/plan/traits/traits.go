@@ -17,7 +17,7 @@ type Traits struct {
 
 	// Effects are the kinds of change that the module may make, such as creating guests. If its task cannot be planned yet, a
 	// later task can still tell that a missing guest may exist by then.
-	Effects Effect
+	Effects module.Effect
 	// Makes is the object that a task declares. If the task cannot be planned, later problems with that object are
 	// attributed to the task.
 	Makes Ref
@@ -128,4 +128,18 @@ const (
 // Topics are the topics in the order of the lists.
 var Topics = []Topic{
 	Guests, Cluster, Network, Storages, Ceph, Availability, Access, Notifications, Nodes, Files, Checks, Steps,
+}
+
+// Opaque is the effect of the user's own code, which may do anything.
+const Opaque module.Effect = 1
+
+// Planned returns a module's change in the form that later tasks see.
+func Planned(name string, effects module.Effect, c module.Change) module.Planned {
+	return module.Planned{Module: name, Effects: effects, Change: c}
+}
+
+// Printer is implemented by the arguments of a task that shows a value.
+type Printer interface {
+	// Printed is the value as text. redact masks the known secrets in a string.
+	Printed(redact func(string) string) string
 }

@@ -8,18 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAForeignModuleIsOpaqueAndKeepsItsIntent(t *testing.T) {
+func TestAModuleWithoutTraitsIsOpaque(t *testing.T) {
 	m := module.Define(module.Spec{Name: "mine"}, module.Funcs[struct{}, struct{}]{})
-	planned := traits.Planned("mine", traits.Of(m).Effects, module.Change{Intent: 7})
-	require.Equal(t, 7, planned.Intent)
-	effects, _ := traits.Unpack(&planned)
-	require.Equal(t, traits.Opaque, effects)
-}
-
-func TestAModuleWithoutEffectsIsNotOpaque(t *testing.T) {
-	effects, intent := traits.Unpack(new(traits.Planned("role", 0, module.Change{Intent: 7})))
-	require.Zero(t, effects)
-	require.Equal(t, 7, intent)
+	require.Equal(t, traits.Opaque, traits.Of(m).Effects)
 }
 
 func TestARefReadsWholeArguments(t *testing.T) {

@@ -72,7 +72,7 @@ type Request struct {
 	Every time.Duration
 }
 
-// Keeper is a module.Target that keeps the undos of its script.
+// Keeper keeps the undos of a task's script.
 type Keeper interface {
 	// RegisterUndo returns when the undo is stored.
 	RegisterUndo(ctx context.Context, r Request) error

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -51,8 +51,8 @@ func (o OSD) StatusCommand(node string) string {
 }
 
 // Diagnose describes an OSD that is down on a running node.
-func (o OSD) Diagnose(node string, state OSDState) checks.Diagnosis {
-	d := checks.Diagnosis{
+func (o OSD) Diagnose(node string, state OSDState) module.Diagnosis {
+	d := module.Diagnosis{
 		Saw:  fmt.Sprintf("osd.%d is down on %s", o.ID, node),
 		Look: o.StatusCommand(node),
 		Fix:  ReplaceCommand(o.ID),

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/releases"
 )
@@ -16,8 +16,8 @@ func ReleaseOf(version string) string { return releases.Ceph.Of(pve.Major(versio
 func TooNew(version string) bool { return pve.Major(version) > releases.Ceph.Last() }
 
 // Newer explains the refusal of such a version.
-func Newer(version string) *checks.Diagnosis {
-	return &checks.Diagnosis{Saw: "Ceph " + version + releases.Newer, Want: "a known release", Look: "ceph --version", Fix: "update pxrun"}
+func Newer(version string) *module.Diagnosis {
+	return &module.Diagnosis{Saw: "Ceph " + version + releases.Newer, Want: "a known release", Look: "ceph --version", Fix: "update pxrun"}
 }
 
 // Chooser is implemented by the arguments of a task that can name a release of Ceph.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/releases"
 )
@@ -41,7 +41,7 @@ func (s Step) Missing(installed map[string]string) []string {
 }
 
 // JudgeCluster says why the running cluster is not before, within or after the step.
-func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
+func (s Step) JudgeCluster(r *Running) *module.Diagnosis {
 	for _, p := range r.Processes {
 		if TooNew(p.Version) {
 			return Newer(p.Version)
@@ -51,18 +51,18 @@ func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
 			if release > s.To {
 				fix = "specify a later release: Ceph cannot be downgraded"
 			}
-			return &checks.Diagnosis{Saw: fmt.Sprintf("%s runs %s", p, cmp.Or(p.Version, "an unknown version")),
+			return &module.Diagnosis{Saw: fmt.Sprintf("%s runs %s", p, cmp.Or(p.Version, "an unknown version")),
 				Want: "all daemons on " + s.From + " or " + s.To, Look: "ceph versions", Fix: fix}
 		}
 	}
 	if r.OSDRelease != s.From && r.OSDRelease != s.To {
-		return &checks.Diagnosis{
+		return &module.Diagnosis{
 			Saw: fmt.Sprintf("require_osd_release is %q: the last upgrade was not finished", r.OSDRelease), Want: "require_osd_release " + s.From,
 			Look: "ceph osd dump | grep require_osd_release", Fix: "ceph osd require-osd-release " + s.From,
 		}
 	}
 	if len(r.FileStore) > 0 { // Ceph's own warning can be muted
-		return &checks.Diagnosis{
+		return &module.Diagnosis{
 			Saw: "FileStore is in use by " + strings.Join(r.FileStore, ", "), Want: "only BlueStore OSDs: reef and later do not support FileStore",
 			Look: "ceph osd count-metadata osd_objectstore", Fix: "destroy these OSDs and create them again, one at a time",
 		}
@@ -73,7 +73,7 @@ func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
 	// restful is enabled by default, and serves only once it has a certificate.
 	for _, name := range r.Modules {
 		if name == "zabbix" || name == "restful" && r.Services[name] != "" {
-			return &checks.Diagnosis{Saw: "the manager module " + name + " is in use", Want: "no modules that were removed in tentacle",
+			return &module.Diagnosis{Saw: "the manager module " + name + " is in use", Want: "no modules that were removed in tentacle",
 				Look: "ceph mgr module ls; ceph mgr services", Fix: "switch to an alternative, then run: ceph mgr module disable " + name}
 		}
 	}
@@ -81,27 +81,27 @@ func (s Step) JudgeCluster(r *Running) *checks.Diagnosis {
 }
 
 // JudgeNode says why a node with these packages cannot take the step.
-func (s Step) JudgeNode(installed map[string]string) *checks.Diagnosis {
+func (s Step) JudgeNode(installed map[string]string) *module.Diagnosis {
 	const update = "install the node's updates first: pxrun apply rolling_upgrade"
 	manager, have := installed["pve-manager"], installed["ceph-base"]
 	switch needs := Manager(releases.Ceph.Named(s.To).Since); {
 	case TooNew(have):
 		return Newer(have)
 	case !slices.Contains(Offered(pve.Major(manager), ""), s.To):
-		return &checks.Diagnosis{Saw: "Proxmox VE " + manager + " does not support Ceph " + s.To, Want: "a Proxmox VE release that supports this Ceph release",
+		return &module.Diagnosis{Saw: "Proxmox VE " + manager + " does not support Ceph " + s.To, Want: "a Proxmox VE release that supports this Ceph release",
 			Look: "pveversion", Fix: "upgrade Proxmox VE first: pxrun apply major_upgrade"}
 	case !needs.In(installed):
-		return &checks.Diagnosis{Saw: needs.Saw(installed), Want: needs.Want(), Look: needs.Look(), Fix: update}
+		return &module.Diagnosis{Saw: needs.Saw(installed), Want: needs.Want(), Look: needs.Look(), Fix: update}
 	case have != "" && pve.CompareVersions(have, s.Oldest) < 0:
-		return &checks.Diagnosis{Saw: "Ceph " + have + " is installed", Want: "Ceph " + s.Oldest + " or newer", Look: "dpkg-query -W ceph-base", Fix: update}
+		return &module.Diagnosis{Saw: "Ceph " + have + " is installed", Want: "Ceph " + s.Oldest + " or newer", Look: "dpkg-query -W ceph-base", Fix: update}
 	}
 	return nil
 }
 
 // JudgeOffer says why the version in the repository cannot follow one that the cluster has.
-func (s Step) JudgeOffer(have, offered string) *checks.Diagnosis {
+func (s Step) JudgeOffer(have, offered string) *module.Diagnosis {
 	if HasNewCipher(have) && !HasNewCipher(offered) {
-		return &checks.Diagnosis{
+		return &module.Diagnosis{
 			Saw:  fmt.Sprintf("the repository offers %s, whose daemons would fail. That version does not support the cipher introduced in %s", offered, have),
 			Want: "Ceph " + newCipherSince[s.To] + " or newer", Look: "apt-cache policy ceph-common",
 			Fix: "update the mirror, or wait until the repository offers the required Ceph version",

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 )
@@ -50,7 +50,7 @@ type Proposal struct {
 
 // Flaw is a reason for which Proxmox VE refuses a config.
 type Flaw struct {
-	checks.Diagnosis
+	module.Diagnosis
 	// AtWrite says that the task's own call is refused. Otherwise it is the guest's next start.
 	AtWrite bool
 	// OfSetup says that it rests on the node's files, storages or network, which another task can change.
@@ -112,7 +112,7 @@ func (p Proposal) Flaws(host Host) (flaws []Flaw) {
 			s := &subject{Proposal: p, host: host, key: key}
 			s.p = formatOf(p.After.Kind, key).parse(cmp.Or(p.Edit.Set[key], p.After.Next[key]))
 			if saw := r.saw(s); saw != "" {
-				flaws = append(flaws, Flaw{AtWrite: at != atStart, OfSetup: s.ofSetup, Path: s.path, Diagnosis: checks.Diagnosis{Saw: saw, Fix: r.fix}})
+				flaws = append(flaws, Flaw{AtWrite: at != atStart, OfSetup: s.ofSetup, Path: s.path, Diagnosis: module.Diagnosis{Saw: saw, Fix: r.fix}})
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -92,7 +93,7 @@ func (s Servers) withPossibleClients(o Outage, mayBeClientOn func(g guest.Guest,
 // Unlocated is the harm of not knowing the storage servers of a node. clients describes the guests that are at risk.
 func Unlocated(node, clients string) Harm {
 	problem := checks.Problem{Check: Check, Node: node, Subject: "unlocated"}
-	return Harm{Node: node, Problem: problem, MayPass: true, Diagnosis: checks.Diagnosis{
+	return Harm{Node: node, Problem: problem, MayPass: true, Diagnosis: module.Diagnosis{
 		Saw:  fmt.Sprintf("pxrun cannot locate the storage servers of %s, so %s may depend on a server that would go down", node, clients),
 		Want: "the storage servers of every node that runs guests",
 		Look: "on " + node + ": ip -o addr; ip neigh; cat /etc/pve/storage.cfg /proc/mounts",

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -36,7 +37,7 @@ type Cluster struct {
 // Dependents says who would be harmed if a machine were interrupted now. The harms of the check Busy end by themselves.
 func Dependents(m Machine, clusters []Cluster) (o Outage) {
 	if m.isController && !m.Installs {
-		o.Harms = append(o.Harms, m.harm(Check, "controller", checks.Diagnosis{
+		o.Harms = append(o.Harms, m.harm(Check, "controller", module.Diagnosis{
 			Saw: "pxrun itself runs in " + m.Label + ", and would stop with that guest", Want: "a controller that keeps running",
 			Look: "ip link", Fix: "run pxrun on another machine",
 		}))
@@ -140,7 +141,7 @@ func (c Cluster) harms(m Machine) (harms []Harm) {
 	clients := lists.Filter(c.Site.Guests, func(g guest.Guest) bool { return g.ID != id && c.runs(g, m) && s.NeedsToRun(g, id) })
 	if len(clients) > 0 {
 		provided := lists.Filter(s.Roles[id], func(r Role) bool { return r != QDevice })
-		h := m.harm(Check, "clients", checks.Diagnosis{
+		h := m.harm(Check, "clients", module.Diagnosis{
 			Saw: fmt.Sprintf("%s provides %s to the cluster %s, and would go down while its clients are running: %s",
 				m.Label, describe(provided), c.Name, strings.Join(lists.Map(clients, guest.Guest.String), ", ")),
 			Want: "clients that stop before their server", Look: "cat /etc/pve/storage.cfg /proc/mounts", Fix: shutdownAdvice(clients),
@@ -208,7 +209,7 @@ func (c Cluster) voteHarms(m Machine) []Harm {
 	if left >= needed {
 		return nil
 	}
-	h := m.harm(Check, "vote", checks.Diagnosis{
+	h := m.harm(Check, "vote", module.Diagnosis{
 		Saw:  fmt.Sprintf("the cluster %s needs the QDevice's vote, which depends on %s: %d of the %d needed votes would remain", c.Name, m.Label, left, needed),
 		Want: "quorum without the QDevice", Look: "pvecm status", Fix: "bring the offline nodes back first",
 	})
@@ -271,7 +272,7 @@ func (m Machine) unknownClients(clusters []Cluster) []Harm {
 	return []Harm{m.unread("pxrun cannot tell who depends on " + m.Label + ": " + strings.Join(doubts, "; "))}
 }
 
-func (m Machine) harm(check, reason string, d checks.Diagnosis) Harm {
+func (m Machine) harm(check, reason string, d module.Diagnosis) Harm {
 	if m.powersOff {
 		return Harm{Diagnosis: d, Problem: checks.Problem{Check: check, Subject: m.Name + ":" + reason}}
 	}
@@ -279,7 +280,7 @@ func (m Machine) harm(check, reason string, d checks.Diagnosis) Harm {
 }
 
 func (m Machine) busy(reason, saw, look string) Harm {
-	h := m.harm(Busy, reason, checks.Diagnosis{
+	h := m.harm(Busy, reason, module.Diagnosis{
 		Saw: m.Label + " " + saw, Want: "no task that a reboot would interrupt", Look: look, Fix: "wait for the tasks to finish, or stop them",
 	})
 	h.MayPass = true
@@ -287,7 +288,7 @@ func (m Machine) busy(reason, saw, look string) Harm {
 }
 
 func (m Machine) unread(saw string) Harm {
-	h := m.harm(Check, "unread", checks.Diagnosis{
+	h := m.harm(Check, "unread", module.Diagnosis{
 		Saw: saw, Want: "an answer from every node that may use " + m.Label, Look: "pxrun status", Fix: "make these nodes reachable for pxrun",
 	})
 	h.MayPass, h.Problem.Repairable = true, true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -230,7 +231,7 @@ func (s Servers) WithNodeDown(o Outage, node string, runsOn func(guest.Guest) st
 		return o
 	}
 	problem := checks.Problem{Check: Check, Node: node, Subject: "clients"}
-	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Clients: clients, Problem: problem, Diagnosis: checks.Diagnosis{
+	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Clients: clients, Problem: problem, Diagnosis: module.Diagnosis{
 		Saw: fmt.Sprintf("%s serves %s, and would go down while its clients are running: %s",
 			node, s.ServedBy(node), strings.Join(lists.Map(clients, guest.Guest.String), ", ")),
 		Want: "clients that stop before their server", Look: "cat /etc/pve/storage.cfg /proc/mounts",

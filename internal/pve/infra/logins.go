@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -43,7 +44,7 @@ func (s Servers) WithLostLogins(o Outage, node string, runsOn func(guest.Guest) 
 		return o
 	}
 	problem := checks.Problem{Check: Check, Node: node, Subject: "login"}
-	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Problem: problem, Diagnosis: checks.Diagnosis{
+	o.Harms = append(slices.Clip(o.Harms), Harm{Node: node, Problem: problem, Diagnosis: module.Diagnosis{
 		Saw: fmt.Sprintf("the boot of %s is not set up to log in to an iSCSI or NVMe target, so these guests could not start again: %s",
 			node, strings.Join(lists.Map(clients, guest.Guest.String), ", ")),
 		Want: "a login at boot", Look: "iscsiadm --mode session; nvme list-subsys",

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -28,7 +29,7 @@ const (
 
 // Harm is a reason not to let a server go down.
 type Harm struct {
-	checks.Diagnosis
+	module.Diagnosis
 	// Node is the server's node. Server is the zero value if that node itself is the server.
 	Node    string
 	Server  guest.Guest
@@ -123,7 +124,7 @@ func (s Servers) locksOut(server guest.Guest, fate Fate) bool {
 
 func harmOf(server guest.Guest, topic string) Harm {
 	problem := checks.Problem{Check: Check, Subject: fmt.Sprintf("%s%d:%s", server.Kind, server.ID, topic)}
-	return Harm{Node: server.Node, Server: server, Problem: problem, Diagnosis: checks.Diagnosis{
+	return Harm{Node: server.Node, Server: server, Problem: problem, Diagnosis: module.Diagnosis{
 		Look: fmt.Sprintf("%s config %d", server.Kind.Tool(), server.ID),
 	}}
 }

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // Change is a node's way from one configuration to another.
@@ -23,7 +23,7 @@ type Change struct {
 }
 
 // Problems finds what the change breaks. What was wrong before, and is not touched, does not stand in its way.
-func (c Change) Problems() []checks.Diagnosis {
+func (c Change) Problems() []module.Diagnosis {
 	nics := slices.DeleteFunc(slices.Clone(c.Links), func(l Link) bool {
 		i, ok := c.Old.Get(l.Name)
 		return ok && i.Kind != NIC && i.Kind != Other
@@ -130,15 +130,15 @@ func (c Change) leadsTo(bridge, lower string) bool {
 	return below[lower] != 0 || taggedOf(bridge) == lower
 }
 
-func (c Change) guestProblem(old Interface) (checks.Diagnosis, bool) {
+func (c Change) guestProblem(old Interface) (module.Diagnosis, bool) {
 	if old.Kind != Bridge && old.Kind != Other {
-		return checks.Diagnosis{}, false
+		return module.Diagnosis{}, false
 	}
 	guests := c.guestsOn(old.Name)
 	if len(guests) == 0 {
-		return checks.Diagnosis{}, false
+		return module.Diagnosis{}, false
 	}
-	p := checks.Diagnosis{Want: "running guests keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
+	p := module.Diagnosis{Want: "running guests keep their network", Fix: "migrate or stop the guests first", Allow: "guests:" + old.Name}
 	now, stays := c.New.Get(old.Name)
 	lost := cmp.Or(lostTag(old.vids(), now.vids()), lostTag(c.Old.trunk(old), c.New.trunk(now)))
 	move, moves := c.guestsMove(old)
@@ -159,7 +159,7 @@ func (c Change) guestProblem(old Interface) (checks.Diagnosis, bool) {
 		p.Saw = move.String()
 		p.Fix += "; if the VLAN change is intended, check that the switch carries the guests' network in the new VLAN, and use the override"
 	default:
-		return checks.Diagnosis{}, false
+		return module.Diagnosis{}, false
 	}
 	p.Saw = fmt.Sprintf("%s %s; running guests use it: %s", old.Name, p.Saw, strings.Join(guests, ", "))
 	return p, true

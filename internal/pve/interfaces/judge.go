@@ -8,23 +8,23 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // judge checks a configuration for the NICs of a node.
 type judge struct {
 	config   Config
 	nics     Links
-	problems []checks.Diagnosis
+	problems []module.Diagnosis
 }
 
 func (j *judge) add(want, fix, saw string, args ...any) {
-	j.problems = append(j.problems, checks.Diagnosis{Saw: fmt.Sprintf(saw, args...), Want: want, Fix: fix})
+	j.problems = append(j.problems, module.Diagnosis{Saw: fmt.Sprintf(saw, args...), Want: want, Fix: fix})
 }
 
 // Problems finds what is wrong with a configuration. nics are the links that exist without it.
-func (c Config) Problems(nics Links) []checks.Diagnosis {
+func (c Config) Problems(nics Links) []module.Diagnosis {
 	j := &judge{config: c, nics: nics}
 	users, gateways, owners := map[string]string{}, map[bool]string{}, map[netip.Addr][]Interface{}
 	for _, i := range c.up() {
@@ -60,7 +60,7 @@ func (j *judge) exists(i Interface) {
 		if running || stanza && (lower.Kind != NIC || lower.has("pre-up")) { // such a command may make it
 			continue
 		}
-		p := checks.Diagnosis{
+		p := module.Diagnosis{
 			Saw: "there is no interface " + lower.Name, Want: "interfaces that the node has or the task declares",
 			Missing: lower.Name,
 			Fix:     "correct the name; the node has " + strings.Join(j.cards(), ", "),
@@ -141,7 +141,7 @@ func (j *judge) address(i Interface, p netip.Prefix, owners map[netip.Addr][]Int
 	a := p.Addr()
 	for _, other := range owners[a] {
 		if !i.routes(a) && !other.routes(a) {
-			j.problems = append(j.problems, checks.Diagnosis{
+			j.problems = append(j.problems, module.Diagnosis{
 				Saw:  fmt.Sprintf("both %s and %s would have the address %s", other.Name, i.Name, a),
 				Want: "each address on only one interface (exceptions: an interface with a /32 or /128 prefix, or with hooks that add routes to its peers)",
 				Fix:  fmt.Sprintf(`correct the address, or set address = "" on %s or %s`, other.Name, i.Name), Allow: "shared:" + a.String(),
@@ -168,7 +168,7 @@ func (j *judge) gateway(i Interface, g netip.Addr, gateways map[bool]string) {
 		return (p.Contains(g) || onLink) && p.Addr() != g
 	})
 	if !inside && !g.IsLinkLocalUnicast() && !i.has("pointopoint") && !i.dynamic(g) {
-		j.problems = append(j.problems, checks.Diagnosis{
+		j.problems = append(j.problems, module.Diagnosis{
 			Saw: fmt.Sprintf("the gateway %s is not the address of another host in a network of %s", g, i.Name), Want: "a gateway in the subnet",
 			Fix: "correct " + gatewayWord(g) + " or the address", Allow: "gateway:" + g.String(),
 		})

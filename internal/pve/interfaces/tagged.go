@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // For a guest with the tag 10 on a bridge vmbr0 that is not VLAN-aware, Proxmox VE makes the bridge vmbr0v10, and gives it
@@ -45,13 +45,13 @@ func (c Change) strandedUplinks() (stranded Links) {
 }
 
 // tagProblems names the running guests that lose their uplink, unless a known problem of their bridge does.
-func (c Change) tagProblems(known []checks.Diagnosis) (problems []checks.Diagnosis) {
+func (c Change) tagProblems(known []module.Diagnosis) (problems []module.Diagnosis) {
 	for _, l := range c.strandedUplinks() {
 		bridge, guests := taggedOf(l.Master), c.guestsOn(l.Master)
-		if len(guests) == 0 || slices.ContainsFunc(known, func(p checks.Diagnosis) bool { return p.Allow == "guests:"+bridge }) {
+		if len(guests) == 0 || slices.ContainsFunc(known, func(p module.Diagnosis) bool { return p.Allow == "guests:"+bridge }) {
 			continue
 		}
-		problems = append(problems, checks.Diagnosis{
+		problems = append(problems, module.Diagnosis{
 			Saw: fmt.Sprintf("the uplink %s of %s would not be updated by this change of %s; running guests use it: %s",
 				l.Name, l.Master, bridge, strings.Join(guests, ", ")),
 			Want: "running guests keep their network", Allow: "guests:" + bridge,

@@ -4,19 +4,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/stretchr/testify/assert"
 )
 
 // guestProblem finds the problem that a change causes for running guests.
-func guestProblem(c interfaces.Change) (checks.Diagnosis, bool) {
+func guestProblem(c interfaces.Change) (module.Diagnosis, bool) {
 	for _, p := range c.Problems() {
 		if p.Want == "running guests keep their network" {
 			return p, true
 		}
 	}
-	return checks.Diagnosis{}, false
+	return module.Diagnosis{}, false
 }
 
 func TestGuestsThatChangeTheirVLANAreNamed(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // protected are the keys that find and start the root file system.
@@ -171,7 +171,7 @@ func editGrub(files []File, changed Values) []File {
 }
 
 // editArguments changes the files of the loader in use.
-func (s State) editArguments(files []File, changed Values) ([]File, *checks.Diagnosis) {
+func (s State) editArguments(files []File, changed Values) ([]File, *module.Diagnosis) {
 	switch {
 	case len(changed) == 0:
 		return files, nil
@@ -185,7 +185,7 @@ func (s State) editArguments(files []File, changed Values) ([]File, *checks.Diag
 	files = editGrub(files, changed)
 	after := ArgumentValues(evaluateGrub(files))
 	if !plain || slices.ContainsFunc(changed.Sorted(), func(k Setting) bool { return after[k] != changed[k] }) {
-		return nil, &checks.Diagnosis{
+		return nil, &module.Diagnosis{
 			Saw: "GRUB's files compute the boot arguments in a way that pxrun cannot edit",
 			Fix: "write each GRUB_CMDLINE_LINUX… in /etc/default/grub and grub.d as a single NAME=\"VALUE\" assignment on one line",
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 )
 
 // menuFile is read after /etc/default/grub and the files that Proxmox VE puts beside it.
@@ -56,12 +56,12 @@ func editMenu(files []File, k Setting, value string) []File {
 }
 
 // refuseMenu finds what would keep a setting from the menu.
-func (s State) refuseMenu(k Setting) *checks.Diagnosis {
+func (s State) refuseMenu(k Setting) *module.Diagnosis {
 	if s.loader() != grub {
-		return &checks.Diagnosis{Saw: "the node was not booted by its own GRUB", Fix: "exclude this node from the task that sets grub_menu"}
+		return &module.Diagnosis{Saw: "the node was not booted by its own GRUB", Fix: "exclude this node from the task that sets grub_menu"}
 	}
 	if later := s.grubSets(menuFile, menuVariable(k)); later != "" {
-		return &checks.Diagnosis{Saw: later + " is read later, and overrides the setting " + k.Name, Fix: "remove the line from that file"}
+		return &module.Diagnosis{Saw: later + " is read later, and overrides the setting " + k.Name, Fix: "remove the line from that file"}
 	}
 	return nil
 }

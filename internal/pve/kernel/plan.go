@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve"
 )
@@ -67,7 +67,7 @@ func (w Want) resolve(have Values) Values {
 }
 
 // Plan compares what is wanted with the files, with what runs, and with what the next boot will do.
-func (s State) Plan(w Want) (Plan, *checks.Diagnosis) {
+func (s State) Plan(w Want) (Plan, *module.Diagnosis) {
 	have := s.configured()
 	want := w.resolve(have)
 	if pin := (Setting{Kind: Pin}); want[pin] == "" && s.stays() {
@@ -108,7 +108,7 @@ func (s State) Plan(w Want) (Plan, *checks.Diagnosis) {
 		s.addSteps(&n, k, have[k] != want[k] || s.outvoted(k, want[k]))
 	}
 	if len(n.steps) > 0 && s.has("lost") && len(s.answers("loader ")) == 0 {
-		return Plan{}, &checks.Diagnosis{Saw: "all EFI system partitions of proxmox-boot-tool are missing: " + s.fact("lost"), Fix: fixESP}
+		return Plan{}, &module.Diagnosis{Saw: "all EFI system partitions of proxmox-boot-tool are missing: " + s.fact("lost"), Fix: fixESP}
 	}
 	p.Reboot = s.waiting(n, attainable, p.After)
 	return p, s.fill(&p, n, have)
@@ -155,14 +155,14 @@ func (s State) next(pin string) string {
 }
 
 // fill adds the edits and commands for the plan's settings.
-func (s State) fill(p *Plan, n note, have Values) *checks.Diagnosis {
+func (s State) fill(p *Plan, n note, have Values) *module.Diagnosis {
 	files, arguments := slices.Clone(s.files), Values{}
 	for _, k := range p.After.Sorted() {
 		switch value := p.After[k]; {
 		case value == have[k] && k.Kind != Pin:
 		case k.Kind == Argument:
 			if err := k.Check(value); err != nil { // what stays of a repeated key would lose its quotes
-				return &checks.Diagnosis{Saw: err.Error(), Fix: "manually edit the boot arguments that have this key"}
+				return &module.Diagnosis{Saw: err.Error(), Fix: "manually edit the boot arguments that have this key"}
 			}
 			arguments[k] = value
 		case k.Kind == Menu:

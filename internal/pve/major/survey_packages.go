@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -55,7 +55,7 @@ func PackageBlockers(s packages.State) packages.Objections {
 	var out packages.Objections
 	for _, f := range installedFindings(s) {
 		if f.Kind == Blocker {
-			out = append(out, packages.Objection{Diagnosis: checks.Diagnosis{Saw: f.Text, Want: "a fully updated Proxmox VE 8", Fix: f.Advice}})
+			out = append(out, packages.Objection{Diagnosis: module.Diagnosis{Saw: f.Text, Want: "a fully updated Proxmox VE 8", Fix: f.Advice}})
 		}
 	}
 	return out

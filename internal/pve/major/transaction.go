@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -25,27 +25,27 @@ var kernelImage = lazy.Compile(`^proxmox-kernel-([0-9.]+-[0-9]+)-pve`)
 func JudgeUpgrade(s packages.State, r Relations, l packages.Limits, options []string) packages.Objections {
 	look := strings.Join(append([]string{"apt-get -s", FixBroken, "dist-upgrade"}, options...), " ")
 	if s.Unknown != "" {
-		return packages.Objections{{Diagnosis: checks.Diagnosis{
+		return packages.Objections{{Diagnosis: module.Diagnosis{
 			Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulated upgrade without an error", Look: look, Fix: "resolve the error that apt reports",
 		}}}
 	}
 	removals := SortRemovals(s, r)
 	if len(removals.Vital) > 0 { // everything else would only follow from it
 		saw := append([]string{"apt would remove " + strings.Join(removals.Vital, ", ")}, culprits(s, r, removals.Vital)...)
-		return packages.Objections{{Diagnosis: checks.Diagnosis{
+		return packages.Objections{{Diagnosis: module.Diagnosis{
 			Saw: strings.Join(saw, "; "), Want: "no vital package removed", Look: look + " -o Debug::pkgProblemResolver=1",
 			Fix: "remove the conflicting package, apt hold or apt pin. If your mirror is incomplete, add the missing packages to your mirror",
 		}}}
 	}
 	out := s.Objections(l).Only("space", "kernel")
 	if faults := resultFaults(s); len(faults) > 0 {
-		out = append(out, packages.Objection{Diagnosis: checks.Diagnosis{
+		out = append(out, packages.Objection{Diagnosis: module.Diagnosis{
 			Saw: strings.Join(faults, "; "), Want: "a complete upgrade to Proxmox VE 9, with the same Ceph release", Look: look,
 			Fix: "check the held packages (apt-mark showhold) and the pins (/etc/apt/preferences.d). Also check that the mirrors are complete and current",
 		}})
 	}
 	if open := lists.Without(removals.Manual, l.Removals...); len(open) > 0 {
-		out = append(out, packages.Objection{Diagnosis: checks.Diagnosis{
+		out = append(out, packages.Objection{Diagnosis: module.Diagnosis{
 			Saw: "apt would remove manually installed packages that nothing replaces: " + strings.Join(open, ", "), Want: "no unapproved removals", Look: look,
 			Override: permit.List("allow_removals", withWords(l.Removals, open...)...),
 		}})

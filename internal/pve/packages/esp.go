@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -86,7 +86,7 @@ func (s State) espSpace(l Limits) Objections {
 	need := s.kernelSpace(l)
 	for _, e := range s.ESPs {
 		if e.Free >= 0 && e.Free < need {
-			out = append(out, s.makeRoom(Objection{About: "space", ESP: e.UUID, Diagnosis: checks.Diagnosis{
+			out = append(out, s.makeRoom(Objection{About: "space", ESP: e.UUID, Diagnosis: module.Diagnosis{
 				Saw: fmt.Sprintf("%s free on the EFI system partition %s", Bytes(e.Free), e.UUID), Want: Bytes(need) + " for the new kernel and its initramfs",
 				Look: "proxmox-boot-tool status; proxmox-boot-tool kernel list",
 			}}, l, e.Free))

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/releases"
@@ -31,7 +31,7 @@ type Limits struct {
 
 // Objection is why an upgrade must not begin.
 type Objection struct {
-	checks.Diagnosis
+	module.Diagnosis
 	// About is sources, dpkg, release, removals, holds, space or kernel.
 	About string
 	// Disk is the file system that lacks space, and ESP the UUID of such an EFI system partition.
@@ -80,7 +80,7 @@ func (s State) kernel() Objections {
 	if doubt == "" || !s.IsNode() || (s.bringsKernel() || len(s.Unfinished) > 0) && s.Boot.Pin+s.Boot.OneShotPin == "" {
 		return nil
 	}
-	return Objections{{About: "kernel", Diagnosis: checks.Diagnosis{
+	return Objections{{About: "kernel", Diagnosis: module.Diagnosis{
 		Saw: doubt, Want: "a kernel that the node can boot", Look: "ls /boot; proxmox-boot-tool kernel list",
 		Fix: "mount /boot, reinstall the kernel's package, or remove the pin with proxmox-boot-tool kernel unpin",
 	}}}
@@ -92,7 +92,7 @@ func (s State) debianJump() Objections {
 	if !ok || !s.IsNode() || c.From == "" || pve.Major(c.From) == pve.Major(c.To) {
 		return nil
 	}
-	return Objections{{About: "release", Diagnosis: checks.Diagnosis{
+	return Objections{{About: "release", Diagnosis: module.Diagnosis{
 		Saw: fmt.Sprintf("the repositories offer another Debian release: base-files %s, and %s is installed", c.To, c.From), Want: "Debian " + s.OS.Codename,
 		Look: "apt-cache policy base-files", Fix: "disable that repository, then run apt-get update",
 	}}}
@@ -108,7 +108,7 @@ func (s State) sources(l Limits) Objections {
 	ours := false
 	for _, e := range s.enabled() {
 		if suite := e.WrongSuite(s.OS.Codename); suite != "" && !l.accepts(e) {
-			out = append(out, Objection{About: "sources", Diagnosis: checks.Diagnosis{
+			out = append(out, Objection{About: "sources", Diagnosis: module.Diagnosis{
 				Saw:  fmt.Sprintf("%s has suite %s (%s), and this host is Debian %s", e.File, suite, e.Address(), s.OS.Codename),
 				Want: "repositories of the installed release only", Look: "apt-cache policy; grep -r . " + e.File,
 				Fix:      "disable that repository: a new release is not a minor upgrade. " + majorPath(major),
@@ -118,7 +118,7 @@ func (s State) sources(l Limits) Objections {
 		ours = ours || slices.Contains(e.Types, "deb") && (e.Product() == "pve" || l.accepts(e))
 	}
 	if s.IsNode() && !ours {
-		out = append(out, Objection{About: "sources", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{About: "sources", Diagnosis: module.Diagnosis{
 			Saw:      "no Proxmox VE repository is enabled",
 			Want:     "a Proxmox VE repository, so that the upgrade does not skip or remove Proxmox VE packages",
 			Look:     "apt-get update; apt-cache policy pve-manager",
@@ -130,8 +130,8 @@ func (s State) sources(l Limits) Objections {
 }
 
 // WrongRelease explains why a version of Proxmox VE is not supported on a Debian release.
-func WrongRelease(version, codename string) checks.Diagnosis {
-	d := checks.Diagnosis{
+func WrongRelease(version, codename string) module.Diagnosis {
+	d := module.Diagnosis{
 		Saw:  fmt.Sprintf("Proxmox VE %s on Debian %q", version, codename),
 		Want: "a supported Proxmox VE release on its matching Debian release",
 		Look: "cat /etc/os-release; pveversion", Fix: "install matching releases of Debian and Proxmox VE",
@@ -163,13 +163,13 @@ func (s State) dpkg() Objections {
 		}
 	}
 	if len(lost) > 0 {
-		out = append(out, Objection{About: "dpkg", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{About: "dpkg", Diagnosis: module.Diagnosis{
 			Saw: "these packages are broken, and dpkg --configure cannot repair them: " + strings.Join(lost, ", "), Want: "fully installed packages",
 			Look: "dpkg --audit", Fix: RepairAdvice,
 		}})
 	}
 	if s.Unknown != "" && !s.Interrupted && len(s.Unfinished) == 0 {
-		out = append(out, Objection{About: "dpkg", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{About: "dpkg", Diagnosis: module.Diagnosis{
 			Saw: "apt cannot simulate the upgrade: " + s.Unknown, Want: "a simulated upgrade without an error",
 			Look: simulate, Fix: "resolve the error that apt reports",
 		}})
@@ -204,13 +204,13 @@ func (s State) jumps() Objections {
 				continue
 			}
 			told[kind] = true
-			out = append(out, Objection{About: "release", Diagnosis: checks.Diagnosis{
+			out = append(out, Objection{About: "release", Diagnosis: module.Diagnosis{
 				Saw: fmt.Sprintf("the repositories offer %s %s, and %s is installed", name, to, have), Want: fmt.Sprintf("%s %d.x", name, from),
 				Look: "apt-cache policy " + name, Fix: fix,
 			}})
 		case pve.CompareVersions(to, have) < 0:
 			if c, ok := s.Upgrade.Find(name); ok {
-				out = append(out, Objection{About: "release", Diagnosis: checks.Diagnosis{
+				out = append(out, Objection{About: "release", Diagnosis: module.Diagnosis{
 					Saw: fmt.Sprintf("apt would downgrade %s from %s to %s", name, have, c.To), Want: "no downgrade",
 					Look: simulate, Fix: "check the pins in /etc/apt/preferences.d",
 				}})
@@ -252,13 +252,13 @@ func (s State) removals(l Limits) Objections {
 	}
 	out := s.Boot.KernelRemovals(kernels)
 	if len(vital) > 0 {
-		out = append(out, Objection{About: "removals", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{About: "removals", Diagnosis: module.Diagnosis{
 			Saw: "apt would remove " + strings.Join(vital, ", "), Want: "no Proxmox VE package removed", Look: simulate,
 			Fix: "run apt-get -s install pve-manager to find wrong or incomplete repositories and conflicting packages",
 		}})
 	}
 	if len(others) > 0 {
-		out = append(out, Objection{About: "removals", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{About: "removals", Diagnosis: module.Diagnosis{
 			Saw: "apt would remove " + strings.Join(others, ", "), Want: "no unapproved removals", Look: simulate,
 			Override: permit.List("allow_removals", others...),
 		}})
@@ -279,7 +279,7 @@ func (s State) holds(l Limits) Objections {
 	if len(wrong) == 0 {
 		return nil
 	}
-	return Objections{{About: "holds", Diagnosis: checks.Diagnosis{
+	return Objections{{About: "holds", Diagnosis: module.Diagnosis{
 		Saw: "on hold: " + strings.Join(wrong, ", "), Want: "no Proxmox VE package on hold, because these packages must be upgraded together",
 		Look: "apt-mark showhold", Fix: "apt-mark unhold " + strings.Join(wrong, " "),
 		Override: permit.List("hold", wrong...),
@@ -297,19 +297,19 @@ func (s State) space(l Limits) Objections {
 	if s.Free[archives].Mount == root.Mount {
 		need += s.Download()
 	} else if a, ok := s.Free[archives]; ok && a.Free < s.Download() {
-		out = append(out, Objection{Disk: a, About: "space", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{Disk: a, About: "space", Diagnosis: module.Diagnosis{
 			Saw: fmt.Sprintf("%s free at %s", Bytes(a.Free), archives), Want: Bytes(s.Download()) + " for the package download",
 			Look: "df -h " + archives, Fix: "free up space: apt-get clean",
 		}})
 	}
 	if root.Free < need {
-		out = append(out, Objection{Disk: root, About: "space", Diagnosis: checks.Diagnosis{
+		out = append(out, Objection{Disk: root, About: "space", Diagnosis: module.Diagnosis{
 			Saw: fmt.Sprintf("%s free at /", Bytes(root.Free)), Want: Bytes(need), Look: "df -h /", Fix: s.spaceAdvice(l),
 			Override: permit.Set("min_free_root", limitFor(root.Free-(need-l.FreeRoot))),
 		}})
 	}
 	if need := max(l.FreeBoot, s.kernelSpace(l)); boot.Mount != "" && boot.Free < need {
-		out = append(out, s.makeRoom(Objection{Disk: boot, About: "space", Diagnosis: checks.Diagnosis{
+		out = append(out, s.makeRoom(Objection{Disk: boot, About: "space", Diagnosis: module.Diagnosis{
 			Saw: fmt.Sprintf("%s free at /boot", Bytes(boot.Free)), Want: Bytes(need) + " for a kernel and its initramfs", Look: "df -h /boot; ls /boot",
 		}}, l, boot.Free))
 	}

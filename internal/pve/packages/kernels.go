@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 )
@@ -43,7 +43,7 @@ func (b Boot) NeedsPackage(name string) string {
 func (b Boot) KernelRemovals(names []string) (out Objections) {
 	for _, name := range names {
 		if why := b.NeedsPackage(name); why != "" {
-			out = append(out, Objection{About: "removals", Diagnosis: checks.Diagnosis{
+			out = append(out, Objection{About: "removals", Diagnosis: module.Diagnosis{
 				Saw:  "apt would remove " + name + ", and that kernel " + why,
 				Want: "no removal of a kernel that is running, pinned or needed for a rollback",
 				Look: "uname -r; proxmox-boot-tool kernel list",

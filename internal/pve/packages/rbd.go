@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -12,13 +12,13 @@ const storageLibrary = "libpve-storage-perl"
 
 // JudgeLibrary says why a node with these packages could not use RBD storages with a version of Ceph's client. 20.2.4 has dropped
 // the option auth_supported, which libpve-storage-perl 9.1.7 still sets for each of them.
-func JudgeLibrary(installed map[string]string, offered string) *checks.Diagnosis {
+func JudgeLibrary(installed map[string]string, offered string) *module.Diagnosis {
 	const lastBroken = "9.1.7"
 	library := installed[storageLibrary]
 	if library == "" || pve.CompareVersions(library, lastBroken) > 0 || pve.CompareVersions(offered, "20.2.4") < 0 {
 		return nil
 	}
-	return &checks.Diagnosis{
+	return &module.Diagnosis{
 		Saw:  fmt.Sprintf("libpve-storage-perl %s cannot use RBD storages with the client of Ceph %s", library, offered),
 		Want: "a libpve-storage-perl newer than " + lastBroken,
 		Look: "apt-cache policy libpve-storage-perl",

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
@@ -47,7 +47,7 @@ func UnknownRunOrPackages(cluster []Host, run string, names []string) packages.O
 			upgraded = append(upgraded, namesIn(h.Find(cluster, run))...)
 		}
 	}
-	o := packages.Objection{Diagnosis: checks.Diagnosis{
+	o := packages.Objection{Diagnosis: module.Diagnosis{
 		Want: "a minor upgrade for which the old package versions were saved",
 		Look: "less /var/log/apt/history.log", Fix: "install the old versions with the \"package\" module",
 	}}

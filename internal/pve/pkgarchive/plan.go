@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
@@ -131,7 +131,7 @@ func (h Host) Plan(s packages.State, records []Record, r Request) Plan {
 func unusable(s packages.State, records []Record) packages.Objections {
 	for _, r := range records {
 		if len(r.Entries) == 0 {
-			return packages.Objections{{Diagnosis: checks.Diagnosis{
+			return packages.Objections{{Diagnosis: module.Diagnosis{
 				Saw: r.Path() + "/record.json is damaged", Want: "the versions from before the upgrade",
 				Look: "less /var/log/apt/history.log", Fix: "install the old versions with the \"package\" module",
 			}}}
@@ -139,7 +139,7 @@ func unusable(s packages.State, records []Record) packages.Objections {
 		manager := lists.First(r.Entries, func(e Entry) bool { return e.Name == "pve-manager" }).Old.Version
 		otherManager := manager != "" && s.IsNode() && pve.Major(manager) != pve.Major(s.Installed["pve-manager"])
 		if r.Debian != s.OS.Codename || otherManager {
-			return packages.Objections{{Diagnosis: checks.Diagnosis{
+			return packages.Objections{{Diagnosis: module.Diagnosis{
 				Saw:  fmt.Sprintf("the versions from before run %s belong to another release (%s)", r.lastStart().Run, r.Debian),
 				Want: "a rollback within one release of Proxmox VE", Look: "pveversion; cat /etc/os-release",
 				Fix: "a major upgrade cannot be rolled back: reinstall the node, and use the runbook replace_node",
@@ -381,11 +381,11 @@ func (w *planner) object(p *Plan, asked, going []string) {
 		refused[o][name] = o.why
 	}
 	for _, o := range order {
-		objection := packages.Objection{Diagnosis: checks.Diagnosis{
+		objection := packages.Objection{Diagnosis: module.Diagnosis{
 			Saw: "cannot be rolled back: " + refused[o].Texts()[0], Want: "old versions that are safe to install",
 			Look:   cmp.Or(o.look, "less /var/log/apt/history.log"),
 			Fix:    cmp.Or(o.fix, "stay on these versions until an update corrects them"),
-			Advice: unreadPoolsFix, // permit.FixOf ignores it for the other fixes, which name no argument
+			Advice: unreadPoolsFix, // module.FixOf ignores it for the other fixes, which name no argument
 		}}
 		if o.why == notKept && o.fix == "" {
 			objection.Fix = "if a repository still has the old version, install it with the \"package\" module"

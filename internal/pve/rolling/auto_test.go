@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/stretchr/testify/assert"
@@ -200,7 +200,7 @@ func TestAutoIsOfferedOnlyWhereItHelps(t *testing.T) {
 		"guest:ct106": {"containers"},
 	}, autoOffers(w.s))
 
-	w.s.Unstartable = map[int]checks.Diagnosis{102: {Saw: "its ISO image is gone"}}
+	w.s.Unstartable = map[int]module.Diagnosis{102: {Saw: "its ISO image is gone"}}
 	assert.NotContains(t, autoOffers(w.s), "guest:vm102")
 
 	alone := newWorld("pve1").guest(100, "pve1", gib).guest(101, "pve1", gib, container)

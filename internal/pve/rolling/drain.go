@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -28,7 +28,7 @@ type leaving struct {
 	named     map[int]Policy // of all guests that have one by their ID
 	permanent bool           // Policies.Permanent
 	// unstartable is Situation.Unstartable.
-	unstartable map[int]checks.Diagnosis
+	unstartable map[int]module.Diagnosis
 }
 
 // earlier is what a move changes of a guest.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/stretchr/testify/require"
@@ -148,7 +148,7 @@ func TestAGuestThatCannotStartIsNotOfferedAStop(t *testing.T) {
 		w := newWorld(nodes...).guest(100, "a", gib, device).guest(101, "a", gib, device)
 		require.Equal(t, []int{100, 101}, OfferedStops(w.prove().Blocks))
 
-		w.s.Unstartable = map[int]checks.Diagnosis{100: {Fix: eject}}
+		w.s.Unstartable = map[int]module.Diagnosis{100: {Fix: eject}}
 		p := w.prove()
 		require.Equal(t, eject, p.Blocks[0].Fix)
 		require.Zero(t, p.Blocks[0].Override)

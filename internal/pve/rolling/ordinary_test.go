@@ -3,8 +3,8 @@ package rolling
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/stretchr/testify/require"
@@ -88,7 +88,7 @@ func TestTheOverrideForTooLittleMemoryOffersAShutdown(t *testing.T) {
 	w.s.Policies.Guests = map[int]Policy{101: Leave}
 	require.Equal(t, []string{`{ "100" = "shutdown", "101" = "leave" }`}, offered())
 
-	w.s.Unstartable = map[int]checks.Diagnosis{100: {Saw: "its CD is missing", Fix: "eject it"}}
+	w.s.Unstartable = map[int]module.Diagnosis{100: {Saw: "its CD is missing", Fix: "eject it"}}
 	require.Empty(t, offered())
 
 	w.s.Unstartable, w.s.Policies.Permanent = nil, true

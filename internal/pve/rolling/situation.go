@@ -3,6 +3,7 @@ package rolling
 import (
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -88,7 +89,7 @@ type Situation struct {
 	// Favor maps a node to the one that gets a VM and a container of it if it can, as in Proof.Favor.
 	Favor map[string]string
 	// Unstartable are the guests, by ID, that are known not to start again. No policy that stops them is offered.
-	Unstartable map[int]checks.Diagnosis
+	Unstartable map[int]module.Diagnosis
 	// Stays says, by ID, whether a container with the policy Auto stays on its node. Prove decides about those that are missing.
 	// If Stays is nil, all containers migrate.
 	Stays map[int]bool

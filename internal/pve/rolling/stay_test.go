@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/stretchr/testify/require"
@@ -66,7 +66,7 @@ func TestWhatDecidesAboutALargeContainer(t *testing.T) {
 		"under HA":                 {func(w *world) { w.managed(100) }, Moves},
 		"manual work":              {func(w *world) { w.node("a").Work.Manual = true }, Moves},
 		"its node does not return": {func(w *world) { w.s.Policies.Permanent = true }, Moves},
-		"it cannot start again":    {func(w *world) { w.s.Unstartable = map[int]checks.Diagnosis{100: {}} }, Moves},
+		"it cannot start again":    {func(w *world) { w.s.Unstartable = map[int]module.Diagnosis{100: {}} }, Moves},
 		"it runs pxrun":            {func(w *world) { w.s.Own = Own{Guest: 100, Node: "a", Container: true} }, Moves},
 		"a router":                 {func(w *world) { w.s.Servers = infra.New(w.s.Site, infra.Roles{100: {infra.NetworkAccess}}) }, Moves},
 		"its own policy":           {func(w *world) { w.s.Policies.Guests = map[int]Policy{100: RestartContainer} }, Moves},

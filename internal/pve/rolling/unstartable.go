@@ -1,8 +1,8 @@
 package rolling
 
 import (
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
@@ -18,7 +18,7 @@ func OfferedStops(blocks []Block) (ids []int) {
 }
 
 // withholdStop replaces the offer to stop a guest with the fix that lets the guest start.
-func (b *Block) withholdStop(failure checks.Diagnosis) {
+func (b *Block) withholdStop(failure module.Diagnosis) {
 	b.Saw += "; " + failure.Saw
 	b.Fix = failure.Fix
 	b.Override, b.stay, b.stops = permit.Permission{}, permit.Permission{}, nil

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/lab/guest"
 )
 
@@ -71,7 +70,7 @@ func announcedBy(p *engine.Plan) Announced {
 
 func (a *Announced) addChanges(host string, changes []module.Change) {
 	for _, c := range changes {
-		if reboot, _ := c.Intent.(expect.Reboot); reboot.Likelihood != expect.NotExpected { // the summary omits such a reboot
+		if reboot, _ := c.Intent.(module.PlannedReboot); reboot.Likelihood != module.RebootNotExpected { // the summary omits such a reboot
 			a.addStops(c.Impact)
 		}
 		if loss := c.Loss(); loss != "" {

@@ -104,7 +104,7 @@ func (c conn) Run(_ context.Context, cmd transport.Command) (transport.Result, e
 	text := strings.TrimSpace(fmt.Sprintf("%s: %s\n%s", c.node, testkit.Text(cmd), cmd.Stdin))
 	if cmd.Mutates {
 		c.writes = append(c.writes, text)
-		c.Target.memory.Clear()
+		c.Target.Cache.Clear()
 	}
 	if c.cut[cmd.Script] {
 		return transport.Result{}, nil

@@ -1,6 +1,7 @@
 package canned
 
 import (
+	"context"
 	"regexp"
 	"strings"
 
@@ -107,20 +108,17 @@ func Limit(nodes ...string) Fact { return func(c *Cluster) { c.Target.Limit = no
 
 // Skipped is a node that the run skips, because it was off when the run was planned. Without Off, it is on again.
 func Skipped(node string) Fact {
-	return func(c *Cluster) { c.Target.skipped = append(c.Target.skipped, node) }
+	return func(c *Cluster) { c.Target.Offline = append(c.Target.Offline, node) }
 }
-
-// OfflineNodes implements offline.Informed.
-func (t *Target) OfflineNodes() []string { return t.skipped }
 
 // Approved is the task's change in the approved plan.
 func Approved(change module.Change) Fact {
-	return func(c *Cluster) { c.Target.situation.Approved = []module.Change{change} }
+	return func(c *Cluster) { c.Target.Situated.Approved = []module.Change{change} }
 }
 
 // Declared is another task of the runbook, which is not planned.
 func Declared(m module.Module, name, args string) Fact {
-	return func(c *Cluster) { c.Target.declared[name] = testkit.Args(c.tb, m, unfold(args)) }
+	return func(c *Cluster) { c.Target.Declared[name] = testkit.Args(c.tb, m, unfold(args)) }
 }
 
 // Earlier plans another task first. It must come after the facts about the cluster.
@@ -133,19 +131,21 @@ func Earlier(m module.Module, args string) Fact {
 		for _, change := range changes {
 			c.Target.Earlier = append(c.Target.Earlier, traits.Planned(m.Spec().Name, traits.Of(m).Effects, change))
 		}
-		c.Target.situation.Step += "+"
+		c.Target.Situated.Step += "+"
 	}
 }
 
 // Shows is the host key of a replaced machine. Without it, none answers.
-func Shows(key transport.HostKey) Fact { return func(c *Cluster) { c.Target.key = key } }
+func Shows(key transport.HostKey) Fact { return func(c *Cluster) { c.Target.Key = key } }
 
 // Confirms is a person who answers every question with yes. Without it, the answer is no.
-func Confirms(c *Cluster) { c.Target.confirms = true }
+func Confirms(c *Cluster) { c.Target.OnConfirm = func(string) error { return nil } }
 
 // Gate is a gate block of the site, with its verdict.
 func Gate(name string, verdict error) Fact {
-	return func(c *Cluster) { c.Target.gates[name] = verdict }
+	return func(c *Cluster) {
+		c.Target.SiteGates = append(c.Target.SiteGates, module.Gate{Name: name, Ask: func(context.Context) error { return verdict }})
+	}
 }
 
 // Neighbour is another cluster of the site, with the one node pve9. With Silent("pve9") it does not answer.

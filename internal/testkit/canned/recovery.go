@@ -1,7 +1,7 @@
 package canned
 
 // InRecovery makes the task's runbook a recovery.
-func InRecovery(c *Cluster) { c.Target.declared["restore"] = recoveryStep{} }
+func InRecovery(c *Cluster) { c.Target.Declared["restore"] = recoveryStep{} }
 
 type recoveryStep struct{}
 

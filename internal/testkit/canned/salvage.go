@@ -1,16 +1,13 @@
 package canned
 
-import "github.com/pxrun/pxrun/internal/plan/salvage"
+import "github.com/pxrun/pxrun/engine/module"
 
 // KeepsGoing says that the run goes on after failures, and has met these so far.
-func KeepsGoing(setbacks ...salvage.Setback) Fact {
+func KeepsGoing(setbacks ...module.Setback) Fact {
 	return func(c *Cluster) {
-		c.Target.ledger = &salvage.SetbackLog{}
+		c.Target.Setbacks = &module.SetbackLog{}
 		for _, s := range setbacks {
-			c.Target.ledger.Add(s)
+			c.Target.Setbacks.Add(s)
 		}
 	}
 }
-
-// SetbackLog implements salvage.Keeper.
-func (t *Target) SetbackLog() *salvage.SetbackLog { return t.ledger }

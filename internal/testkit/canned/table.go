@@ -80,7 +80,7 @@ func (row Row) checkApply(t *testing.T, c *Cluster, changes []module.Change) {
 	require.NotEmpty(t, changes, "there is nothing to apply")
 	All(row.Then)(c)
 	c.Target.RunID = "run1"
-	c.Target.memory.Clear()
+	c.Target.Cache.Clear()
 	var err error
 	for _, change := range changes {
 		if err = change.Apply(t.Context(), c.Target); err != nil {

@@ -122,17 +122,6 @@ func (t *Target) WaitFor(ctx context.Context, c module.Condition) error {
 	}
 }
 
-// DialAnew implements module.Redialer. These connections bypass the network, so none is ever cut: use SSH to test that.
-func (t *Target) DialAnew(ctx context.Context, host, _ string) (transport.Conn, error) {
-	return t.Conn(ctx, host)
-}
-
-// MayMove implements module.Redialer.
-func (*Target) MayMove(context.Context, string, string) error { return nil }
-
-// Reconnect implements module.Redialer.
-func (*Target) Reconnect(string, string) {}
-
 // Sleep waits on the lab's clock.
 func (t *Target) Sleep(ctx context.Context, d time.Duration) error {
 	return t.Lab.Clock().Sleep(ctx, d)

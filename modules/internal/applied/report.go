@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"al.essio.dev/pkg/shellescape"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 )
 
@@ -13,14 +14,14 @@ const NotInEffect = "edited_after_creation"
 
 // Review reports each edited argument as not in effect. It returns the record with the baselines that it lacks: an
 // unknown argument is assumed to be unedited. host is "" for an object of the whole cluster.
-func (r Record) Review(t finding.Target, subject, host string, args ...Argument) Record {
+func (r Record) Review(t module.Target, subject, host string, args ...Argument) Record {
 	for _, a := range args {
 		switch state := r.Compare(a); {
 		case state == Same:
 		case state == Unknown || a.InEffect:
 			r = r.With(a)
 		default:
-			finding.Report(t, r.notInEffect(subject, host, a))
+			t.Output().Found(r.notInEffect(subject, host, a))
 		}
 	}
 	return r

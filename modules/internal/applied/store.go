@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -32,7 +31,7 @@ func Probe() transport.Command { return transport.Command{Script: readFiles, Arg
 // Read returns an object's record, which is empty if there is none. A plan reads all records at once.
 func Read(ctx context.Context, t module.Target, node, object string) (Record, error) {
 	r, read := For(object), Probe()
-	if module.Performing(t) {
+	if t.Performing() {
 		read.Argv = []string{r.file}
 	}
 	texts, err := module.Remember(t, "applied "+node+" "+read.Argv[0], module.UntilWrite, func() (map[string]string, error) {
@@ -78,5 +77,5 @@ func (r Record) WriteAfterRun(t module.Target, node string) {
 	c := r.writing()
 	c.Script = `[ "$(grep -e . -- "$1" 2>/dev/null | sha256sum)" = "$2  -" ] || { cat >/dev/null; exit 0; }` + "\n" + c.Script
 	c.Argv = append(c.Argv, fmt.Sprintf("%x", sha256.Sum256([]byte(r.text))))
-	ability.KeepBaseline(t, r.Path(), node, c)
+	t.Memory().KeepBaseline(r.Path(), node, c)
 }

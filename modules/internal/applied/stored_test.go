@@ -3,7 +3,7 @@ package applied
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/assert"
 )
 
@@ -40,18 +40,12 @@ func TestASecretIsStoredWithASalt(t *testing.T) {
 	assert.Equal(t, first.format(), first.With(a).format(), "an unchanged secret needs no write")
 }
 
-type collector struct{ found []finding.Finding }
-
-func (*collector) Warn(string, string)       {}
-func (*collector) Intended(string, string)   {}
-func (c *collector) Found(f finding.Finding) { c.found = append(c.found, f) }
-
 func TestAReviewKeepsTheRecordOfAnEdit(t *testing.T) {
-	var c collector
+	var c testkit.Target
 	r := For("a").With(Argument{Name: "image", Value: "a"}, Argument{Name: "node", Value: "pve1"}).Review(&c, "CT 220", "",
 		Argument{Name: "image", Value: "b"}, Argument{Name: "node", Value: "pve2", InEffect: true}, Argument{Name: "clone", Value: "100"})
 	assert.Equal(t, "clone \"100\"\nimage \"a\"\nnode \"pve2\"\n", r.format())
-	if assert.Len(t, c.found, 1) {
-		assert.Equal(t, NotInEffect, c.found[0].Code)
+	if assert.Len(t, c.Findings(), 1) {
+		assert.Equal(t, NotInEffect, c.Findings()[0].Code)
 	}
 }

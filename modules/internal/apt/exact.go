@@ -24,18 +24,15 @@ type Installer string
 
 // LimitToRunVersions returns the state of a host under the terms of the run.
 func (in Installer) LimitToRunVersions(t module.Target, host string, s packages.State) packages.State {
-	var terms packages.Constraints
-	if keeper, ok := t.(module.PackageKeeper); ok {
-		var set []module.Version
-		set, terms.Pinned = keeper.PinnedPackages(string(in), host)
-		for _, v := range set {
-			terms.Set = append(terms.Set, packages.Change{Name: v.Package, From: v.Before, To: v.After})
-		}
-		if tested := keeper.TestedPackages(); tested != nil {
-			terms.Tested = &packages.Tested{
-				By: tested.By, Versions: tested.Versions, Kernels: tested.Kernels,
-				Sources: tested.Sources, Repositories: tested.Repositories,
-			}
+	set, pinned := t.Upgrade().PinnedPackages(string(in), host)
+	terms := packages.Constraints{Pinned: pinned}
+	for _, v := range set {
+		terms.Set = append(terms.Set, packages.Change{Name: v.Package, From: v.Before, To: v.After})
+	}
+	if tested := t.Upgrade().TestedPackages(); tested != nil {
+		terms.Tested = &packages.Tested{
+			By: tested.By, Versions: tested.Versions, Kernels: tested.Kernels,
+			Sources: tested.Sources, Repositories: tested.Repositories,
 		}
 	}
 	return s.Under(terms)
@@ -46,14 +43,13 @@ func (in Installer) LimitToRunVersions(t module.Target, host string, s packages.
 // their versions: something newer may have been published since.
 func (in Installer) LimitToClusterVersions(t module.Target, host string, s packages.State) packages.State {
 	bound := in.LimitToRunVersions(t, host, s)
-	keeper, ok := t.(module.PackageKeeper)
-	if !ok || bound.Terms.Pinned || bound.Terms.Tested != nil || t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
+	if bound.Terms.Pinned || bound.Terms.Tested != nil || t.Cluster() == nil || !slices.Contains(t.Cluster().Nodes, host) {
 		return bound
 	}
 	peers := &packages.Tested{Versions: map[string]string{}}
 	ahead := false
 	for _, node := range t.Cluster().Nodes {
-		set, _ := keeper.PinnedPackages(string(in), node)
+		set, _ := t.Upgrade().PinnedPackages(string(in), node)
 		for _, v := range set {
 			if c, offered := s.Upgrade.Find(v.Package); offered && v.After != "" && !packages.AtLeast(v.After, c.To) {
 				peers.By, peers.Versions[v.Package], ahead = node, v.After, true
@@ -83,8 +79,8 @@ func (in Installer) record(t module.Target, nodes ...packages.Node) {
 			sets[n.Name] = append(sets[n.Name], module.Version{Package: c.Name, Before: c.From, After: c.To})
 		}
 	}
-	if keeper, ok := t.(module.PackageKeeper); ok && len(sets) > 0 {
-		keeper.PinPackages(string(in), sets)
+	if len(sets) > 0 {
+		t.Upgrade().PinPackages(string(in), sets)
 	}
 }
 
@@ -317,7 +313,7 @@ func (k Downloader) refuse(t module.Target, host string, s packages.State, all [
 	if len(names) == 0 {
 		return nil
 	}
-	r := permit.With(&module.Refusal{
+	r := module.WithOverride(&module.Refusal{
 		Host: host, Gate: k.Gate, Saw: strings.Join(saw, "; "), Want: "the versions that were planned for this run",
 		Look: "apt-cache policy " + names[0], Fix: "start a new run, which uses the versions that are available now",
 	}, permit.List("allow_other_versions", slices.Concat(k.Allow, names)...))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
@@ -55,7 +54,7 @@ func (r Request) objections(e Effects, boot packages.Boot, held []string) packag
 	for _, name := range e.changed() {
 		from, to := e.Upgrades[name], e.Installs[name]
 		rejection, rejected := boot.Rejected.Find(name, to)
-		o := packages.Objection{Diagnosis: checks.Diagnosis{Look: "apt-cache policy " + name}}
+		o := packages.Objection{Diagnosis: module.Diagnosis{Look: "apt-cache policy " + name}}
 		switch {
 		case slices.Contains(held, name):
 			o.Saw, o.Want = "apt would change "+name+", which is on hold", "no change to a package on hold"

@@ -67,7 +67,7 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		}
 		return nil, err
 	}
-	if len(todo.names) == 0 || module.SituationOf(t).Comparing && len(decide(have, asListed).names) == 0 {
+	if len(todo.names) == 0 || t.Situation().Comparing && len(decide(have, asListed).names) == 0 {
 		return nil, nil
 	}
 	if have.Interrupted {

@@ -57,7 +57,7 @@ func staleAfter(earlier forecast.Earlier, stale bool) bool {
 // earlier task may prevent that.
 func judgeUnpaid(ctx context.Context, t module.Target, host, gate string, stale bool) (coming string, err error) {
 	earlier := forecast.Of(t).On(host)
-	if !staleAfter(earlier, stale) || module.SituationOf(t).Comparing {
+	if !staleAfter(earlier, stale) || t.Situation().Comparing {
 		return "", nil
 	}
 	r, err := members.Exec(ctx, t, host, transport.Command{Script: readUnpaid, Argv: []string{aptDir}})

@@ -105,10 +105,10 @@ func (f File) Refuse(t module.Target, host string) error {
 		Saw:  fmt.Sprintf("the file has the mode %s, so every user of the host could read the secret", open),
 		Want: "a file that other users cannot read, or an explicit mode",
 	}
-	r = permit.WithFix(r, permit.Set("mode", closed).After("set ").Then(". Only the file's owner and group can then read the file"))
+	r = module.WithFix(r, permit.Set("mode", closed).After("set ").Then(". Only the file's owner and group can then read the file"))
 	refusals := accept.RefuseProblem(t, accept.PolicyOf(t), checks.Problem{Check: "public_secret", Node: host, Subject: f.Path}, r)
 	if refusals == nil {
 		return nil
 	}
-	return permit.With(r, permit.Set("mode", open))
+	return module.WithOverride(r, permit.Set("mode", open))
 }

@@ -94,7 +94,7 @@ func (g Gate) Judge(losses []fw.Loss, fix string, warn func(host, text string)) 
 		}
 		if list := closes[name]; len(list) > 0 {
 			_, _, override := g.allows(slices.Sorted(maps.Keys(closes))...)
-			refusals.Add(permit.With(&module.Refusal{
+			refusals.Add(module.WithOverride(&module.Refusal{
 				Gate: g.Name, Saw: list[0].String() + more(len(list)), Want: list[0].Flow.Name + " stays open",
 				Fix: remedy(list[0], fix),
 			}, override))
@@ -138,7 +138,7 @@ func (r Reading) Losses(before, after fw.State) []fw.Loss {
 // Check refuses the changes of a module if they create, move or close a flow that the firewall then does not admit. It
 // follows Read. states are the nodes that the plan has read; the others are read only if the changes matter.
 func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState, of forecast.Effect, changes ...module.Change) error {
-	if t.Cluster() == nil || len(changes) == 0 || module.SituationOf(t).Comparing || forecast.Of(t).Awaits(forecast.Filters) {
+	if t.Cluster() == nil || len(changes) == 0 || t.Situation().Comparing || forecast.Of(t).Awaits(forecast.Filters) {
 		return nil // with a deferred firewall task, this is planned again after it
 	}
 	then := forecast.After(t, forecast.Own(of, changes...))
@@ -231,7 +231,7 @@ func (g Gate) unread(t module.Target, why error) error {
 		t.Warn(g.Host, saw)
 		return nil
 	}
-	return permit.With(&module.Refusal{
+	return module.WithOverride(&module.Refusal{
 		Host: g.Host, Gate: g.Name, Saw: saw, Want: "a firewall that is verified to allow the traffic between the nodes",
 		Look: "timeout 5 cat " + ClusterFile, Fix: "repair /etc/pve",
 	}, override)

@@ -13,7 +13,7 @@ import (
 )
 
 // Effect is a set of things that a task may do. It is known without a plan, so a deferred task has it too.
-type Effect = traits.Effect
+type Effect = module.Effect
 
 // The effects, which a module names in its traits.
 const (

@@ -20,17 +20,12 @@ type Earlier struct {
 
 // Of returns the tasks before that of a target.
 func Of(t module.Target) Earlier {
-	e := Earlier{planned: t.Planned(), deferred: module.SituationOf(t).Deferred}
-	if d, ok := t.(traits.Deferrer); ok {
-		e.awaited = d.DeferredEffects()
-	} else if len(e.deferred) > 0 {
-		e.awaited = Opaque
-	}
-	return e
+	s := t.Situation()
+	return Earlier{planned: t.Planned(), deferred: s.Deferred, awaited: s.DeferredEffects}
 }
 
 // Beside returns the earlier tasks of the same parallel block, whose changes may come before or after a task's own.
-func Beside(t module.Target) Earlier { return Earlier{planned: module.SituationOf(t).Beside} }
+func Beside(t module.Target) Earlier { return Earlier{planned: t.Situation().Beside} }
 
 // Work returns what the tasks of a rolling block do on a host.
 func Work(h module.RollHost) Earlier { return Earlier{planned: h.Work} }
@@ -43,7 +38,7 @@ func Own(effects Effect, changes ...module.Change) (e Earlier) {
 	return e
 }
 
-// After returns a target for which further changes count as earlier ones. It has only the abilities that Of uses.
+// After returns a target for which further changes count as earlier ones.
 func After(t module.Target, more Earlier) module.Target {
 	return ahead{t, slices.Concat(t.Planned(), more.planned)}
 }
@@ -55,11 +50,14 @@ type ahead struct {
 
 func (a ahead) Planned() []module.Planned { return a.planned }
 
-// Situation implements module.Situated.
-func (a ahead) Situation() module.Situation { return module.SituationOf(a.Target) }
+// Memory bypasses the cache, whose indexes are those of the real plan.
+func (a ahead) Memory() module.Memory { return uncached{a.Target.Memory()} }
 
-// DeferredEffects implements traits.Deferrer.
-func (a ahead) DeferredEffects() Effect { return Of(a.Target).awaited }
+type uncached struct{ module.Memory }
+
+func (uncached) Remember(_ string, _ module.Lifetime, read func() (any, error)) (any, error) {
+	return read()
+}
 
 // On keeps the changes of some hosts. A deferred task counts for all hosts.
 func (e Earlier) On(hosts ...string) Earlier {
@@ -159,11 +157,11 @@ type Change struct {
 
 // Does reports whether the change has one of the effects.
 func (c Change) Does(effects Effect) bool {
-	ofModule, intent := traits.Unpack(c.planned)
+	ofModule := c.planned.Effects
 	if ofModule&effects&Devices != 0 && c.Path().File != "" && !c.Brings(Need{Thing: traits.Device}) {
 		ofModule &^= Devices // a line may name a driver, but not in this file
 	}
-	return ofModule&effects != 0 || slices.ContainsFunc(valuesOf(intent), func(v any) bool {
+	return ofModule&effects != 0 || slices.ContainsFunc(valuesOf(c.planned.Intent), func(v any) bool {
 		own, _ := v.(Effect)
 		return own&effects != 0
 	})
@@ -192,8 +190,7 @@ func valuesOf(intent any) Several {
 
 // Value returns the value of a type that a change carries.
 func Value[V any](c Change) (v V, ok bool) {
-	_, intent := traits.Unpack(c.planned)
-	return valueIn[V](intent)
+	return valueIn[V](c.planned.Intent)
 }
 
 // Carried is Value for a task's own change.

@@ -13,7 +13,7 @@ import (
 func TestAModuleOfTheSiteMayBringAnythingToItsHost(t *testing.T) {
 	earlier := forecast.Of(&testkit.Target{Earlier: []module.Planned{
 		traits.Planned("repository", forecast.Sources, module.Change{Host: "pve1"}),
-		{Module: "tunable", Change: module.Change{Host: "pve2"}},
+		traits.Planned("tunable", forecast.Opaque, module.Change{Host: "pve2"}),
 	}})
 	require.Empty(t, earlier.On("pve1").MayBring(forecast.Installs, "it"))
 	require.NotEmpty(t, earlier.On("pve2").MayBring(forecast.Installs, "it"))
@@ -30,16 +30,9 @@ func TestAChangeCarriesSeveralValues(t *testing.T) {
 	require.Equal(t, map[string]string{"b": "2", "c": "3"}, fields.Over(map[string]string{"a": "1", "b": "1", "c": "3"}))
 }
 
-// deferring is a target whose earlier repository task cannot be planned yet.
-type deferring struct{ module.Target }
-
-func (deferring) Situation() module.Situation {
-	return module.Situation{Deferred: []string{"repository"}}
-}
-func (deferring) DeferredEffects() forecast.Effect { return forecast.Sources }
-
 func TestAfterKeepsTheDeferredTasks(t *testing.T) {
-	earlier := forecast.Of(forecast.After(deferring{&testkit.Target{}}, forecast.Own(forecast.Joins, module.Change{})))
+	target := &testkit.Target{Situated: module.Situation{Deferred: []string{"repository"}, DeferredEffects: forecast.Sources}}
+	earlier := forecast.Of(forecast.After(target, forecast.Own(forecast.Joins, module.Change{})))
 	require.True(t, earlier.AwaitsKind("repository"))
 	require.True(t, earlier.Awaits(forecast.Sources))
 	require.False(t, earlier.Awaits(forecast.Opaque))

@@ -7,7 +7,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -79,7 +78,7 @@ func (v BootVerdict) Report(t module.Target) error {
 
 // BootProbe compares whole kernels only in a run, which asks before a reboot. A plan, such as that of status, compares sizes.
 func BootProbe(t module.Target) transport.Command {
-	if module.Performing(t) {
+	if t.Performing() {
 		return boot.ProbeBeforeReboot()
 	}
 	return boot.Probe()
@@ -98,7 +97,7 @@ func NextBoot(ctx context.Context, t module.Target, host string, decided map[str
 // JudgeBoot is NextBoot for a state that was read, or failed to be read with err, along with other things.
 func JudgeBoot(t module.Target, host string, s boot.State, err error, decided map[string]string, ahead boot.Ahead) module.Refusals {
 	// A rollback may be the fix, so it can accept an unreadable setup.
-	if unread := forms.EssentialUnreadIn(err); len(unread) > 0 && !rollbacks.IsRollback(t) {
+	if unread := forms.EssentialUnreadIn(err); len(unread) > 0 && !t.Upgrade().RollsBack() {
 		return module.Refusals{UnreadRefusal(host, unread[0])}
 	}
 	var proofs []boot.Proof

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -89,7 +88,7 @@ const LeastBackupWait = 30 * time.Minute
 
 // BackupWait is how long to wait for a backup: while the window allows.
 func BackupWait(t module.Target) time.Duration {
-	return max(watch.SpareTime(t).Round(time.Minute), LeastBackupWait)
+	return max(t.Rules().SpareTime().Round(time.Minute), LeastBackupWait)
 }
 
 // Await is for the moment before the act. It waits up to backupWait for running tasks, and up to settle for other problems that
@@ -129,7 +128,7 @@ func (q Inquiry) Await(ctx context.Context, w Waiter, settle, backupWait time.Du
 func RefuseInstallation(ctx context.Context, t module.Target, host, gate string) module.Refusals {
 	q := AboutHost(t, host)
 	q.Installs = true
-	if module.Performing(t) {
+	if t.Performing() {
 		ctx, q.Readings = transport.Afresh(ctx), nil
 	}
 	return q.Look(ctx).Refusals(t, host, gate)

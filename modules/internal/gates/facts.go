@@ -9,7 +9,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
@@ -121,7 +120,7 @@ type reader struct {
 // Read reads everything that the gates rest on: each node in one round trip, then Ceph.
 func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Facts {
 	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]pve.ClockReading{}}, said: map[string]frame.Answers{}, began: time.Now()}
-	r.f.spares = offline.Nodes(t)
+	r.f.spares = t.Rules().OfflineNodes()
 	names := clusterOf(t, node)
 	r.f.States = make([]pve.NodeState, len(names))
 	if o.Clients {

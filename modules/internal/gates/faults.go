@@ -9,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 )
 
 // fault is one problem that closes a gate.
@@ -47,7 +46,7 @@ func (v Verdict) Stops() bool { return !v.OK && v.Reading.Override == "" }
 // Refusal is that of a verdict that stops.
 func (v Verdict) Refusal(host, gate string) *module.Refusal {
 	r := &module.Refusal{Host: host, Gate: gate, Saw: v.Saw, Want: v.Want, Look: v.Look, Fix: v.Fix}
-	return accept.Named(permit.With(r, v.Override), v.Fault)
+	return accept.Named(module.WithOverride(r, v.Override), v.Fault)
 }
 
 // Decide makes one verdict for each problem of a node's closed gates, and applies the policy to it.

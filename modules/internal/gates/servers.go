@@ -96,7 +96,7 @@ func (r *reader) addLocations(host string, located transport.Result) {
 	r.locations = append(r.locations, found...)
 	r.coverage[host] = LocatorAnswer(r.t, err)
 	for _, u := range forms.EssentialUnreadIn(err) {
-		diagnosis := checks.Diagnosis{Saw: host + ": " + u.Saw(), Want: forms.Want, Look: u.Look(), Fix: u.Remedy()}
+		diagnosis := module.Diagnosis{Saw: host + ": " + u.Saw(), Want: forms.Want, Look: u.Look(), Fix: u.Remedy()}
 		r.unlocated = append(r.unlocated, infra.Harm{Problem: u.Problem(host), Diagnosis: diagnosis})
 	}
 }
@@ -122,7 +122,7 @@ func (r *reader) readClients(ctx context.Context) {
 		r.o.AllBackups = r.o.AllBackups || r.f.served.Backups
 	case serves:
 		problem := checks.Problem{Check: "unverified", Node: r.node, Subject: infra.Check}
-		r.f.served.Harms = []infra.Harm{{Problem: problem, Diagnosis: checks.Diagnosis{
+		r.f.served.Harms = []infra.Harm{{Problem: problem, Diagnosis: module.Diagnosis{
 			Saw:  "the node serves a storage, and its clients cannot be read: " + err.Error(),
 			Want: "the list of guests that use the storage", Look: "pxrun status", Fix: "plan again when /etc/pve is readable",
 		}}}
@@ -152,7 +152,7 @@ func (r *reader) unseenExports() []infra.Harm {
 	}
 	problem := forms.Problem(r.node, "ip")
 	problem.Repairable = false
-	return []infra.Harm{{Problem: problem, Diagnosis: checks.Diagnosis{
+	return []infra.Harm{{Problem: problem, Diagnosis: module.Diagnosis{
 		Saw:  "the node's addresses cannot be read, so it may be the server of a storage that other nodes use",
 		Want: "the addresses of the node", Look: "ip -o addr; cat /etc/pve/storage.cfg",
 		Fix: "repair the ip command, or verify that the node serves no storage and accept the problem",

@@ -95,10 +95,10 @@ func (r *run) withRestart(failure error) error {
 func (r *run) reconnect(ctx context.Context, stays bool) {
 	_ = each(r.guarded(), func(n *node) error {
 		if !stays || n.moved == "" {
-			n.dials.Reconnect(n.name, "")
+			n.t.Outside().Reconnect(n.name, "")
 			return nil
 		}
-		n.dials.Reconnect(n.name, n.moved)
+		n.t.Outside().Reconnect(n.name, n.moved)
 		if h, _ := r.t.Site().Host(n.name); h.Address != n.moved && ctx.Err() == nil {
 			r.t.Warn(n.name, fmt.Sprintf("%s is now at %s: update its address in the site before the next run", n.name, n.moved))
 		}

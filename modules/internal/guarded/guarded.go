@@ -70,10 +70,7 @@ func Run(ctx context.Context, t module.Target, trial Change) error {
 	if err := trial.check(); err != nil {
 		return module.Untouched(err)
 	}
-	r, err := newRun(t, trial)
-	if err != nil {
-		return module.Untouched(err)
-	}
+	r := newRun(t, trial)
 	defer r.hangUp()
 	if err := r.prepare(ctx); err != nil {
 		return module.Untouched(err)

@@ -23,7 +23,6 @@ const (
 // node is one node of a running trial, and the ways to it.
 type node struct {
 	t     module.Target
-	dials module.Redialer
 	name  string
 	moved string // its address after the change, if that is another
 
@@ -42,7 +41,7 @@ func (n *node) login(ctx context.Context, addresses ...string) error {
 	defer cancel()
 	var first sync.Mutex
 	errs := iter.Mapper[string, error]{MaxGoroutines: len(addresses)}.Map(addresses, func(address *string) error {
-		conn, err := n.dials.DialAnew(ctx, n.name, *address)
+		conn, err := n.t.Outside().DialAnew(ctx, n.name, *address)
 		if err != nil {
 			return err
 		}

@@ -38,16 +38,12 @@ type run struct {
 	doubt     error // what the proof last found wrong
 }
 
-func newRun(t module.Target, trial Change) (*run, error) {
-	dials, ok := t.(module.Redialer)
-	if !ok {
-		return nil, errors.New("this run cannot open the new connection that confirms the change")
-	}
+func newRun(t module.Target, trial Change) *run {
 	r := &run{Change: trial, t: t, id: trial.Name + "-" + strings.ToLower(rand.Text()[:10])}
 	for _, name := range trial.Nodes {
-		r.nodes = append(r.nodes, &node{t: t, dials: dials, name: name, moved: trial.Address[name]})
+		r.nodes = append(r.nodes, &node{t: t, name: name, moved: trial.Address[name]})
 	}
-	return r, nil
+	return r
 }
 
 // each calls do for some nodes at once. It returns a fatal error before any other.
@@ -102,7 +98,7 @@ func (r *run) prepare(ctx context.Context) error {
 			return fmt.Errorf("%s: cannot prepare the automatic revert: %w", n.name, err)
 		}
 		if n.moved != "" {
-			return n.dials.MayMove(ctx, n.name, n.moved)
+			return n.t.Outside().MayMove(ctx, n.name, n.moved)
 		}
 		return nil
 	})

@@ -108,9 +108,7 @@ func Check(ctx context.Context, t module.Target, node string) error {
 		err := t.WaitFor(ctx, module.Condition{
 			Name: node + " has kept or reverted the change of run " + s.Run, Timeout: s.Within + revertTime/2,
 			Check: func(ctx context.Context) error {
-				if dials, ok := t.(module.Redialer); ok { // the revert may take the connection's address away
-					dials.Reconnect(node, "")
-				}
+				t.Outside().Reconnect(node, "") // the revert may take the connection's address away
 				ctx, cancel := context.WithTimeout(ctx, loginTime)
 				defer cancel()
 				if err := look(ctx); err != nil || !s.Open {

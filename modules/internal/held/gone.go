@@ -20,7 +20,7 @@ func NotBack(ctx context.Context, t module.Target, change string, id int) (bool,
 	if coming || !depends.InRecovery(t) {
 		return false, nil
 	}
-	finding.Report(t, finding.Finding{
+	t.Output().Found(finding.Finding{
 		Subject: change, State: finding.Pending, Text: fmt.Sprintf("%s is skipped: guest %d has not been recovered", change, id),
 		Fix: "create the guest again, or remove it from the site",
 	})

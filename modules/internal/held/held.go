@@ -54,7 +54,7 @@ func Ends(t module.Target) { module.Note(t, ownWork) }
 func Back(ctx context.Context, t module.Target, change string, things ...Thing) (bool, error) {
 	by, err := By(ctx, t, things...)
 	if by != "" {
-		finding.Report(t, finding.Finding{Subject: change, State: finding.Pending, Text: change + " is skipped: " + by})
+		t.Output().Found(finding.Finding{Subject: change, State: finding.Pending, Text: change + " is skipped: " + by})
 	}
 	return by != "", err
 }

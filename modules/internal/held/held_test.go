@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -101,7 +102,8 @@ func TestAnUnreadableRecordIsAnError(t *testing.T) {
 func TestARecoveryHoldsTheJobsThatCouldPruneItsBackups(t *testing.T) {
 	planned := answering(t, testkit.Reply{})
 	planned.Earlier = []module.Planned{{
-		Change: module.Change{ID: RecoveryChange, Intent: Recovery{Storages: []string{"pbs"}, Guests: []int{100}}},
+		Effects: traits.Opaque,
+		Change:  module.Change{ID: RecoveryChange, Intent: Recovery{Storages: []string{"pbs"}, Guests: []int{100}}},
 	}}
 	for name, c := range map[string]struct {
 		job  []Thing
@@ -133,7 +135,7 @@ func TestWhichGuestsARecoveryLeavesStopped(t *testing.T) {
 		"another guest":        {id: 101},
 	} {
 		target := answering(t, openRecovery)
-		target.Earlier = []module.Planned{{Change: module.Change{ID: c.earlier}}}
+		target.Earlier = []module.Planned{{Effects: traits.Opaque, Change: module.Change{ID: c.earlier}}}
 		left, err := LeftStopped(t.Context(), target, "add it to HA", c.id, func() bool { return c.runs })
 		require.NoError(t, err, name)
 		assert.Equal(t, c.want, left, name)

@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/sourcegraph/conc"
@@ -51,7 +50,7 @@ func CheckNode(ctx context.Context, t module.Target, node string, left time.Time
 	if logErr != nil {
 		return nil, fmt.Errorf("cannot read the journal of %s: %w", node, logErr)
 	}
-	w, watched := watch.Of(t).(*Watch)
+	w, watched := t.Upgrade().BlockWatch().(*Watch)
 	if !watched {
 		w = New(nil, nil)
 	}

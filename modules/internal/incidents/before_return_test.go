@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -90,20 +89,14 @@ func TestHazardsBeforeANodeReturns(t *testing.T) {
 	}
 }
 
-type targetWithWatch struct {
-	*labkit.Target
-	watch *Watch
-}
-
-func (t targetWithWatch) BlockWatch() watch.Watch { return t.watch }
-
 func TestASlowDaemonDoesNotRepeatTheToolsThatWork(t *testing.T) {
 	onCluster(t, "pvedaemon", 2, func(t *testing.T, tgt *labkit.Target) {
 		w := New(nil, nil)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; systemctl stop pvedaemon; (sleep 40; systemctl start pvedaemon) >/dev/null 2>&1 &")
 		starts := tgt.CountStarts("pve1", "pct")
-		_, err := CheckNode(t.Context(), targetWithWatch{tgt, w}, "pve1", time.Time{}, func() {})
+		tgt.Watch = w
+		_, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() {})
 		require.NoError(t, err)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve2"))
 		require.EqualValues(t, 1, starts.Load())

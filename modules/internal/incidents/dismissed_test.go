@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -28,7 +28,7 @@ func TestADismissedEventIsLoggedByOneRun(t *testing.T) {
 		require.NoError(t, first.BeforeChange(ctx, tgt, "pve1"))
 		tgt.Must("pve1", `echo "$(date '+%F %T') upgrade bash:amd64 1 2" >>/var/log/dpkg.log; `+emptyDrive)
 		require.NoError(t, first.BeforeChange(ctx, tgt, "pve2"))
-		require.NoError(t, first.End(ctx, tgt, watch.Postponed))
+		require.NoError(t, first.End(ctx, tgt, module.BlockPostponed))
 		require.NoError(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"))
 		require.Equal(t, 1, timesLogged(tgt, "removable-media"))
 	})

@@ -5,7 +5,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -16,7 +15,7 @@ func (w *Watch) trial(t module.Target) incident.FunctionTests {
 		trial.Pending = slices.Concat(w.record.Open, w.doubts)
 	}
 	if block := t.Block(); block != nil {
-		working := func(node string) bool { return watch.ActivityOf(t, node) != watch.Idle } // a node that soaks is tried
+		working := func(node string) bool { return t.Upgrade().Activity(node) != module.Idle } // a node that soaks is tried
 		trial.Busy = slices.Concat(lists.Filter(block.Away, working), w.unfinished)
 	}
 	return trial
@@ -37,8 +36,8 @@ func (w *Watch) leaveUntried(host string) (restore func()) {
 	return func() { w.unfinished = nil }
 }
 
-func scopeAt(how watch.Ending) incident.Scope {
-	if how == watch.Failed { // the failure is not delayed by a wait
+func scopeAt(how module.Ending) incident.Scope {
+	if how == module.BlockFailed { // the failure is not delayed by a wait
 		return incident.OnlyPending
 	}
 	return incident.EndOfUpdate

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/plan/watch"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -100,18 +100,18 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		w := New(nil, nil)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; rm "+toolkit)
-		require.ErrorContains(t, w.End(t.Context(), tgt, watch.Complete), "GET /proxmoxlib.js: HTTP 500")
+		require.ErrorContains(t, w.End(t.Context(), tgt, module.BlockComplete), "GET /proxmoxlib.js: HTTP 500")
 		require.Error(t, New(nil, nil).Plan(t.Context(), tgt))
 		tgt.Must("pve1", "echo // >"+toolkit)
 		require.NoError(t, New(nil, nil).Plan(t.Context(), tgt))
-		require.NoError(t, New(nil, nil).End(t.Context(), tgt, watch.Complete))
+		require.NoError(t, New(nil, nil).End(t.Context(), tgt, module.BlockComplete))
 		tgt.Must("pve1", "test ! -e "+file)
 	})
 	onCluster(t, "a syntax error stops the update without a wait", 1, func(t *testing.T, tgt *labkit.Target) {
 		w := New(nil, nil)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; echo '}' >>"+toolkit)
-		require.ErrorContains(t, w.End(t.Context(), tgt, watch.Complete), toolkit)
+		require.ErrorContains(t, w.End(t.Context(), tgt, module.BlockComplete), toolkit)
 		require.Zero(t, w.waited)
 	})
 	onCluster(t, "tools run twice, and the API stays watched", 3, func(t *testing.T, tgt *labkit.Target) {
@@ -125,7 +125,7 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		}
 		require.Empty(t, tgt.Warnings())
 		failing("^pvesh ")(tgt)
-		require.ErrorContains(t, w.End(t.Context(), tgt, watch.Complete), "pve1: the API does not work")
+		require.ErrorContains(t, w.End(t.Context(), tgt, module.BlockComplete), "pve1: the API does not work")
 		require.Equal(t, 2*3, tgt.Lab.PerlStarts()["qm"])
 	})
 	onCluster(t, "a node that waits for days gets a new baseline", 2, func(t *testing.T, tgt *labkit.Target) {
@@ -137,7 +137,7 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		failing("^qm ")(tgt)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate)
-		require.NoError(t, New(nil, nil).End(t.Context(), tgt, watch.Complete))
+		require.NoError(t, New(nil, nil).End(t.Context(), tgt, module.BlockComplete))
 	})
 	onCluster(t, "status and the soak of a wave see a dead API", 2, func(t *testing.T, tgt *labkit.Target) {
 		wanted := pve.WantedCluster(tgt.In, tgt.Whole)

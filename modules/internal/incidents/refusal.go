@@ -13,11 +13,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
-const gate = watch.Gate
+const gate = module.IncidentGate
 
 const (
 	fixForward = "find out whether the update is the cause. If so, wait for a fixed version and start a new run: " +

@@ -89,7 +89,7 @@ func (w *Watch) endRollback(ctx context.Context, t module.Target) error {
 	return w.store(ctx, t)
 }
 
-// Suspects implements watch.Watch.
+// Suspects implements module.Watch.
 func (w *Watch) Suspects() map[string]string {
 	defer w.lock()()
 	first := map[string]string{}
@@ -103,7 +103,7 @@ func (w *Watch) Suspects() map[string]string {
 	return first
 }
 
-// EndangersGuests implements watch.Watch.
+// EndangersGuests implements module.Watch.
 func (w *Watch) EndangersGuests(host string) bool {
 	defer w.lock()()
 	isHazard := func(i incident.Incident) bool { return i.IsHazardOn(host) }
@@ -122,7 +122,7 @@ func ReadSuspects(ctx context.Context, t module.Target) []string {
 	return lists.Map(r.Open, func(i incident.Incident) string { return i.Node })
 }
 
-// Remaining implements watch.Watch.
+// Remaining implements module.Watch.
 func (w *Watch) Remaining(ctx context.Context, t module.Target) error {
 	r, err := load(ctx, t)
 	if r == nil {

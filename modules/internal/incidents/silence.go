@@ -8,9 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -29,8 +27,8 @@ func (w *Watch) mayBeSilent(t module.Target, node string) bool {
 	if rollbacks.Tolerates(t).BrokenNodes {
 		return slices.Contains(w.out(t), node)
 	}
-	off := slices.Contains(w.tolerated, node) || slices.Contains(offline.Nodes(t), node)
-	return off || watch.ActivityOf(t, node) == watch.Rebooting
+	off := slices.Contains(w.tolerated, node) || slices.Contains(t.Rules().OfflineNodes(), node)
+	return off || t.Upgrade().Activity(node) == module.Rebooting
 }
 
 // excused are the nodes that are out, without those that have fallen silent unexpectedly.
@@ -76,7 +74,7 @@ func (w *Watch) readable(ctx context.Context, t module.Target) (nodes []string, 
 
 // silentAtWork reports whether a doubt is the silence of another node whose tasks still run.
 func (w *Watch) silentAtWork(t module.Target, i incident.Incident) bool {
-	working := watch.ActivityOf(t, i.Node) == watch.Working && !slices.Contains(present(t), i.Node)
+	working := t.Upgrade().Activity(i.Node) == module.Working && !slices.Contains(present(t), i.Node)
 	return working && w.reading.Silent(i.Node)
 }
 

@@ -6,31 +6,22 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
-
-type activeTarget struct {
-	module.Target
-	watch.ActivityKeeper
-	activity map[string]watch.Activity
-}
-
-func (t activeTarget) Activity(host string) watch.Activity { return t.activity[host] }
 
 func TestOnlyARebootExcusesASilentNode(t *testing.T) {
 	const outage = 8 * time.Minute
 	away := &module.Block{Away: []string{"pve1"}}
 	for name, c := range map[string]struct {
 		block    *module.Block
-		activity watch.Activity
+		activity module.Activity
 		waits    time.Duration
 		refused  bool
 	}{
-		"rebooting": {block: away, activity: watch.Rebooting},
-		"in a task": {block: away, activity: watch.Working, waits: outage},
+		"rebooting": {block: away, activity: module.Rebooting},
+		"in a task": {block: away, activity: module.Working, waits: outage},
 		"soaking":   {block: away, waits: patience, refused: true},
 		"failed":    {block: &module.Block{Failed: []string{"pve1"}}, waits: patience, refused: true},
 	} {
@@ -46,7 +37,8 @@ func TestOnlyARebootExcusesASilentNode(t *testing.T) {
 				tgt.Must("pve1", "systemctl reboot")
 				require.NoError(t, tgt.Sleep(t.Context(), 20*time.Second))
 
-				_, err := w.BeforeHost(t.Context(), activeTarget{Target: tgt, activity: map[string]watch.Activity{"pve1": c.activity}})
+				tgt.Activities = map[string]module.Activity{"pve1": c.activity}
+				_, err := w.BeforeHost(t.Context(), tgt)
 				require.Equal(t, c.refused, err != nil, err)
 				require.WithinRange(t, time.Now(), began.Add(c.waits), began.Add(c.waits+3*time.Minute))
 			})

@@ -8,14 +8,13 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
 // announceAfter is how long a doubt lasts before it is notified.
 const announceAfter = 30 * time.Second
 
-// Poll implements watch.Watch. It skips its check while another call is checking.
+// Poll implements module.Watch. It skips its check while another call is checking.
 func (w *Watch) Poll(ctx context.Context, t module.Target) error {
 	select {
 	case w.busy <- struct{}{}:
@@ -64,5 +63,5 @@ func recordAlert(t module.Target, all []incident.Incident, mayPass bool) {
 		return
 	}
 	problems := lists.Map(all, func(i incident.Incident) string { return i.Problem().Name() })
-	t.Record("", watch.Alert{Names: problems, Saw: lists.Map(all, incident.Incident.Event), MayPass: mayPass})
+	t.Record("", module.Alert{Names: problems, Saw: lists.Map(all, incident.Incident.Event), MayPass: mayPass})
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -29,7 +28,7 @@ const (
 	abandonedAfter = 14 * 24 * time.Hour
 )
 
-// Watch implements watch.Watch.
+// Watch implements module.Watch.
 type Watch struct {
 	accept, tolerated []string
 
@@ -67,7 +66,7 @@ type Watch struct {
 	announced, announcedDoubts []incident.Incident
 }
 
-var _ watch.Watch = (*Watch)(nil)
+var _ module.Watch = (*Watch)(nil)
 
 // New takes the names of the incidents to accept, and the nodes that may be down.
 func New(accepted, tolerated []string) *Watch {
@@ -79,13 +78,13 @@ func (w *Watch) lock() (unlock func()) {
 	return func() { <-w.busy }
 }
 
-// Unfinished implements watch.Watch.
+// Unfinished implements module.Watch.
 func (w *Watch) Unfinished() bool {
 	defer w.lock()()
 	return w.stored
 }
 
-// Plan implements watch.Watch. A node that is out of service may still be finished while it is in the cluster, so then it only warns.
+// Plan implements module.Watch. A node that is out of service may still be finished while it is in the cluster, so then it only warns.
 func (w *Watch) Plan(ctx context.Context, t module.Target) error {
 	defer w.lock()()
 	defer w.useScope(incident.OnlyPending)()
@@ -124,7 +123,7 @@ func (w *Watch) blockingNextNode(t module.Target) []incident.Incident {
 	return slices.Concat(w.record.Open, lists.Filter(w.doubts, func(i incident.Incident) bool { return i.Kind != incident.Unread }))
 }
 
-// BeforeHost implements watch.Watch.
+// BeforeHost implements module.Watch.
 func (w *Watch) BeforeHost(ctx context.Context, t module.Target) ([]string, error) {
 	defer w.lock()()
 	if err := w.look(ctx, t); err != nil {
@@ -136,7 +135,7 @@ func (w *Watch) BeforeHost(ctx context.Context, t module.Target) ([]string, erro
 	return nil, w.settle(ctx, t)
 }
 
-// BeforeChange implements watch.Watch. The record is on the cluster before the first change.
+// BeforeChange implements module.Watch. The record is on the cluster before the first change.
 func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) error {
 	defer w.lock()()
 	defer w.leaveUntried(host)()
@@ -157,23 +156,23 @@ func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) 
 	return w.store(ctx, t)
 }
 
-// End implements watch.Watch.
-func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) error {
+// End implements module.Watch.
+func (w *Watch) End(ctx context.Context, t module.Target, how module.Ending) error {
 	defer w.lock()()
 	defer w.useScope(scopeAt(how))()
-	if how == watch.Failed && (w.refused || !w.stored) {
+	if how == module.BlockFailed && (w.refused || !w.stored) {
 		return nil
 	}
 	if err := w.look(ctx, t); err != nil {
 		return err
 	}
 	var err error
-	if how == watch.Failed { // the failure is not delayed by a wait
+	if how == module.BlockFailed { // the failure is not delayed by a wait
 		err = w.conclude(ctx, t, lists.Filter(w.doubts, func(i incident.Incident) bool { return i.Kind == incident.Redundancy }))
 	} else {
 		err = w.settle(ctx, t)
 	}
-	if err == nil && w.record.Update != nil && how == watch.Complete {
+	if err == nil && w.record.Update != nil && how == module.BlockComplete {
 		return w.endRollback(ctx, t)
 	}
 	if err != nil || !w.stored || w.record.Update != nil || !w.over(t, how) {
@@ -184,12 +183,12 @@ func (w *Watch) End(ctx context.Context, t module.Target, how watch.Ending) erro
 }
 
 // over reports whether no node is left to protect: all have the update, or none has.
-func (w *Watch) over(t module.Target, how watch.Ending) bool {
+func (w *Watch) over(t module.Target, how module.Ending) bool {
 	updated := w.reading.Updated(w.record.Baseline)
 	if len(updated) == 0 && w.reading.Complete() && len(w.reading.Report.OutOfService) == 0 {
 		return true
 	}
-	return how == watch.Complete && !slices.ContainsFunc(t.Cluster().Nodes, func(node string) bool {
+	return how == module.BlockComplete && !slices.ContainsFunc(t.Cluster().Nodes, func(node string) bool {
 		_, has := updated[node]
 		return !has && !t.Selected(node) && !offline.Skips(t, node) // a node may stay off for months
 	})
@@ -198,7 +197,7 @@ func (w *Watch) over(t module.Target, how watch.Ending) bool {
 // begin makes the first reading: against the mark of an unfinished update, or for a new mark.
 func (w *Watch) begin(ctx context.Context, t module.Target, earlier *record) {
 	rollingBack := earlier != nil && earlier.Update != nil
-	inRollback := rollbacks.IsRollback(t)
+	inRollback := t.Upgrade().RollsBack()
 	if inRollback && !rollingBack {
 		w.beginRollback(ctx, t, earlier)
 		return
@@ -259,7 +258,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 }
 
 func (w *Watch) out(t module.Target) []string {
-	return slices.Concat(t.Block().Out(), w.tolerated, offline.Nodes(t))
+	return slices.Concat(t.Block().Out(), w.tolerated, t.Rules().OfflineNodes())
 }
 
 // halfDone are the nodes that are out of service, although this process does not work on them.
@@ -362,7 +361,7 @@ func (w *Watch) store(ctx context.Context, t module.Target) error {
 func (w *Watch) refuse(t module.Target, open []incident.Incident) error {
 	fix := fixForward
 	switch {
-	case rollbacks.IsRollback(t):
+	case t.Upgrade().RollsBack():
 		fix = fixRollback
 	case incident.CanRollBack(open) && len(t.Site().Clusters) > 1:
 		fix = fixBack + rollbacks.Command + " --cluster " + t.Cluster().Name

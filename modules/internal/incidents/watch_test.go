@@ -10,7 +10,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/watch"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/incident"
@@ -83,7 +82,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		first := New(nil, nil)
 		require.NoError(t, first.BeforeChange(ctx, tgt, "pve1"))
 		tgt.Must("pve1", `echo "$(date '+%F %T') upgrade corosync:amd64 3.1.9-1 3.1.9-2" >>/var/log/dpkg.log`)
-		require.NoError(t, first.End(ctx, tgt, watch.Postponed))
+		require.NoError(t, first.End(ctx, tgt, module.BlockPostponed))
 
 		tgt.Lab.Machine("pve3").PowerOff()
 		require.ErrorContains(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"), "pve3: the node is not responding")
@@ -92,7 +91,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 
 		_, turn := New(nil, nil).BeforeHost(ctx, tgt)
 		for _, err := range []error{
-			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).End(ctx, tgt, watch.Complete),
+			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).End(ctx, tgt, module.BlockComplete),
 		} {
 			refusal, refused := errors.AsType[*module.Refusal](err)
 			require.True(t, refused, err)
@@ -104,7 +103,7 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		require.Contains(t, fmt.Sprint(status.Findings), "the incident boot:pve3@")
 
 		require.NoError(t, New([]string{"boot:pve3"}, nil).BeforeChange(ctx, tgt, "pve2"))
-		require.NoError(t, New(nil, nil).End(ctx, tgt, watch.Complete))
+		require.NoError(t, New(nil, nil).End(ctx, tgt, module.BlockComplete))
 		tgt.Must("pve2", "test ! -e "+file)
 	})
 }

@@ -44,7 +44,7 @@ func (k Key) Refuse(gate, fix string) module.Refusals {
 		Gate: gate, Saw: fmt.Sprintf("this change would remove or replace %s (%s)", k.Name, k.Path),
 		Want: "to keep the key, because the data cannot be read without it", Look: "ls -l " + k.Path, Fix: fix,
 	}
-	permit.Offer(r, permit.Set("allow_key_loss", true).Then(", which keeps a copy in "+ClusterFolder))
+	module.Offer(r, permit.Set("allow_key_loss", true).Then(", which keeps a copy in "+ClusterFolder))
 	return module.Refusals{r}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/inventory"
 )
 
@@ -49,7 +48,7 @@ func (g *Guard) Unless(login string, r *module.Refusal) *module.Refusal {
 		g.t.Warn(g.host(), "this change may break a login (allowed by allow_lost_logins): "+r.Saw)
 		return nil
 	}
-	permit.Offer(r, override(append(slices.Clone(g.allowed), login)))
+	module.Offer(r, override(append(slices.Clone(g.allowed), login)))
 	return r
 }
 

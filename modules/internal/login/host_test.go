@@ -2,7 +2,6 @@ package login
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -111,18 +110,4 @@ func (n *node) printFacts() []byte {
 		out = fmt.Appendf(out, "@@n %s\n%s\n@@n rc %d\n", name, text, status)
 	}
 	return append(out, "@@n end\n"...)
-}
-
-// door is a target at which new logins fail while it is shut.
-type door struct {
-	*testkit.Target
-	module.Redialer
-	shut bool
-}
-
-func (d *door) DialAnew(ctx context.Context, host, _ string) (transport.Conn, error) {
-	if d.shut {
-		return nil, errors.New("permission denied")
-	}
-	return d.Conn(ctx, host)
 }

@@ -72,7 +72,7 @@ func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
 	if losses[0].connection != "" {
 		look = "sshd -T -C " + losses[0].connection
 	}
-	return permit.With(&module.Refusal{
+	return module.WithOverride(&module.Refusal{
 		Host: g.host(), Gate: gate, Saw: strings.Join(saw, "\n"), Want: "logins that still work after the change",
 		Look: look, Fix: fix,
 	}, override(names))

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/interfaces"
 	"github.com/pxrun/pxrun/internal/pve/sshd"
 	"github.com/pxrun/pxrun/internal/testkit"
@@ -84,7 +85,7 @@ func TestWhatCannotBeReadIsRefused(t *testing.T) {
 func TestAnEarlierTaskExcusesOnlyWhatItMayRepair(t *testing.T) {
 	for text, why := range map[string]string{"allowgroups staff": "", "permitrootlogin no": "permitrootlogin no"} {
 		n := newNode(t)
-		n.target.Earlier = []module.Planned{{Module: "command", Change: module.Change{Host: "pve1"}}}
+		n.target.Earlier = []module.Planned{{Module: "command", Effects: traits.Opaque, Change: module.Change{Host: "pve1"}}}
 		_, err := n.write(sshd.Main, text)
 		testkit.Refused(t, err, why)
 	}

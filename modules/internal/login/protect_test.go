@@ -28,7 +28,7 @@ func TestWithRootAndSystemdNothingChangesUnlessTheHostsGuardIsArmed(t *testing.T
 			}}
 			require.NoError(t, n.guard().protect(t.Context(), &change, &c.facts, wayBack{}, ""))
 			n.On("guard start", testkit.Reply{Exit: 1, Stderr: "Failed to connect to bus"})
-			err := change.Apply(t.Context(), &door{Target: n.target})
+			err := change.Apply(t.Context(), n.target)
 			assert.Equal(t, c.changes, changed)
 			if c.changes {
 				assert.NoError(t, err)
@@ -38,6 +38,3 @@ func TestWithRootAndSystemdNothingChangesUnlessTheHostsGuardIsArmed(t *testing.T
 		})
 	}
 }
-
-// Reconnect has no connection to drop.
-func (*door) Reconnect(_, _ string) {}

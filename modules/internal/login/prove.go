@@ -48,9 +48,6 @@ func (g *Guard) protect(ctx context.Context, c *module.Change, f *facts, way way
 	maps.Copy(slots, c.Slots)
 	c.Slots = slots
 	c.Apply = func(ctx context.Context, t module.Target) error {
-		if _, dials := t.(module.Redialer); !dials {
-			return change(ctx, t)
-		}
 		return g.on(t).try(ctx, f, way, change)
 	}
 	return guarded.Check(ctx, g.t, g.host())
@@ -168,7 +165,7 @@ func (g *Guard) attend(c *module.Change, way wayBack) {
 	change := c.Apply
 	c.Apply = func(ctx context.Context, t module.Target) error {
 		g := g.on(t)
-		if _, dials := t.(module.Redialer); !dials || !g.keeps(OfPxrun) {
+		if !g.keeps(OfPxrun) {
 			return change(ctx, t)
 		}
 		if err := g.logIn(ctx, loginTime); err != nil && ctx.Err() == nil {
@@ -224,7 +221,7 @@ func (g *Guard) attended(ctx context.Context, way wayBack, change func(context.C
 func (g *Guard) logIn(ctx context.Context, limit time.Duration) error {
 	var last error
 	err := g.t.WaitFor(ctx, module.Condition{Name: "a new login works", Timeout: limit, Check: func(ctx context.Context) error {
-		conn, err := g.t.(module.Redialer).DialAnew(ctx, g.host(), "")
+		conn, err := g.t.Outside().DialAnew(ctx, g.host(), "")
 		if err == nil {
 			err = runs(ctx, conn)
 			_ = conn.Close() // it has shown all that it was for

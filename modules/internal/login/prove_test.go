@@ -23,10 +23,16 @@ func TestAChangeIsRevertedUnlessANewLoginWorks(t *testing.T) {
 		"the revert does not help": {shuts: true, staysShut: true, says: "The login also failed after the change was reverted"},
 	} {
 		n := newNode(t)
-		target := &door{Target: n.target}
-		n.On("systemctl stop filter", testkit.Reply{Do: func(transport.Command) { target.shut = c.staysShut }})
+		target, shut := n.target, false
+		target.OnDial = func() error {
+			if shut {
+				return errors.New("permission denied")
+			}
+			return nil
+		}
+		n.On("systemctl stop filter", testkit.Reply{Do: func(transport.Command) { shut = c.staysShut }})
 		change := module.Change{Apply: func(context.Context, module.Target) error {
-			target.shut = c.shuts
+			shut = c.shuts
 			return nil
 		}}
 		OwnUnit(target, nil, &change, "start", "filter")

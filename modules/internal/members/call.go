@@ -75,9 +75,9 @@ func (w Working) Error() string { return string(w) }
 // WaitForWork waits up to limit for work on a node, but only for taskWait while check cannot see it: a node that has
 // died never reports the end.
 func WaitForWork(ctx context.Context, t module.Target, name string, limit time.Duration, check func(context.Context) error) error {
-	seen := module.SituationOf(t).Elapsed
+	seen := t.Situation().Elapsed
 	return t.WaitFor(ctx, module.Condition{Name: name, Timeout: limit, Check: func(ctx context.Context) error {
-		err, now := check(ctx), module.SituationOf(t).Elapsed
+		err, now := check(ctx), t.Situation().Elapsed
 		if _, working := errors.AsType[Working](err); working {
 			seen = now
 		} else if err != nil && now-seen > taskWait {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -96,6 +95,6 @@ func ClaimPower(t module.Target, sid, state string) {
 	_, id, _ := strings.Cut(sid, ":")
 	powers := map[string]string{"started": "running", "enabled": "running", "stopped": "stopped", "disabled": "stopped"}
 	if power := powers[state]; power != "" {
-		claim.Guest(t, id).Set("state", power)
+		module.ClaimGuest(t, id).Set("state", power)
 	}
 }

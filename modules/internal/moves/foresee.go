@@ -162,7 +162,7 @@ func note(t module.Target, site *guest.Site, r rolling.Relocation, c *module.Cha
 		device := passthrough && why.Code == guest.LocalDevice
 		fails := device || slices.Contains(hopeless, why.Code)
 		mayPass := forecast.Of(t).MayFree(g.ID) || mayRemove(forecast.Of(t), why.Code)
-		if fails && !mayPass && !module.SituationOf(t).Comparing {
+		if fails && !mayPass && !t.Situation().Comparing {
 			return &module.Refusal{
 				Gate: c.Summary, Saw: fmt.Sprintf("the HA manager would repeatedly fail to migrate %s to %s: %s", g, r.To, why.Saw),
 				Want: why.Want, Look: why.Look, Fix: "fix the cause, or choose nodes that let the guest stay on " + g.Node,

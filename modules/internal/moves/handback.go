@@ -16,7 +16,7 @@ import (
 // HandBack plans the end of a ShutDown that has left a guest ignored by HA. state is its requested HA state afterwards.
 // The guest's node must answer: one that is cut off may still run the guest, and has no watchdog for it.
 func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []module.Change, state string) {
-	if g.Managed.State != "ignored" || module.SituationOf(t).Comparing || !t.Selected(g.Node) {
+	if g.Managed.State != "ignored" || t.Situation().Comparing || !t.Selected(g.Node) {
 		return nil, g.Managed.State
 	}
 	after, state, err := interrupted(ctx, t, g)

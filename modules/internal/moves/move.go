@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -77,7 +76,7 @@ func (e *StallError) Error() string {
 func (m *Move) Refused() module.Refusals {
 	var out module.Refusals
 	for _, r := range m.Reasons {
-		why := checks.Diagnosis{Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: cmp.Or(r.Fix, "exclude the guest"), Override: r.Override}
+		why := module.Diagnosis{Saw: r.Saw, Want: r.Want, Look: r.Look, Fix: cmp.Or(r.Fix, "exclude the guest"), Override: r.Override}
 		out = append(out, why.Refusal(m.Guest.Node, fmt.Sprintf("migrate %s to %s", m.Guest, m.Target)))
 	}
 	return out
@@ -149,7 +148,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 	if refusals := m.Refused(); len(refusals) > 0 {
 		for _, r := range refusals { // the reasons name arguments of migrate, which a drain lacks
 			r.Fix = "the guest or its target has changed: create a new plan, or resume the run"
-			permit.Offer(r, permit.Permission{})
+			module.Offer(r, permit.Permission{})
 		}
 		return refusals
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -45,7 +44,7 @@ func TryRoutes(
 		return nil, nil // the network may be another by then, and this is planned again
 	}
 	// Without a migration network, status spares the nodes these logins, and a rollback is not kept from repairing them.
-	triesAll := !readiness.IsCheck(ctx) && !rollbacks.IsRollback(t)
+	triesAll := !readiness.IsCheck(ctx) && !t.Upgrade().RollsBack()
 	probes, unaddressed := routeProbes(site, routes, triesAll)
 	results, err := reach.Run(ctx, t.Conn, probes, reach.Pace{})
 	if err != nil {

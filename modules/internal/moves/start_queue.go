@@ -69,7 +69,7 @@ func (q *StartQueue) startRemaining(ctx context.Context, t module.Target) {
 		if s.begun.Load() || q.needsLockedGuest(s.Guest) {
 			continue
 		}
-		if module.GoOn(ctx, t, s.Guest.Node) != nil || s.begun.Swap(true) {
+		if t.Rules().GoOn(ctx, s.Guest.Node) != nil || s.begun.Swap(true) {
 			continue
 		}
 		s.execute(ctx, t)

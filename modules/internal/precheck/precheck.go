@@ -12,7 +12,6 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -54,13 +53,12 @@ func Params(set map[string]string, remove []string) url.Values {
 // they stand for what the plan cannot know.
 func Ask(t module.Target, w Write) {
 	w.Calls = slices.DeleteFunc(slices.Clone(w.Calls), func(c api.Call) bool { return c.Path == "" })
-	p, ok := t.(ability.LateChecker)
-	if !ok || len(w.Calls) == 0 {
+	if len(w.Calls) == 0 {
 		return
 	}
 	var b *batch
 	q := &question{Write: w, t: t, answered: make(chan struct{})}
-	if !p.AfterPlan(func(ctx context.Context) error { return b.verdict(ctx, q) }) {
+	if !t.Memory().AfterPlan(func(ctx context.Context) error { return b.verdict(ctx, q) }) {
 		return
 	}
 	b, _ = module.Remember(t, "precheck", module.AcrossSettings, func() (*batch, error) { return &batch{}, nil }) // it cannot fail

@@ -17,7 +17,7 @@ func Alike(_, a, b string) bool {
 }
 
 func (p *Planner[A]) owned(s *Session, key string) claim.Object {
-	o := claim.Of(s.Target, p.path(s.Node)+"/"+key, p.Noun+" "+key)
+	o := module.Claim(s.Target, p.path(s.Node)+"/"+key, p.Noun+" "+key)
 	o.Same = func(field, a, b string) bool {
 		return len(p.diff(object.Values{field: a}, object.Values{field: b})) == 0
 	}
@@ -40,7 +40,7 @@ func (p *Planner[A]) claim(s *Session, want object.Object) {
 
 // naturalKeys lets the plan find out whether a step makes a twin.
 func (p *Planner[A]) naturalKeys(ctx context.Context, s *Session, step Step) error {
-	if p.Natural == nil || step.Want.Absent || module.Performing(s.Target) {
+	if p.Natural == nil || step.Want.Absent || s.Target.Performing() {
 		return nil
 	}
 	all, err := s.List(ctx, p.Collection)

@@ -94,15 +94,15 @@ func (p *Planner[A]) findDisabled(s *Session, step Step) {
 	for _, sw := range switches {
 		want, declared := step.Want.Values[sw.field]
 		if want == sw.off {
-			finding.Intended(s.Target, s.gate, "")
+			s.Target.Output().Intended(s.gate, "")
 		}
 		if declared || step.Want.Absent || step.Have[sw.field] != sw.off || s.Planned(p.Collection, step.Want.Key) != nil {
 			continue
 		}
 		if arg := p.fields().Named(sw.field).Arg; arg != "" {
-			finding.SwitchedOff(s.Target, s.gate, arg+" = "+sw.on)
+			s.Target.Output().Found(finding.SwitchedOff(s.gate, arg+" = "+sw.on))
 		} else if !strings.HasSuffix(step.Want.Key, "/options") { // their enable switches something else
-			finding.SwitchedOff(s.Target, s.gate, "its parameter "+sw.field+" = "+sw.on)
+			s.Target.Output().Found(finding.SwitchedOff(s.gate, "its parameter "+sw.field+" = "+sw.on))
 		}
 	}
 }

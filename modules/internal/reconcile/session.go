@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/secret"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/object"
@@ -135,7 +134,7 @@ func (s *Session) Find(ctx context.Context, c *Collection, key string) (object.V
 }
 
 func (s *Session) asksSingly(c *Collection) bool {
-	if c.One == nil || s.Target == nil || !module.Performing(s.Target) {
+	if c.One == nil || s.Target == nil || !s.Target.Performing() {
 		return false
 	}
 	asked, _ := module.Remember(s.Target, "asked of "+c.Name, module.UntilWrite, func() (*atomic.Int64, error) { // it cannot fail
@@ -144,9 +143,12 @@ func (s *Session) asksSingly(c *Collection) bool {
 	return asked.Add(listedPerCall) < s.Counter("size of "+c.Name).Load()
 }
 
-// Counter returns a number that the tasks of a run share. If the target keeps none, it is always 0.
+// Counter returns a number that the tasks of a run share. An import has no target, and always gets 0.
 func (s *Session) Counter(name string) *atomic.Int64 {
-	return ability.Counter(s.Target, name)
+	if s.Target == nil {
+		return new(atomic.Int64)
+	}
+	return s.Target.Memory().Counter(name)
 }
 
 // complete adds the fields that the list lacks.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -43,5 +44,5 @@ func (s *Session) CheckUsersInSite(ctx context.Context, what string, allowed []s
 	}
 	r := s.Refuse(strings.Join(users, ", ")+" would not start without "+what, "no guest that needs what the change removes",
 		"with an earlier task, change or remove the guest's device, or keep the guest and its HA rule off the affected nodes")
-	return permit.With(r, permit.List("allow_in_use", slices.Concat(allowed, users)...))
+	return module.WithOverride(r, permit.List("allow_in_use", slices.Concat(allowed, users)...))
 }

@@ -88,7 +88,7 @@ func (p *Planner[A]) calls(node string, step Step) []api.Call {
 
 // precheck has the node judge the calls of a step.
 func (p *Planner[A]) precheck(s *Session, step Step) {
-	if module.Performing(s.Target) || p.Write != nil {
+	if s.Target.Performing() || p.Write != nil {
 		return
 	}
 	earlier := s.Planned(p.Collection, step.Want.Key)

@@ -37,7 +37,7 @@ func reportNeeded(ctx context.Context, t module.Target, host string, s packages.
 		return nil
 	}
 	slices.Sort(needed)
-	finding.Report(t, finding.Finding{
+	t.Output().Found(finding.Finding{
 		Subject: "updates that need rejected versions", Code: reasons.HeldBack, State: finding.Pending,
 		Text: "the update of " + humanize.Few(kept, 5) + " is kept back: it needs the blocked " + humanize.Few(needed, 5),
 		Fix:  "if a different package caused the rollback, unblock these versions: " + packages.HowToAllow(needed...),

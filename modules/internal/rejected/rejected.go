@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/rejections"
@@ -134,7 +133,7 @@ func reject(ctx context.Context, t module.Target, host string, what func(package
 	notShared := own.WriteClusterCopy(ctx)
 	var others []string
 	if t.Cluster() != nil && slices.Contains(t.Cluster().Nodes, host) {
-		others = lists.Filter(members.Peers(t, host)[1:], func(node string) bool { return rollbacks.MayBlockVersionsOn(t, node) })
+		others = lists.Filter(members.Peers(t, host)[1:], func(node string) bool { return t.Upgrade().InRun(node) })
 	}
 	failures := wait.All(others, 64, func(node string) error {
 		n, err := read(ctx, t, node)

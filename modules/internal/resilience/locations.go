@@ -6,7 +6,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 )
@@ -33,10 +32,8 @@ func LocationsOf(t module.Target, crush *ceph.OSDMap) Locations {
 		}
 	}
 	l.Place(siteKind, failure.SitesOf(t.Site(), t.Cluster().Nodes))
-	if declarer, ok := t.(depends.Declarer); ok {
-		for _, args := range declarer.Declarations("", isLocator) {
-			l.Place(args.(locator).Locations())
-		}
+	for _, args := range t.Tasks().Declarations("", isLocator) {
+		l.Place(args.(locator).Locations())
 	}
 	return l
 }

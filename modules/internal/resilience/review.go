@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/ability"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -30,14 +29,13 @@ type review struct {
 // Review schedules the warnings for the end of the plan, if one of a task's changes has an edit.
 func Review(t module.Target, changes []module.Change) {
 	own := forecast.Own(0, changes...)
-	late, ok := t.(ability.LateChecker)
-	if _, edits := forecast.Last[Edit](own); !ok || !edits {
+	if _, edits := forecast.Last[Edit](own); !edits {
 		return
 	}
 	r, _ := module.Remember(t, "resilience", module.AcrossSettings, func() (*review, error) { return &review{}, nil }) // it cannot fail
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	scheduled := late.AfterPlan(func(ctx context.Context) error {
+	scheduled := t.Memory().AfterPlan(func(ctx context.Context) error {
 		if r.last == &own { // all tasks have been planned, so nothing writes it
 			reportWeaknesses(ctx, t, slices.Concat(editsOf(forecast.Of(t)), editsOf(forecast.Beside(t)), editsOf(own)))
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/expect"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -210,7 +209,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 		if m.started() {
 			m.barrier = m.due
 		}
-	case module.PackageSet, module.VersionCheck, rollbacks.Installing, rollbacks.Restoring, expect.InPlace, expect.Stays, replay.Batch:
+	case module.PackageSet, module.VersionCheck, rollbacks.Installing, rollbacks.Restoring, module.InPlace, module.Stays, replay.Batch:
 		m.soon()
 	}
 	return nil

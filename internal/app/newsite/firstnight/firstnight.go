@@ -132,7 +132,7 @@ func (c *chooser) decide(problems module.Refusals) error {
 
 // policiesFor are those that a refusal offers for a single guest, in the plan's order: the least downtime first.
 func policiesFor(r *module.Refusal) (policies []string) {
-	for _, o := range slices.Concat(remedy.Preferred(r), *cmp.Or(r.Choices, new([]module.Choice))) {
+	for _, o := range slices.Concat(remedy.Preferred(r), r.Choices) {
 		if remedy.IsGuestPolicy(o.Kind) && o.Kind != auto {
 			policies = lists.AppendNew(policies, o.Kind)
 		}

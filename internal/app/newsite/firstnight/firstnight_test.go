@@ -16,7 +16,7 @@ func withContainer(s Settings) readiness.Readiness {
 		return readiness.Readiness{State: readiness.Ready}
 	}
 	choices := []module.Choice{{Text: "guests", Kind: "restart_container", Preferred: true}, {Text: "guests", Kind: shutdown}}
-	return readiness.Readiness{State: readiness.Blocked, Problems: module.Refusals{{Guest: "ct 108 (dns)", Problem: "guest:ct108", Choices: &choices}}}
+	return readiness.Readiness{State: readiness.Blocked, Problems: module.Refusals{{Guest: "ct 108 (dns)", Problem: "guest:ct108", Choices: choices}}}
 }
 
 func TestTheAnswerDecidesThePolicy(t *testing.T) {
@@ -40,10 +40,10 @@ func withDevices(s Settings) readiness.Readiness {
 	choices := []module.Choice{{Text: "policy", Kind: auto, Preferred: true}, {Text: "guests", Kind: shutdown}}
 	answer := readiness.Readiness{State: readiness.Ready, Shutdowns: map[int]string{200: "vm 200\nCause: usb0"}}
 	if !s.auto && s.guests[200].policy == "" {
-		answer = answer.With(&module.Refusal{Guest: "vm 200", Problem: "guest:vm200", Choices: &choices})
+		answer = answer.With(&module.Refusal{Guest: "vm 200", Problem: "guest:vm200", Choices: choices})
 	}
 	if s.guests[201].policy == "" {
-		answer = answer.With(&module.Refusal{Guest: "vm 201", Problem: "guest:vm201", Fix: "add a rule", Choices: &choices})
+		answer = answer.With(&module.Refusal{Guest: "vm 201", Problem: "guest:vm201", Fix: "add a rule", Choices: choices})
 	}
 	return answer
 }
@@ -87,7 +87,7 @@ func withServer(s Settings) readiness.Readiness {
 		Text: "guests", Kind: shutdown, Preferred: true, Arguments: `guests={ "201" = "shutdown", "108" = "shutdown" }`,
 	}}
 	answer.State = readiness.Blocked
-	answer.Problems = append(answer.Problems, &module.Refusal{Problem: "infrastructure:ct108:clients", Choices: &choices})
+	answer.Problems = append(answer.Problems, &module.Refusal{Problem: "infrastructure:ct108:clients", Choices: choices})
 	return answer
 }
 
@@ -109,7 +109,7 @@ func TestClientsStopWithTheirServerUnlessDeclined(t *testing.T) {
 
 func TestARouterGoesDownWithItsNode(t *testing.T) {
 	choices := []module.Choice{{Text: "guests", Kind: leave, Preferred: true}}
-	lockout := &module.Refusal{Problem: "infrastructure:ct108:access", Choices: &choices}
+	lockout := &module.Refusal{Problem: "infrastructure:ct108:access", Choices: choices}
 	for _, knownAtOnce := range []bool{true, false} {
 		settings, notes, err := Choose(func(s Settings) readiness.Readiness {
 			if s.guests[108].policy == leave {

@@ -86,13 +86,13 @@ func TestAnOverrideLeadsToANewPlan(t *testing.T) {
 func TestOneChoiceCoversAllGuestsThatAreRefusedAlike(t *testing.T) {
 	var refused module.Refusals
 	for _, id := range []string{"200", "201"} {
-		refused.Add(&module.Refusal{Guest: "ct " + id, Saw: "ct " + id + ": it runs", Choices: &[]module.Choice{
+		refused.Add(&module.Refusal{Guest: "ct " + id, Saw: "ct " + id + ": it runs", Choices: []module.Choice{
 			{Arguments: `guests={ "` + id + `" = "shutdown", "104" = "leave" }`},
 		}})
 	}
 	problems := report.NewPlanPage(&engine.Plan{Blocks: []engine.BlockPlan{{Error: "no", Refused: refused}}}).Problems
 	require.Len(t, problems, 1)
-	assert.Equal(t, &[]module.Choice{
+	assert.Equal(t, []module.Choice{
 		{Arguments: `guests={ "200" = "shutdown", "201" = "shutdown", "104" = "leave" }`},
 	}, problems[0].Refusal.Choices)
 }
@@ -114,7 +114,7 @@ func TestARefusalInARunLeadsToANewPlan(t *testing.T) {
 		w.Fleet.Reload(t.Context())
 		refusedRun := func(withheld ...string) string {
 			run := w.Begin(func(m *journal.Meta) { m.Runbook, m.Arguments, m.Withheld = "outer", []string{"text=b"}, withheld })
-			r := &module.Refusal{Host: "pve1", Gate: "write", Saw: "no file", Override: "--arg make=true", Choices: &[]module.Choice{
+			r := &module.Refusal{Host: "pve1", Gate: "write", Saw: "no file", Override: "--arg make=true", Choices: []module.Choice{
 				{Text: "make = true", Override: true}, {Text: "make", Override: true, Arguments: "make=true", Kind: "shutdown"},
 			}}
 			run.Emit("note", "pve1", event.HostDone{Status: event.Refused, Error: r.Error()})

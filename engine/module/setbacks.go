@@ -1,15 +1,10 @@
-// Package salvage supports a recovery: a run that rebuilds a lost cluster and restores its guests, and continues after
-// failures. It records what the run has skipped, and defines the final report (ADR 117).
-package salvage
+package module
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/pxrun/pxrun/engine/module"
 )
 
 // Setback is a task, a guest, a node or a storage that the run skips because of a problem.
@@ -34,7 +29,7 @@ type Setback struct {
 
 	// Guest is the ID of a guest that was not restored or not started. Refusal tells the user how to proceed.
 	Guest   int
-	Refusal *module.Refusal
+	Refusal *Refusal
 	// Node names an unreachable node, and Storage a storage whose backups cannot be listed.
 	Node, Storage string
 }
@@ -50,17 +45,6 @@ type SetbackLog struct {
 	setbacks []Setback
 	remarks  map[int]string // by guest ID
 	created  []NeedsManualStep
-}
-
-// Keeper is a module.Target that provides the run's SetbackLog.
-type Keeper interface{ SetbackLog() *SetbackLog }
-
-// Of returns the SetbackLog of a target's run, or nil.
-func Of(target any) *SetbackLog {
-	if k, ok := target.(Keeper); ok {
-		return k.SetbackLog()
-	}
-	return nil
 }
 
 // Add records a setback, unless one with the same Subject, Host and Failed exists.
@@ -145,9 +129,9 @@ func (l *SetbackLog) Created() []NeedsManualStep {
 	return slices.Clip(l.created)
 }
 
-// FinalReporter is implemented by the arguments of a task that can report the final state of the guests. The engine calls it
-// when the run ends.
-type FinalReporter interface {
-	// Close builds the report. It returns nil if the task has nothing to report.
-	Close(ctx context.Context, t module.Target) *Report
+// Chore is a manual step that a recovered object needs. Its command can run on any node.
+type Chore struct {
+	Object, Text, Command string
+	// Done, if set, is a read-only command that succeeds once the step is done.
+	Done []string
 }

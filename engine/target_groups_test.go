@@ -20,7 +20,7 @@ var switchModule = module.Define(module.Spec{Name: "kv_switch", Summary: "a key 
 		for i := range changes {
 			apply := changes[i].Apply
 			changes[i].Apply = func(ctx context.Context, t module.Target) error {
-				module.Tell(t, t.Host().Name, "one of "+strings.Join(module.TaskHosts(t), ", "))
+				t.Output().Tell(t.Host().Name, "one of "+strings.Join(t.Tasks().TaskHosts(), ", "))
 				return apply(ctx, t)
 			}
 		}
