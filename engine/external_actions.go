@@ -110,7 +110,7 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 // The callback approve sees the task's plan first, and may reject it. A failure is returned to the script, and
 // does not fail the series.
 func (s *Series) Send(ctx context.Context, path string, a outside.Action, approve Look, send func(context.Context) error) error {
-	door := s.Target().(*looking) // This type is the script's own target, outside any task.
+	door := s.ownTarget()
 	if s.e.cfg.Rehearsal {
 		return door.Send(ctx, a, send)
 	}

@@ -136,7 +136,10 @@ func (s *Series) AddPlanned(t TaskPlan) {
 }
 
 // Target is for reads of whoever decides on the tasks. Nothing of what it reads is remembered.
-func (s *Series) Target() module.Target {
+func (s *Series) Target() module.Target { return s.ownTarget() }
+
+// ownTarget is the script's own target, outside any task.
+func (s *Series) ownTarget() *looking {
 	b, _ := s.bookOf(nil) // it has no steps that could be wrong
 	n := &node{task: &Task{Name: s.rb.Name}, spec: module.Spec{Name: s.rb.Name}}
 	return &looking{target{e: s.e, b: b, n: n, run: s.e.newRun(b, s.stop, s.state)}}

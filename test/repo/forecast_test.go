@@ -123,7 +123,7 @@ import "strings"
 func guest(c m.Change) bool { return strings.HasPrefix(c.ID, "guest/") }
 type wrapped struct{ m.Target }
 func joins(t wrapped, h m.RollHost) bool {
-	s := m.SituationOf(t)
+	s := t.Situation()
 	return t.Planned()[0].Module == "node_join" || s.Deferred[0] == "vm" || s.Beside[0].After != nil || h.Work[0].Summary == ""
 }`), 0o600))
 	require.Len(t, c.trespasses(t, self+"/modules/bad", bad), 5)
