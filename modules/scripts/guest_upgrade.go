@@ -239,8 +239,8 @@ func (u *guestUpgrade) plan(ctx context.Context) (c module.Change, err error) {
 		Action: module.Update, Risk: module.RiskDisruptive, Recurs: true, Apply: u.apply, Invalidates: u.isOutOfTime,
 	}
 	if u.state.AwaitsRefresh {
-		c.Volatile = " (package lists " + humanize.Span(u.state.ListAge.Round(time.Minute)) + " old)"
-		c.Summary += c.Volatile
+		age := " (package lists " + humanize.Span(u.state.ListAge.Round(time.Minute)) + " old)"
+		c.Summary, c.Volatile = c.Summary+age, updates+age // the guest may refresh its lists itself
 		c.Predicted = "the refreshed package lists decide what is installed"
 	}
 	if u.mayRollBack() {

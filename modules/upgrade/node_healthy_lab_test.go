@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -131,6 +132,7 @@ func TestAWaitEndsWhenAllIsWell(t *testing.T) {
 			return nil
 		}}))
 		require.Contains(t, changes[0].Summary, "wait until pve2 is healthy: links: link 1 from pve")
+		require.Equal(t, "wait until pve2 is healthy: ", strings.TrimSuffix(changes[0].Summary, changes[0].Volatile), "what a saved plan compares")
 		stop := tgt.Lab.Clock().AfterFunc(2*time.Minute, func() { _ = tgt.Lab.ClearFault(0) })
 		defer stop()
 		require.NoError(t, tgt.Apply(changes))
