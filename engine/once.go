@@ -46,7 +46,7 @@ func (p *planner) mayFallToNextHost(n *node, plans []HostPlan) bool {
 		return true
 	}
 	// Outside a rolling block, all hosts share the first host's outcome, even a skip, so a false condition passes nothing on.
-	// A check for drift and an old saved plan stop at the first host too.
+	// A check for drift stops at the first host too.
 	if !n.isInRollingBlock() || !p.considersEarlierTasks() {
 		return false
 	}

@@ -117,7 +117,6 @@ func (e *Engine) newPlanner(b *book, plan *Plan, results map[string]TaskResult) 
 	p := &planner{e: e, b: b, told: causes{}, plan: plan, dropped: map[string]string{}}
 	p.results.byName = results
 	p.likely.byName = results
-	// A saved plan is compared with one that is made by the same rules.
 	plan.Conditional = !e.cfg.Compare
 	return p
 }

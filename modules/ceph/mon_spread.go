@@ -8,8 +8,7 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/resilience"
 )
 
-// chooseNodes selects up to count nodes for new daemons of a kind. An approved plan keeps its choice, because the plans of
-// earlier releases did not consider locations.
+// chooseNodes selects up to count nodes for new daemons of a kind. An approved plan keeps its choice.
 func (w *world) chooseNodes(t module.Target, kind string, crush *crushSettings, existing, candidates []string, count int) []string {
 	approved := lists.Filter(candidates, func(node string) bool {
 		return slices.ContainsFunc(t.Situation().Approved, func(c module.Change) bool { return c.ID == node+"/"+kind })

@@ -258,7 +258,7 @@ func (r *recovery) staysStopped(c *candidate, restored *restoration, retired boo
 	return ""
 }
 
-// stopCause is why a restored guest is not started. Saved plans store and compare these values, so they must stay.
+// stopCause is why a restored guest is not started.
 type stopCause string
 
 const (

@@ -39,8 +39,7 @@ func allowRequests(env *lua.Environment, t module.Target, guard *postGuard) {
 	}
 }
 
-// maySend is what a plan shows in place of a change's summary if its script may send requests; else "". The summary
-// itself stays, since saved plans hold it.
+// maySend is what a plan shows in place of a change's summary if its script may send requests; else "".
 func maySend(http bool, summary string) string {
 	if !http {
 		return ""

@@ -184,7 +184,7 @@ func (a commandArgs) name() string {
 // passwordLines matches an input such as that of passwd or chpasswd.
 var passwordLines = lazy.Compile(`^(?:\S{6,}(?:\n|$))+$`)
 
-// shown is all that is run, where name does not show that. Saved plans digest name, so it stays as it is.
+// shown is all that is run, where name does not show that.
 func (a commandArgs) shown() string {
 	script, where := cmp.Or(strings.TrimSpace(a.Run), transport.Words(a.Argv)), setting(a.User, a.Dir, a.Env)
 	text := "run " + script

@@ -139,7 +139,7 @@ func (a scriptArgs) name() string {
 	}
 }
 
-// shown is the whole script and how it is run, where name does not show that. Saved plans digest name, so it stays as it is.
+// shown is the whole script and how it is run, where name does not show that.
 func (a scriptArgs) shown(script []byte) string {
 	how := ""
 	if len(a.Args) > 0 {

@@ -165,8 +165,7 @@ func futureRebootReasons(bootState packages.Boot, demand packages.Demand, earlie
 // d.expected, the result of predictRebootNeed, says how likely the reboot is.
 func (d decision) dependsOnEarlierTasks() bool { return d.predicted != "" }
 
-// displayText words the prediction for the plan, or returns "" if the reboot's Change.Summary is good enough. The summary
-// itself must keep its wording, because old saved plans compare it.
+// displayText words the prediction for the plan, or returns "" if the reboot's Change.Summary is good enough.
 func (d decision) displayText(host string) string {
 	switch {
 	case !d.dependsOnEarlierTasks() || d.expected.Likelihood == module.RebootPossible:

@@ -81,7 +81,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	drained := forecast.Of(t).On(node).Will(forecast.Drains)
 	planning := b != nil && b.Planning
 	mendedFirst := planning && drained && rollbacks.Tolerates(t).BrokenNodes
-	summary := "return " + node + " to service, and start the guests that were stopped for it" // saved plans digest it
+	summary := "return " + node + " to service, and start the guests that were stopped for it"
 	shown := "return " + node + " to service, and start any guests that the drain stopped"
 	if forecast.Of(t).Changes(inPlaceID(node)) {
 		summary, shown = "check that the guests of "+node+" still run", ""

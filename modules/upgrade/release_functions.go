@@ -27,7 +27,7 @@ type functionTest struct {
 	tolerated []string
 }
 
-// afterFunctionTest makes changes depend on the test. The test is not a change of its own, so saved plans stay valid.
+// afterFunctionTest makes changes depend on the test. The test is not a change of its own.
 func (f filling) afterFunctionTest(changes []module.Change) []module.Change {
 	for i, change := range changes {
 		changes[i].Apply = func(ctx context.Context, t module.Target) error {

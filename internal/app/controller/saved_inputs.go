@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/checkout"
-	"github.com/pxrun/pxrun/runbooks"
 )
 
 // Suppose that a plan is saved with one time window as its argument, and applied with another. The planned changes are the same,
@@ -43,9 +42,6 @@ func (s *session) checkInputs(saved SavedPlan) error {
 func (s *session) checkInputDigests(saved SavedPlan) error {
 	c := s.c
 	if saved.Inputs == nil {
-		if slices.ContainsFunc(s.doc.Runbooks, func(rb runbooks.RunbookInfo) bool { return rb.Name == s.book.Name && len(rb.Arguments) > 0 }) {
-			c.View.Warn("this plan was saved by an older pxrun, which did not record --arg. Arguments that you do not specify again use their defaults")
-		}
 		return nil
 	}
 	key, err := c.planKey()

@@ -19,7 +19,7 @@ func TestARefusalIsNotifiedWithItsFixAndRemedy(t *testing.T) {
 	m := newTracker(Run{Command: "apply"}).ended(event.RunDone{Status: event.Refused, Summary: event.Summary{
 		Steps:   []event.StepSummary{{Hosts: []event.HostSummary{{Host: "pve1", Done: []string{"download packages"}}}}},
 		Refused: module.Refusals{link, link},
-		Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept links:pve2:1"},
+		Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept links:pve2:1", Options: []remedy.Option{{Kind: remedy.KindAccept, Command: "pxrun resume R --accept links:pve2:1"}}},
 	}})
 	require.Equal(t, 1, strings.Count(m.Body, "Problem links:pve2:1: link 1 is down\nFix: check the cable\n"))
 	require.Contains(t, m.Body, "  pxrun resume R --accept links:pve2:1\n")
@@ -31,7 +31,7 @@ func TestAnIncidentIsNotifiedWithItsChoices(t *testing.T) {
 		m := newTracker(Run{Runbook: "rolling_upgrade", Lab: lab}).ended(event.RunDone{Status: event.Failed, Summary: event.Summary{
 			Steps:   []event.StepSummary{{Hosts: []event.HostSummary{{Host: "pve2", Status: event.Refused, Error: "refused"}}}},
 			Refused: module.Refusals{{Gate: "any words", Code: reasons.Incident, Saw: "vm 101 crashed on pve3", Fix: "pxrun apply rollback"}},
-			Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept crash"},
+			Remedy:  &remedy.Remedy{Command: "pxrun resume R --accept crash", Options: []remedy.Option{{Kind: remedy.KindAccept, Command: "pxrun resume R --accept crash"}}},
 		}})
 		require.Contains(t, m.Subject, "rolling_upgrade was stopped by an incident; roll back, or accept the incident")
 		require.Contains(t, m.Body, "crashed on pve3\n")

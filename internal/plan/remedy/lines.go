@@ -2,6 +2,7 @@ package remedy
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,19 +61,26 @@ func (r *Remedy) lines(commands []string, howTo func(Option) []string) []string 
 	return strings.Split("Remedy:\n"+indent("  ", strings.Join(steps, "\n")), "\n")
 }
 
-// Offers returns the options to show. Earlier releases stored no Options in their journals, but a single option in the
-// fields of the Remedy itself. r may be nil.
+// Offers returns the options to show. r may be nil.
 func (r *Remedy) Offers() []Option {
 	if r == nil {
 		return nil
 	}
-	hasCombinedOption := len(r.Accept)+len(r.Arguments) > 0 || r.Command != ""
-	isFromEarlierRelease := len(r.Options) == 0 && hasCombinedOption
-	// What an earlier release has offered is left out if it risks an outage.
-	if !isFromEarlierRelease || slices.ContainsFunc(r.Accept, checks.RisksOutage) {
-		return r.Options
+	return r.Options
+}
+
+// UnmarshalJSON migrates the remedy of an earlier release, which has no Options, but a single option in its own fields.
+// That option is left out if it risks an outage.
+func (r *Remedy) UnmarshalJSON(data []byte) error {
+	type plain Remedy
+	if err := json.Unmarshal(data, (*plain)(r)); err != nil {
+		return err
 	}
-	return []Option{{Kind: KindAccept, Accept: r.Accept, Arguments: r.Arguments, Flags: r.Flags, Command: r.Command, Site: r.Site}}
+	hasCombinedOption := len(r.Accept)+len(r.Arguments) > 0 || r.Command != ""
+	if len(r.Options) == 0 && hasCombinedOption && !slices.ContainsFunc(r.Accept, checks.RisksOutage) {
+		r.Options = []Option{{Kind: KindAccept, Accept: r.Accept, Arguments: r.Arguments, Flags: r.Flags, Command: r.Command, Site: r.Site}}
+	}
+	return nil
 }
 
 // Title introduces the option.

@@ -146,6 +146,7 @@ func TestOneButtonAppliesTheRemedy(t *testing.T) {
 			m.Runbook, m.Arguments, m.Accept = "outer", []string{"text=b"}, []string{"time:pve1"}
 		})
 		r := &remedy.Remedy{Accept: []string{"links:pve2:1"}, Arguments: []string{"make=true"}}
+		r.Options = []remedy.Option{{Kind: remedy.KindAccept, Accept: r.Accept, Arguments: r.Arguments}}
 		run.Emit("", "", event.RunDone{Status: event.Refused, Summary: event.Summary{Remedy: r}})
 		run.Kill()
 		pass(2 * time.Second)

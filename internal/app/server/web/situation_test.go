@@ -29,7 +29,7 @@ func (w *world) addStoppedUpgrade(lab string) (id string) {
 	run.Emit("", "pve3", rollbacks.Installing{WayBack: true})
 	run.Emit("", "", event.RunDone{Status: event.Failed, Summary: event.Summary{
 		Refused:  module.Refusals{{Gate: module.IncidentGate, Code: reasons.Incident, Saw: "pve3: vm 101 crashed (2026-03-01 02:14:07 UTC)", Fix: "pxrun apply rollback"}},
-		Remedy:   &remedy.Remedy{Accept: []string{"crash:pve3:vm101"}},
+		Remedy:   &remedy.Remedy{Accept: []string{"crash:pve3:vm101"}, Options: []remedy.Option{{Kind: remedy.KindAccept, Accept: []string{"crash:pve3:vm101"}}}},
 		Rollback: &rollbacks.Report{Ahead: []string{"pve3"}},
 		Nodes:    nodestate.Nodes{{Name: "pve1", State: nodestate.InService}, {Name: "pve3", State: nodestate.Upgraded}},
 	}})
