@@ -68,7 +68,7 @@ func (c complete) runbookArguments(cmd *cobra.Command, args []string, given stri
 	name, _, hasName := strings.Cut(given, "=")
 	if !hasName {
 		for _, arg := range lists.Map(site.arguments(runbook), fleet.ArgumentOf) {
-			if arg.Group != checks.OldGroup && !arg.Sensitive {
+			if !arg.Sensitive {
 				summary, _, _ := strings.Cut(arg.Description, ". ")
 				words = append(words, arg.Name+"=\t"+summary)
 			}

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/app/topic"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 	"github.com/spf13/cobra"
@@ -179,13 +178,7 @@ func runModulesShow(ctx context.Context, a *app, o siteOptions, name string) err
 		b.WriteString("\n\n" + text)
 	}
 	b.WriteString("\n")
-	hidden := func(f *schema.Field) bool {
-		return a.global.verbose == 0 && sources[name] == "" && checks.IsOldArgument(name, f.Name)
-	}
-	describe(&b, "Arguments", slices.DeleteFunc(allFields(m.Args()), hidden))
-	if slices.ContainsFunc(m.Args().Fields(), hidden) {
-		b.WriteString("\n" + oldArgumentsHint + "\n")
-	}
+	describe(&b, "Arguments", allFields(m.Args()))
 	describe(&b, "Outputs", allFields(m.Outputs()))
 	_, err = fmt.Fprint(a.Out, a.look().Reflow(b.String()))
 	return err

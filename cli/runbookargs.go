@@ -10,7 +10,6 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -42,17 +41,10 @@ func runRunbooksArgs(ctx context.Context, a *app, o siteOptions, name string) er
 			Arguments []fleet.Argument `json:"arguments"`
 		}{book, arguments})
 	}
-	declared := len(arguments)
-	if a.global.verbose == 0 {
-		arguments = lists.Filter(arguments, func(arg fleet.Argument) bool { return arg.Group != checks.OldGroup })
-	}
 	text := "This runbook takes no arguments.\n"
 	if len(arguments) > 0 {
 		fold := a.OutTerminal && a.global.verbose == 0 && len(arguments) > screenOfArguments
 		text = listing(argumentSections(arguments, fold)) + "\nSet an argument with: pxrun apply " + name + " --arg NAME=VALUE\n"
-	}
-	if len(arguments) < declared {
-		text += oldArgumentsHint + "\n"
 	}
 	if book.Unsure {
 		text += "\nThe site's files have errors, so this list may be wrong. See: pxrun validate\n"

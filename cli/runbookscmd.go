@@ -36,7 +36,7 @@ it as a task in your own runbook.
 		Use: "args NAME", Short: "List the arguments of a runbook",
 		Long: long(`Lists the arguments of a built-in runbook or a runbook of the site. Required and commonly used arguments come first,
 followed by the remaining arguments by topic. On a terminal, a long list shows only the names of the remaining
-arguments. Add -v to see all descriptions and the older arguments that "accept" blocks have replaced.`, exitOK),
+arguments. Add -v to see all descriptions.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRunbooksArgs(cmd.Context(), a, o, args[0]) },
 	}
@@ -147,9 +147,6 @@ func runRunbooksShow(a *app, name string) error {
 	}
 	if a.global.json {
 		return report.WriteObject(a.Out, stockObject{"runbook", name, stock.Description(name), string(text), true, false, nil})
-	}
-	if a.global.verbose == 0 {
-		text = withoutOldArguments(name, text)
 	}
 	_, err := fmt.Fprintln(a.Out, strings.TrimSpace(string(text)))
 	return err

@@ -59,6 +59,7 @@ func (a *app) showSaved(file string, markdown bool) error {
 		}{"saved_plan", saved.Lab, saved.Review, saved.Redacted()})
 	}
 	texts := saved.Review
+	texts.Warnings = append(saved.RemovedArguments(), texts.Warnings...)
 	review := report.Review{
 		Plan: saved.Redacted(), Flags: texts.Flags, Summary: texts.Summary, Warnings: texts.Warnings, NotRun: texts.NotRun,
 	}

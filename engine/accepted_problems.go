@@ -5,14 +5,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 )
 
@@ -74,31 +72,4 @@ func (e *Engine) invocation() remedy.Invocation {
 		return !matched && !wasGivenBeforeResume
 	})
 	return in
-}
-
-// withRunbookArgument rewords a finding that was accepted in the older way, by an attribute of the task instead of --accept.
-// The user of a built-in runbook has never seen that attribute, so the finding must name the runbook argument that sets it.
-func (n *node) withRunbookArgument(record module.Record) module.Record {
-	finding, ok := record.(module.Reading)
-	acceptedByAttribute := ok && finding.Legacy
-	if !acceptedByAttribute || n.task.Choices == nil {
-		return record
-	}
-	finding.Override = n.overrideAsArgument(finding.Override)
-	return finding
-}
-
-// overrideAsArgument turns "ATTRIBUTE = true" into "ARGUMENT = true", if a runbook argument sets the attribute.
-func (n *node) overrideAsArgument(override string) string {
-	// Task.Choices makes this translation only for refusals, so wrap the text in one.
-	attribute, _, _ := strings.Cut(override, " = ")
-	assignment := override[len(attribute):]
-	refusal := module.WithOverride(&module.Refusal{}, permit.Attribute(attribute).Then(assignment))
-
-	// Choices returns the translated text, followed by an entry for the runbook argument if there is one.
-	choices := n.task.Choices(refusal)
-	if hasArgument := len(choices) > 1; hasArgument {
-		return choices[0].Text
-	}
-	return override
 }

@@ -27,7 +27,7 @@ import (
 // node decides:
 //
 //  1. This run has taken it down, or all hosts of its rolling block are silent. It stays in the run, as an unreachable host.
-//  2. The user has accepted the problem, with --accept or the older argument tolerate. The node is skipped.
+//  2. The user has accepted the problem. The node is skipped.
 //  3. A finder is in a rolling block, and the plan needs the node. The plan is refused.
 //  4. Otherwise it stays in the run.
 //
@@ -112,7 +112,7 @@ func (e *Engine) leaveOutByFinders(ctx context.Context, b *book, finders []*node
 		return
 	}
 	t := &target{e: e, b: b, n: finders[0], hosts: b.inventory(b.rb.Cluster.Nodes)}
-	policy := t.AcceptPolicy().With(checks.Overrides{Tolerate: e.toleratedNodes(b, finders)})
+	policy := t.AcceptPolicy()
 	hasRollingFinder := slices.ContainsFunc(finders, (*node).isInRollingBlock)
 	finder, _ := t.n.task.Module.NewArgs().(offline.Finder)
 	var excluded []offlineNode
@@ -141,21 +141,6 @@ func (b *book) offlineFinders() []*node {
 		_, finds := n.task.Module.NewArgs().(offline.Finder)
 		return finds && b.rb.Cluster != nil
 	})
-}
-
-// toleratedNodes collects the old argument tolerate from the tasks of rolling blocks.
-func (e *Engine) toleratedNodes(b *book, tasks []*node) (names []string) {
-	for _, n := range tasks {
-		hosts, _, _ := e.hostsOf(b, n, Scope{})
-		if !n.isInRollingBlock() || len(hosts) == 0 {
-			continue
-		}
-		args, _ := n.argumentsOf(e.scope(b, n, b.host(hosts[0]), nil, nil))
-		if tolerating, ok := args.(offline.Tolerating); ok {
-			names = append(names, tolerating.ToleratedNodes()...)
-		}
-	}
-	return names
 }
 
 // hasTakenDown reports whether this run was working on a node when it was interrupted. The resume must finish that work.

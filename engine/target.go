@@ -219,7 +219,6 @@ func (t *target) Record(host string, r module.Record) {
 		r = event.Warning{Text: string(text), Closing: true}
 	}
 	t.e.failedStarts.forgetIfOutageEnded(r)
-	r = t.n.withRunbookArgument(r)
 	t.e.censuses.add(r)
 	t.e.accepted.add(r)
 	t.e.rollbacks.add(host, r)

@@ -54,11 +54,11 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 	verify := findTask(upgradeSteps(t, "", runbooks.Options{}), "verify")
 	const needsACopy = " (within can be set only in your own copy of the runbook: pxrun runbooks show rolling_upgrade)"
 	for override, want := range map[string]string{
-		`a longer ceph_within; or ignore = ["pgs"]`: `a longer healthy_within; or ignore_checks = ["pgs"]`,
-		`ignore = ["ceph_within"]`:                  `ignore_checks = ["ceph_within"]`,
-		"within, or ignore it; or no_such = 2":      "within, or ignore it; or no_such = 2",
-		"within = 1, or within = 2":                 "within = 1, or within = 2" + needsACopy,
-		"a longer within":                           "a longer within" + needsACopy,
+		`a longer ceph_within; or ceph_stalled = "1h"`: `a longer healthy_within; or stalled_within = "1h"`,
+		`ceph_stalled = "ceph_within"`:                 `stalled_within = "ceph_within"`,
+		"within, or ignore it; or no_such = 2":         "within, or ignore it; or no_such = 2",
+		"within = 1, or within = 2":                    "within = 1, or within = 2" + needsACopy,
+		"a longer within":                              "a longer within" + needsACopy,
 	} {
 		require.Equal(t, want, verify.AdviseFix(refusalWithFix(override)))
 	}
@@ -67,8 +67,8 @@ func TestOverridesNameTheArgumentsOfABuiltInRunbook(t *testing.T) {
 func TestOverridesAreShownAsTheyAreTyped(t *testing.T) {
 	steps := upgradeSteps(t, `
 defaults "rolling_upgrade" {
-  ignore_checks = ["lrm"]
-  decided       = { console = "Tom's $${desk}" }
+  may_stop = ["101"]
+  tagged   = { "Tom's $${desk}" = "shutdown" }
 }`, runbooks.Options{CommandLine: true})
 	for _, tt := range [][2]string{
 		{`mode = "never", or a lower reserve`, "--arg reboot=never\nor a lower --arg reserve=VALUE"},
@@ -80,15 +80,14 @@ defaults "rolling_upgrade" {
 		{`hold = ["a]", "b*"]: for now`, `--arg hold='["a]", "b*"]'  # for now`},
 		{`mode = "never", reserve = "1G"`, `--arg reboot=never --arg reserve=1G`},
 		{`mode = "never"; or reserve = "1G", which is less`, `--arg reboot=never or --arg reserve=1G  # which is less`},
-		{`decided = { "console" = "a, b: c" }`, `--arg decided='{ "console" = "a, b: c" }'`},
-		{`decided = { "console" = "why" }`, `--arg decided='{ "console" = "why" }'`},
-		{`decided = { "a:b" = "why" }`, `--arg decided='{ "a:b" = "why", "console" = "Tom'\''s $${desk}" }'`},
 	} {
 		require.Equal(t, tt[1], findTask(steps, "restart").AdviseFix(refusalWithFix(tt[0])))
 	}
-	verify := findTask(steps, "verify")
-	require.Equal(t, `--arg ignore_checks='["pgs", "lrm"]'`, verify.AdviseFix(refusalWithFix(`ignore = ["pgs"]`)))
-	require.Equal(t, `--arg ignore_checks='["lrm", "pgs"]'`, verify.AdviseFix(refusalWithFix(`ignore = ["lrm", "pgs"]`)))
+	require.Equal(t, `--arg tagged='{ "a:b" = "a, b: c", "Tom'\''s $${desk}" = "shutdown" }'`,
+		findTask(steps, "evacuate").AdviseFix(refusalWithFix(`tagged = { "a:b" = "a, b: c" }`)))
+	back := findTask(steps, "back")
+	require.Equal(t, `--arg may_stop='["102", "101"]'`, back.AdviseFix(refusalWithFix(`may_stop = ["102"]`)))
+	require.Equal(t, `--arg may_stop='["101", "102"]'`, back.AdviseFix(refusalWithFix(`may_stop = ["101", "102"]`)))
 }
 
 func TestChoicesSetTheArgumentsOfTheOutermostRunbook(t *testing.T) {

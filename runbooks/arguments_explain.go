@@ -31,6 +31,7 @@ func (a *arguments) explain(diags diag.List) diag.List {
 func (a *arguments) placeOf(d *hcl.Diagnostic) bodyPlace {
 	args := a.module.Args()
 	p := bodyPlace{what: fmt.Sprintf("The module %q", a.module.Spec().Name), body: a.body, schema: hcldec.ImpliedSchema(args.Spec()), at: a.body.MissingItemRange()}
+	p.owner = a.module.Spec().Name
 	p.words = words.In(a.module.Spec().Name, args)
 	if len(p.schema.Attributes) > 12 {
 		p.more = fmt.Sprintf(" See `pxrun modules show %s`.", a.module.Spec().Name)

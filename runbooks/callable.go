@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/zclconf/go-cty/cty"
 )
 
@@ -94,12 +95,11 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 	}
 	for _, a := range append(l.argumentsFromEnvironment(declared), l.opts.Arguments...) {
 		i := slices.IndexFunc(declared, func(v *Variable) bool { return v.Name == a.Name })
-		if i < 0 && a.Name == "accept_incidents" && len(l.site.Clusters) > 1 {
-			continue // it also lifts the hold of one cluster on another, whatever the runbook
+		if _, removed := checks.Replacement(a.Name, nil); i < 0 && removed && a.Recorded {
+			continue // the caller turns it into acceptances
 		}
 		if i < 0 {
-			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", runbook,
-				a.Name, suggestion(a.Name, namesOf(declared))), at))
+			l.report(unknownArgument(runbook, a.Name, a.Words(), declared, at))
 			continue
 		}
 		v, diags := declared[i].parseText(a.Value, "--arg", "--arg "+a.Name)
@@ -255,7 +255,7 @@ func (bu *builder) givenTo(b *hcl.Block, declared []*Variable, p position) (valu
 		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: v.Name})
 	}
 	content, diags := b.Body.Content(schema)
-	bu.l.report(bodyPlace{what: fmt.Sprintf("The runbook %q", b.Labels[0]), body: b.Body, schema: schema, at: b.DefRange}.explain(diags))
+	bu.l.report(bodyPlace{what: fmt.Sprintf("The runbook %q", b.Labels[0]), owner: b.Labels[0], body: b.Body, schema: schema, at: b.DefRange}.explain(diags))
 	if !diags.HasErrors() {
 		missing = b.DefRange
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/words"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // contentOf reads a block by its schema. What does not fit is told in the words of this language.
@@ -21,6 +22,7 @@ func contentOf(b *hcl.Block, schema *hcl.BodySchema) (*hcl.BodyContent, diag.Lis
 // bodyPlace is where HCL found that something does not fit.
 type bodyPlace struct {
 	what   string // what the body belongs to, as a sentence begins: "The node block"
+	owner  string // the module or runbook whose arguments the body has, if any
 	body   hcl.Body
 	schema *hcl.BodySchema
 	at     hcl.Range // where to say that something is missing
@@ -107,6 +109,11 @@ func (p bodyPlace) unknown(d *hcl.Diagnostic) *hcl.Diagnostic {
 	}
 	if home, exists := homes[name]; exists && isBlock {
 		return problem("A %s block is not allowed here: it belongs %s.", name, home)
+	}
+	if body, _ := p.body.(*hclsyntax.Body); !isBlock {
+		if text := checks.DescribeRemoved(p.owner, name, wordsWritten(body.Attributes[name].Expr)); text != "" {
+			return problem("%s", text)
+		}
 	}
 	hint := p.hint(name, isBlock) + p.blockContentHint(*d.Subject)
 	if p.at == (hcl.Range{}) {

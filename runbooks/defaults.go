@@ -58,7 +58,7 @@ func (l *loader) defaultsIn(b, runbook *hcl.Block) map[string]given {
 	}
 	content, diags := b.Body.Content(schema)
 	what := fmt.Sprintf("The runbook %q", b.Labels[0])
-	l.report(bodyPlace{what: what, body: b.Body, schema: schema, at: b.DefRange}.explain(diags))
+	l.report(bodyPlace{what: what, owner: b.Labels[0], body: b.Body, schema: schema, at: b.DefRange}.explain(diags))
 	values := map[string]given{}
 	for name, attr := range content.Attributes {
 		if v, at, ok := l.attributes(content, scope{}).value(name); ok {

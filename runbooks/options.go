@@ -85,7 +85,11 @@ func (o Options) notifyIsOptional() bool {
 }
 
 // Assignment is a value given by name: --var name=value.
-type Assignment struct{ Name, Value string }
+type Assignment struct {
+	Name, Value string
+	// Recorded says that it comes from a stored run or plan, so it may name an argument that no longer exists.
+	Recorded bool
+}
 
 // ParseAssignment takes "name=value" apart.
 func ParseAssignment(text string) (Assignment, error) {
@@ -94,7 +98,7 @@ func ParseAssignment(text string) (Assignment, error) {
 	if !ok || name == "" {
 		return Assignment{}, fmt.Errorf("%q is not of the form name=value", text)
 	}
-	return Assignment{name, value}, nil
+	return Assignment{Name: name, Value: value}, nil
 }
 
 // environment is Environ as a map. Like a shell, it takes the last of two entries.

@@ -270,8 +270,7 @@ func (l scheduleLoader) arguments(s Schedule, a attributes) (texts []string) {
 		value, at := values[name], a.from["arguments"].Expr.Range()
 		switch i := slices.Index(namesOf(declared), name); {
 		case i < 0:
-			l.report(diag.Error(diag.UnknownArgument, fmt.Sprintf("The runbook %q has no argument %q.%s", s.Runbook,
-				name, suggestion(name, namesOf(declared))), at))
+			l.report(unknownArgument(s.Runbook, name, wordsOf(value), declared, at))
 		case value.ContainsMarked() || declared[i].Sensitive:
 			l.report(diag.Error("Secret argument", fmt.Sprintf("%s must not be secret, because the arguments of a schedule are recorded on the nodes. "+
 				"Use secret.<name> inside the runbook instead.", name), at))

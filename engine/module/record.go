@@ -49,9 +49,8 @@ type (
 		// Override is the argument that let it pass although it said no, and Who set it, if that is known.
 		Override string `json:"override,omitempty"`
 		Who      string `json:"who,omitempty"`
-		// Problem is the name of what the gate found, as in a Refusal. Legacy says that Override is an old override argument.
+		// Problem is the name of what the gate found, as in a Refusal.
 		Problem string `json:"problem,omitempty"`
-		Legacy  bool   `json:"legacy,omitempty"`
 		// Took is how long it took to ask, where the gate is a question of its own such as a script; 0 where it judges what was read anyway.
 		Took time.Duration `json:"took_ns,omitempty"`
 	}

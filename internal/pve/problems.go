@@ -23,8 +23,6 @@ func (f Finding) Problem() checks.Problem {
 		p.Node = f.Node
 		p.Subject = f.Subject
 	}
-	p.Legacy = f.Check
-	p.LegacyNode = f.Node
 	return p
 }
 

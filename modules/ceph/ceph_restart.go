@@ -15,7 +15,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -25,9 +24,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/incidents"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -39,11 +36,8 @@ type restartArgs struct {
 	Libraries bool `hcl:"libraries,optional" doc:"Also restart a daemon if only one of its libraries was replaced."`
 	Optional  bool `hcl:"optional,optional" doc:"Let the run continue if the restarts cannot begin."`
 
-	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
-	Within    time.Duration      `hcl:"healthy_within,optional" default:"1h" doc:"How long to wait each time for Ceph to become healthy (at least 1m)."`
-	Start     time.Duration      `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join."`
-	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes that may be down. Ceph must be healthy without them." example:"[cluster.lab.pve5]"`
-	Incidents []string           `hcl:"accept_incidents,optional" doc:"Names of incidents to ignore." example:"[\"daemon:pve1:ceph-osd-3\"]"`
+	Within time.Duration `hcl:"healthy_within,optional" default:"1h" doc:"How long to wait each time for Ceph to become healthy (at least 1m)."`
+	Start  time.Duration `hcl:"start_within,optional" default:"20m" min:"1m" doc:"How long a restarted daemon may take to join."`
 }
 
 // GateRole implements sitegate.Guarded.
@@ -53,9 +47,6 @@ func (*restartArgs) GateRole() sitegate.Role { return sitegate.Leaves | sitegate
 func (*restartArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Steps, Effects: forecast.Services, Finds: true}
 }
-
-// Validate checks the names of incidents.
-func (a *restartArgs) Validate() error { return incidents.CheckNames(a.Incidents) }
 
 const restartGate = "restart Ceph's daemons"
 
@@ -154,7 +145,7 @@ func planRestart(ctx context.Context, t module.Target, a restartArgs) ([]module.
 	if i := slices.IndexFunc(seen, func(g glance) bool { return g.hasDaemons && g.err == nil }); i > 0 {
 		seen[i] = a.glance(ctx, t, nodes[i], true)
 	}
-	policy := accept.PolicyOf(t).With(checks.Overrides{Tolerate: a.Tolerate})
+	policy := accept.PolicyOf(t)
 	seen = slices.DeleteFunc(seen, func(g glance) bool { return g.err != nil && policy.Allows(pve.OfflineProblem(g.host)) })
 	unread := !a.Optional && slices.ContainsFunc(seen, func(g glance) bool { return g.err != nil })
 	unsure := slices.ContainsFunc(seen, func(g glance) bool { return g.unsure })

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -61,17 +59,11 @@ func TestOldKeysAreAcceptedAndRotatedOnRequest(t *testing.T) {
 		require.Empty(t, raised(), "the leader was not restarted")
 		tgt.Must("pve1", restart)
 		require.Len(t, raised(), 6)
-		policy := accept.PolicyOf(tgt).With(checks.Overrides{CephAccept: []string{"legacy_keys"}})
-		for _, check := range raised() {
-			require.True(t, policy.Allows(ceph.Problem(check, "")), check)
-		}
-		require.False(t, policy.Allows(ceph.Problem("AUTH_INSECURE_OTHER", "")))
 
 		health := labkit.Only(t, cluster.All(), "health")
 		_, err := tgt.Plan(health, `fail_on = "warning"`)
 		require.ErrorContains(t, err, "AUTH_INSECURE_SERVICE_TICKETS")
 		require.Empty(t, tgt.Converge(health, ""))
-		require.Empty(t, tgt.Converge(health, `ceph_accept = ["legacy_keys"]`))
 		require.Empty(t, tgt.Converge(cephKeys(), ""))
 
 		changes, err := tgt.Plan(cephKeys(), "rotate = true")

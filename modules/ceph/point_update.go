@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/oldcode"
@@ -80,8 +79,8 @@ func (p *pointUpdate) survey(ctx context.Context, t module.Target) error {
 	p.upgrade = &upgrade{
 		world: w, gate: restartGate, admin: w.actor(), hostOf: map[string]string{},
 		args:   upgradeArgs{Within: max(p.Within, time.Minute)},
-		policy: accept.PolicyOf(t).With(checks.Overrides{CephAccept: p.Accept}),
-		watch:  incidents.New(p.Incidents, p.Tolerate), replaced: p.stillOld,
+		policy: accept.PolicyOf(t),
+		watch:  incidents.New(), replaced: p.stillOld,
 	}
 	if !w.answers(restartGate) {
 		return w.refusals
@@ -168,7 +167,7 @@ func (p *pointUpdate) judgeNow(ctx context.Context, t module.Target) {
 	} else {
 		p.refuseUnready(ctx, t, p.settle(ctx, t))
 	}
-	if err := incidents.New(p.Incidents, p.Tolerate).Plan(ctx, t); err != nil {
+	if err := incidents.New().Plan(ctx, t); err != nil {
 		p.fail(err)
 	}
 }

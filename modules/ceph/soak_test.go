@@ -97,7 +97,8 @@ func TestSoakLeavesAnAdminsNoout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt := labWithPointRelease(t)
 		tgt.Must("pve1", "ceph osd set noout")
-		tgt.Converge(cephRestart(), `ceph_accept = ["OSDMAP_FLAGS"]`)
+		tgt.Accepted = []string{"ceph_flags:noout"}
+		tgt.Converge(cephRestart(), "")
 		require.Contains(t, tgt.Must("pve1", "ceph osd dump"), "noout")
 		require.NotContains(t, tgt.Must("pve1", "ceph config-key dump; ceph versions"), "pxrun")
 	})

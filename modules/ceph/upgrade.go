@@ -28,10 +28,7 @@ import (
 // upgradeArgs are shared by the three modules of a release upgrade.
 type upgradeArgs struct {
 	To     string        `hcl:"to" doc:"The next Ceph release." example:"\"squid\""`
-	Accept []string      `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
 	Within time.Duration `hcl:"healthy_within,optional" default:"1h" min:"1m" doc:"How long to wait each time for Ceph to become healthy."`
-
-	Incidents []string `hcl:"accept_incidents,optional" doc:"Names of incidents to ignore." example:"[\"daemon:pve1:ceph-osd-3\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -43,9 +40,6 @@ func (*upgradeArgs) Traits() traits.Traits {
 func (*upgradeArgs) ChoicesByField() map[string][]string {
 	return map[string][]string{"to": releases.Ceph[1:].Names()}
 }
-
-// Validate checks the names of incidents.
-func (a *upgradeArgs) Validate() error { return incidents.CheckNames(a.Incidents) }
 
 const (
 	upgradePoll = 5 * time.Second
@@ -80,7 +74,7 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 		return nil, err
 	}
 	u := &upgrade{world: w, args: args, step: step, gate: "upgrade Ceph to " + args.To, admin: w.firstMonitorHost(), hostOf: map[string]string{}}
-	u.policy = accept.PolicyOf(t).With(checks.Overrides{CephAccept: args.Accept})
+	u.policy = accept.PolicyOf(t)
 	w.coming = "" // the changes follow from what runs now; see blocked
 	if !u.reachable(t) {
 		return w.done(t, nil)
@@ -94,10 +88,10 @@ func planUpgrade(ctx context.Context, t module.Target, args upgradeArgs, plan fu
 	if len(w.refusals) > 0 {
 		return w.done(t, nil)
 	}
-	u.watch = incidents.New(args.Incidents, nil)
+	u.watch = incidents.New()
 	changes := plan(u)
 	if len(changes) > 0 {
-		if err := incidents.New(args.Incidents, nil).Plan(ctx, t); err != nil {
+		if err := incidents.New().Plan(ctx, t); err != nil {
 			return nil, err
 		}
 	}

@@ -114,14 +114,16 @@ func TestScenarioUpgradeRevertsItsSettings(t *testing.T) {
 		require.ErrorAs(t, err, new(*module.RevertedError))
 		require.NotContains(t, tgt.Must("pve1", "ceph osd dump; ceph config-key dump"), "noout", "all OSDs are up")
 		tgt.Must("pve1", "ceph osd metadata 0 | grep reef")
-		changes, err = tgt.Plan(cephUpgradeDaemons(), toSquid+"\naccept_incidents = [\"daemon:pve3:ceph-osd-2\"]")
+		tgt.Accepted = []string{"daemon:pve3:ceph-osd-2"}
+		changes, err = tgt.Plan(cephUpgradeDaemons(), toSquid)
 		require.NoError(t, err)
 
 		require.NoError(t, tgt.Apply(changes[at("osd.0"):at("mds.pve1")]))
 		require.ErrorContains(t, undo(t, tgt, reduce), "two releases")
 		tgt.Must("pve1", "ceph osd set noout")
 		require.NoError(t, undo(t, tgt, noout))
-		tgt.Converge(cephUpgradeDaemons(), toSquid+"\nceph_accept = [\"OSDMAP_FLAGS\"]")
+		tgt.Accepted = []string{"ceph_flags:noout"}
+		tgt.Converge(cephUpgradeDaemons(), toSquid)
 		require.Contains(t, tgt.Must("pve1", "ceph osd dump"), "noout", "an admin's flag stays")
 	})
 }

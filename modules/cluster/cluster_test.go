@@ -132,7 +132,6 @@ func TestBadArguments(t *testing.T) {
 		{nodeJoin(), `password = secret.x`, "only used with"},
 		{nodeJoin(), `via = ["pve1", "pve2"]`, "only one member"},
 		{nodeJoin(), `cluster = "my_lab"`, "must not start or end with a hyphen"},
-		{preflight(time.Now), `ignore = ["rtts"]`, `no check "rtts"`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.src, func(t *testing.T) {

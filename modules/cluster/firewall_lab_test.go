@@ -89,7 +89,8 @@ func TestLabPreflightBehindTheFirewall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := newLab(t, 2, nil)
 		target.Fault(firewallOn)
-		require.Empty(t, target.Converge(preflight(time.Now), `ignore = ["time"]`))
+		target.Accepted = []string{"time:*"}
+		require.Empty(t, target.Converge(preflight(time.Now), ""))
 		require.Contains(t, target.warned(), "pve2: rtt: link 1 works, but pings are dropped")
 		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
 		target.refused(preflight(time.Now), ``, "pve2 on link 1 (10.0.2.2) is unreachable from 10.0.2.1")

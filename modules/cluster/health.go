@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/packages"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
@@ -25,12 +24,9 @@ import (
 var healthDoc string
 
 type healthArgs struct {
-	FailOn    string             `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The lowest severity that fails the health check."`
-	Within    time.Duration      `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for problems to disappear."`
-	AskBefore bool               `hcl:"ask_before,optional" default:"false" doc:"Check during planning, even if earlier tasks make changes."`
-	Tolerate  inventory.NodeRefs `hcl:"tolerate,optional" doc:"Nodes whose problems are ignored." example:"[cluster.lab.pve5]"`
-	Ignore    []string           `hcl:"ignore,optional" doc:"Names of health checks to ignore." example:"[\"kernel\", \"tasks\"]"`
-	Accept    []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
+	FailOn    string        `hcl:"fail_on,optional" default:"critical" oneof:"critical warning never" doc:"The lowest severity that fails the health check."`
+	Within    time.Duration `hcl:"within,optional" default:"0s" min:"0s" doc:"How long to wait for problems to disappear."`
+	AskBefore bool          `hcl:"ask_before,optional" default:"false" doc:"Check during planning, even if earlier tasks make changes."`
 }
 
 // Traits implements traits.Declarer.
@@ -107,7 +103,7 @@ func (a healthArgs) preview(ctx context.Context, t module.Target) error {
 		return nil // a node is out of service: the run that gives it back must be able to begin
 	}
 	var lasting module.Refusals
-	policy := a.policy(t)
+	policy := accept.PolicyOf(t)
 	all, warnings := a.gate(r, policy)
 	warnOfFindings(t, lists.Filter(warnings, func(f pve.Finding) bool { return f.Severity == pve.Critical }))
 	recordExcused(t, policy, r)
@@ -158,7 +154,7 @@ func (a healthArgs) look(ctx context.Context, t module.Target) error {
 	var refusals module.Refusals
 	var closing, warnings []pve.Finding
 	var last health.Report
-	policy := a.policy(t)
+	policy := accept.PolicyOf(t)
 	poll := &healthPoll{t: t}
 	check := func(ctx context.Context) error {
 		if !poll.pollFindings(ctx, closing) {
@@ -191,15 +187,6 @@ func warnOfFindings(t module.Target, findings []pve.Finding) {
 	for _, f := range findings {
 		t.Warn(f.Node, f.Check+": "+f.Saw+" ("+f.Problem().Name()+")")
 	}
-}
-
-func (a healthArgs) policy(t module.Target) checks.Policy {
-	return accept.PolicyOf(t).With(a.HealthOverrides())
-}
-
-// HealthOverrides also apply when the waves judge the cluster after its run.
-func (a healthArgs) HealthOverrides() checks.Overrides {
-	return checks.Overrides{Ignore: a.Ignore, TolerateAll: a.Tolerate, CephAccept: a.Accept}
 }
 
 // recordExcused keeps the problems visible that do not count.

@@ -18,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -31,7 +30,6 @@ var preflightDoc string
 
 type preflightArgs struct {
 	For           string        `hcl:"for,optional" default:"forming" oneof:"forming running" doc:"Use \"forming\" before creating a cluster or adding nodes, and \"running\" before other work."`
-	Ignore        []string      `hcl:"ignore,optional" doc:"Checks that only warn: read, count, root, release, hostname, unique, links, mtu, rtt, ports, time, pmxcfs, half_done, guests, cluster, storages, space, zfs, raid, multipath, drbd, bonds, shares, sshd, reloads, major_upgrade or backups." example:"[\"rtt\"]"`
 	Mixed         bool          `hcl:"allow_mixed,optional" default:"false" doc:"Accept a running cluster with versions 8 and 9."`
 	MaxNodes      int           `hcl:"max_nodes,optional" default:"32" min:"1" doc:"How many nodes a cluster may have."`
 	MinLinks      int           `hcl:"min_links,optional" default:"1" min:"1" max:"8" doc:"How many corosync links each node must have."`
@@ -58,7 +56,7 @@ func (*preflightArgs) Traits() traits.Traits {
 	}
 }
 
-// The names of the checks, which ignore takes.
+// The names of the checks.
 const (
 	checkRead     = "read"
 	checkCount    = "count"
@@ -81,20 +79,10 @@ const (
 	checkMajor    = "major_upgrade"
 )
 
-var checkNames = append([]string{
-	checkRead, checkCount, checkRoot, checkRelease, checkHostname, checkUnique, checkLinks, checkMTU, checkRTT, checkPorts, checkTime,
-	checkPmxcfs, checkHalf, checkGuests, checkCluster, checkStorages, checkSpace, checkMajor, checkBackups,
-}, health.LocalChecks()...)
-
-// Validate refuses names of checks that do not exist.
+// Validate refuses allow_mixed for a cluster that is being formed.
 func (a *preflightArgs) Validate() error {
 	if a.Mixed && a.For != "running" {
 		return schema.At("allow_mixed", errors.New(`allow_mixed requires for = "running": nodes cannot join a cluster that runs two major releases`))
-	}
-	for _, name := range a.Ignore {
-		if !slices.Contains(checkNames, name) {
-			return schema.At("ignore", fmt.Errorf("there is no check %q; the checks are %s", name, strings.Join(checkNames, ", ")))
-		}
 	}
 	return nil
 }
@@ -246,7 +234,7 @@ func installing(ctx context.Context, t module.Target, found []problem) module.Re
 // judge turns problems into warnings and refusals, all of them at once.
 func judge(t module.Target, args preflightArgs, found []problem) error {
 	var refusals module.Refusals
-	policy := accept.PolicyOf(t).With(checks.Overrides{Ignore: args.Ignore})
+	policy := accept.PolicyOf(t)
 	for _, node := range args.Repairs {
 		policy = policy.ForRepairOf(node)
 	}

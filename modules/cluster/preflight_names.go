@@ -17,7 +17,6 @@ func (p problem) named() checks.Problem {
 	if named.Check == "" {
 		named = checks.Problem{Check: p.check, Node: p.host, Subject: p.subject}
 	}
-	named.Legacy = p.check
 	named.Repairable = !slices.Contains(unrepairable, p.check)
 	return named
 }

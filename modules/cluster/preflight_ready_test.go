@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
-	"strings"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,8 +133,10 @@ func TestPreflightOfARunningCluster(t *testing.T) {
 
 		tgt.Fault(lab.Fault{Kind: "boot-full", Target: "pve2"})
 		require.Contains(t, plan(""), "pve2: refused: preflight space")
-		require.Empty(t, plan(`ignore = ["space"]`))
-		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "pve2: space: ")
+		tgt.Accepted = []string{"disk:*"}
+		require.Empty(t, plan(""))
+		tgt.Accepted = nil
+		require.Contains(t, fmt.Sprint(tgt.Records()), "disk:pve2:")
 		require.NoError(t, tgt.Lab.ClearFault(0))
 
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true, Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}))

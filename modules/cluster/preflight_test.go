@@ -115,13 +115,6 @@ func TestPreflightRefuses(t *testing.T) {
 				}
 				require.ErrorContains(t, err, "refused: preflight "+tt.check)
 				require.ErrorContains(t, err, tt.saw)
-
-				w.lines = nil
-				ignoring := w.target()
-				_, err = testkit.TryPlan(t, preflight(time.Now), ignoring, tt.args+fmt.Sprintf("\nignore = [%q]", tt.check))
-				if err != nil {
-					require.NotContains(t, err.Error(), "refused: preflight "+tt.check+"\n", "ignored checks do not refuse")
-				}
 			})
 		})
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
@@ -40,11 +39,8 @@ type failoverDrillArgs struct {
 	GiveUp   time.Duration  `hcl:"give_up,optional" default:"10m" min:"1m" doc:"When to stop waiting and bring the node back."`
 	Return   time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin."`
 	Guests   string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"Whether guests without HA may go down with the node."`
-	Ignore   []string       `hcl:"ignore,optional" doc:"Names of health checks to ignore." example:"[\"kernel\"]"`
 	Fence    *drillFence    `hcl:"fence,block" doc:"Cut the power through the node's BMC."`
 	Findings string         `hcl:"fail_on,optional" default:"critical" oneof:"critical warning" doc:"The lowest severity that fails the health check."`
-
-	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.
@@ -152,7 +148,7 @@ func planDrill(ctx context.Context, t module.Target, args failoverDrillArgs, tur
 	if refusal := cephBears(ctx, t, w.actor, node); refusal != nil {
 		refusals = append(refusals, refusal)
 	}
-	refusals = append(refusals, gates.NextBoot(ctx, t, node, args.Decided, boot.Ahead{})...)
+	refusals = append(refusals, gates.NextBoot(ctx, t, node, boot.Ahead{})...)
 	if args.Fence == nil {
 		dog, err := watchdogOn(ctx, t, node)
 		if refusal := w.fencesItself(node, dog, err); refusal != nil {
@@ -248,7 +244,7 @@ func votesOf(states []pve.NodeState, cluster string) pve.Ballot {
 
 // refuseUnhealthy refuses the problems of the cluster that are not accepted.
 func refuseUnhealthy(t module.Target, node string, args failoverDrillArgs, r health.Report) (refusals module.Refusals) {
-	policy := accept.PolicyOf(t).With(checks.Overrides{Ignore: args.Ignore})
+	policy := accept.PolicyOf(t)
 	for _, f := range r.Findings {
 		severe := f.Severity == pve.Critical || (args.Findings == "warning" && f.Severity == pve.Warning)
 		if severe || (f.Check == "memory" && f.Node == node) {

@@ -34,8 +34,6 @@ type fenceDeviceArgs struct {
 	Guests    string         `hcl:"guests,optional" default:"refuse" oneof:"refuse lose" doc:"Whether running guests may go down with the node."`
 	PowerWait time.Duration  `hcl:"power_wait,optional" default:"60s" min:"5s" doc:"How long the BMC may take to switch."`
 	Return    time.Duration  `hcl:"return_within,optional" default:"20m" min:"1m" doc:"How long the node may take to rejoin."`
-
-	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // Traits implements traits.Declarer.

@@ -40,7 +40,7 @@ func (d device) bootRefuses(ctx context.Context, t module.Target) module.Refusal
 		t.Warn(d.node, "cannot check whether the node will boot again: "+err.Error())
 		return nil
 	}
-	return gates.JudgeBoot(t, d.node, next, nil, d.args.Decided, boot.Ahead{})
+	return gates.JudgeBoot(t, d.node, next, nil, boot.Ahead{})
 }
 
 // unproved refuses to cut the power by a controller that may be another machine's.

@@ -59,7 +59,8 @@ func TestLabFenceDevice(t *testing.T) {
 		target.Must("pve3", "{ cat /etc/network/interfaces; echo '# staged'; } >/etc/network/interfaces.new")
 		_, err = three.Plan(fence, cut)
 		require.ErrorContains(t, err, "network:pending")
-		require.Equal(t, []string{"cut the power of pve3"}, three.Converge(fence, cut+`decided = { "network:pending" = "a comment" }`))
+		three.Accepted = []string{"next_boot:pve3:network:pending"}
+		require.Equal(t, []string{"cut the power of pve3"}, three.Converge(fence, cut))
 		require.False(t, target.Lab.Machine("pve3").Powered())
 		require.Equal(t, []string{"switch the power of pve3 on"}, three.Converge(fence, device+`power = "on"`))
 		target.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ]`)
@@ -92,7 +93,7 @@ func TestLabWatchdog(t *testing.T) {
 	})
 }
 
-const drillArgs = "node = [\"pve3\"]\nconfirm = \"pve3\"\nignore = [\"storage\"]\n"
+const drillArgs = "node = [\"pve3\"]\nconfirm = \"pve3\"\n"
 
 func TestLabDrill(t *testing.T) {
 	for name, fence := range map[string]string{"corosync": "", "power": "fence {\n" + device + "}\n"} {

@@ -90,10 +90,9 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 		target := controlled(t)
 		three := on(target, "pve3")
 		fence := labkit.Only(t, ha.All(), "fence_device")
-		decided := ""
 		cycle := func() error {
 			t.Helper()
-			changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nreturn_within = \"5m\""+decided)
+			changes, err := three.Plan(fence, cutThree+"power = \"cycle\"\nreturn_within = \"5m\"")
 			require.NoError(t, err)
 			require.Equal(t, []string{"power-cycle pve3, and wait until it rejoins the cluster"}, testkit.Summaries(changes))
 			return three.Apply(changes)
@@ -113,7 +112,7 @@ func TestLabFenceCycleIsProved(t *testing.T) {
 
 		// It restarts and is no member any more: that is not done.
 		target.Must("pve3", "systemctl disable corosync")
-		decided = "\n" + `decided = { "service:corosync" = "a test" }`
+		three.Accepted = []string{"next_boot:pve3:service:corosync"}
 		err = cycle()
 		require.ErrorContains(t, err, "pve3 has rebooted and rejoined the cluster")
 		require.ErrorContains(t, err, "pve1: does not see pve3 online")

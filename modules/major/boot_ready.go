@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/major"
@@ -23,8 +22,7 @@ import (
 var bootReadyDoc string
 
 type bootReadyArgs struct {
-	Repair  bool              `hcl:"repair,optional" default:"true" doc:"Apply safe repairs instead of refusing."`
-	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"dkms:nvidia:missing\" = \"the GPU is not in use\" }"`
+	Repair bool `hcl:"repair,optional" default:"true" doc:"Apply safe repairs instead of refusing."`
 }
 
 // Traits implements traits.Declarer.
@@ -33,7 +31,7 @@ func (bootReadyArgs) Traits() traits.Traits {
 }
 
 func (a bootReadyArgs) rules(t module.Target) gates.BootRules {
-	return gates.BootRules{Policy: accept.PolicyOf(t).With(checks.Overrides{Decided: a.Decided}), Repair: a.Repair}
+	return gates.BootRules{Policy: accept.PolicyOf(t), Repair: a.Repair}
 }
 
 func bootReady() module.Module {

@@ -126,7 +126,8 @@ func TestBootReadyOnEachLoader(t *testing.T) {
 	}
 	withFlaw(t, "bios", "grub-disk-gone", func(t *testing.T, n flawedNode) {
 		n.upgrade()
-		_, err := n.Plan(bootReady(), `decided = { dpkg = "cannot be accepted" }`)
+		n.Accepted = []string{"next_boot:pve1:dpkg"}
+		_, err := n.Plan(bootReady(), "")
 		require.ErrorContains(t, err, "such as grub-pc")
 		n.Must("pve1", "echo grub-pc grub-pc/install_devices multiselect /dev/sda | debconf-set-selections; dpkg --configure -a")
 		require.Empty(t, n.Converge(bootReady(), ""))
@@ -137,10 +138,12 @@ func TestBootReadyAcceptsOnlyTheExactName(t *testing.T) {
 	withFlaw(t, "decided", "dkms-broken", func(t *testing.T, n flawedNode) {
 		n.upgrade()
 		n.Must("pve1", `for k in /boot/vmlinuz-*; do d=/lib/modules/${k#*-}/build; mkdir -p $d; touch $d/Makefile; done`)
-		changes, err := n.Plan(bootReady(), `decided = { "dkms:r8125" = "it will build", "dkms:r8125:missing" = "" }`)
+		n.Accepted = []string{"next_boot:pve1:dkms:r8125"}
+		changes, err := n.Plan(bootReady(), "")
 		require.NoError(t, err)
 		require.ErrorContains(t, n.Apply(changes), "bad return status for module build")
-		require.Empty(t, n.Converge(bootReady(), `decided = { "dkms:r8125:missing" = "unused" }`))
-		require.Contains(t, fmt.Sprint(n.Records()), `"dkms:r8125:missing" = "unused"`)
+		n.Accepted = []string{"next_boot:pve1:dkms:r8125:missing"}
+		require.Empty(t, n.Converge(bootReady(), ""))
+		require.Contains(t, fmt.Sprint(n.Records()), "accepted with --accept")
 	})
 }

@@ -27,7 +27,7 @@ func (a checkArgs) enforce(t module.Target, nodes []surveyedNode) error {
 		for _, f := range n.findings {
 			refusal := &module.Refusal{Host: n.name, Gate: upgradeGate, Saw: f.Text, Fix: f.Advice, Advice: f.AdviceValue}
 			if f.OfBoot && (f.Kind == major.Decision || f.Kind == major.Blocker) {
-				refusals = append(refusals, a.refuseBootFinding(t, f, refusal)...)
+				refusals = append(refusals, refuseBootFinding(t, f, refusal)...)
 				continue
 			}
 			refusal.Problem = checks.Problem{Check: "major_upgrade", Node: n.name, Subject: f.Name}.Name()
@@ -98,9 +98,9 @@ func (a checkArgs) unmatched(nodes []surveyedNode) []string {
 }
 
 // refuseBootFinding uses the name under which boot_ready and reboot know the finding.
-func (a checkArgs) refuseBootFinding(t module.Target, f major.Finding, r *module.Refusal) module.Refusals {
+func refuseBootFinding(t module.Target, f major.Finding, r *module.Refusal) module.Refusals {
 	problem := boot.Problem(r.Host, f)
-	if why, excused := accept.PolicyOf(t).With(checks.Overrides{Decided: a.Decided}).Excuses(problem); excused {
+	if why, excused := accept.PolicyOf(t).Excuses(problem); excused {
 		t.Record(r.Host, accept.Excused(module.Reading{Gate: f.Name, Saw: f.Text}, problem, why))
 		return nil
 	}

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,9 +31,8 @@ func TestPlanAndDrainAgreeOnCeph(t *testing.T) {
 		tgt := cephLab(t)
 		tgt.Fault(lab.Fault{Kind: "snaptrim", Value: "vm"})
 		for _, c := range []struct {
-			do, hcl string
-			args    drainArgs
-			refused string
+			do, accept string
+			refused    string
 		}{
 			{do: "true"},
 			{do: "ceph osd pool set noautoscale"},
@@ -40,25 +40,25 @@ func TestPlanAndDrainAgreeOnCeph(t *testing.T) {
 			{do: "ceph mgr fail"},
 			{do: "sed -i 's/mon_host/mon host/' /etc/pve/ceph.conf"},
 			{do: "ceph osd set norebalance", refused: "norebalance"},
-			{do: "true", hcl: `ignore = ["ceph_flags"]`, args: drainArgs{Ignore: []string{"ceph_flags"}}},
-			{do: "true", hcl: `ceph_accept = ["OSDMAP_FLAGS"]`, args: drainArgs{Accept: []string{"OSDMAP_FLAGS"}}},
+			{do: "true", accept: "ceph_flags:norebalance"},
 			{do: "ceph osd unset norebalance; ceph osd set-group noout pve3", refused: "noout on pve3"},
-			{do: "true", hcl: `ceph_accept = ["OSD_FLAGS"]`, args: drainArgs{Accept: []string{"OSD_FLAGS"}}},
+			{do: "true", accept: "ceph_flags:noout:pve3"},
 			{do: "ceph osd unset-group noout pve3; ceph osd pool set vm min_size 3", refused: "EBUSY"},
 		} {
 			tgt.Must("pve1", c.do)
 			began := tgt.Lab.Clock().Elapsed()
-			block := blockRefusals(t, tgt, c.args)
-			changes, err := tgt.Plan(drainModule(), c.hcl)
+			tgt.Accepted = strings.Fields(c.accept)
+			block := blockRefusals(t, tgt, drainArgs{})
+			changes, err := tgt.Plan(drainModule(), "")
 			assert.Less(t, tgt.Lab.Clock().Elapsed()-began, 4*time.Minute, "%s: the gates were waited for", c.do)
 			if c.refused != "" {
 				assert.ErrorContains(t, block, c.refused, c.do)
 				assert.ErrorContains(t, err, c.refused, c.do)
 				continue
 			}
-			assert.Empty(t, block, "%s %s", c.do, c.hcl)
-			assert.NoError(t, err, "%s %s", c.do, c.hcl)
-			assert.Contains(t, ids(changes), "pve2/noout", "%s %s", c.do, c.hcl)
+			assert.Empty(t, block, "%s %s", c.do, c.accept)
+			assert.NoError(t, err, "%s %s", c.do, c.accept)
+			assert.Contains(t, ids(changes), "pve2/noout", "%s %s", c.do, c.accept)
 		}
 	})
 }

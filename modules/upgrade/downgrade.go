@@ -20,7 +20,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -36,12 +35,10 @@ import (
 var downgradeDoc string
 
 type downgradeArgs struct {
-	Run         string             `hcl:"run,optional" doc:"The run to roll back, with all later upgrades (default: the last upgrade)."`
-	KernelOnly  bool               `hcl:"kernel_only,optional" doc:"Roll back only the kernel."`
-	Packages    []string           `hcl:"packages,optional" doc:"Roll back only these packages and those whose versions must match them." example:"[\"pve-qemu-kvm\"]"`
-	UnreadPools bool               `hcl:"allow_unread_pools,optional" doc:"Continue even if the ZFS pools' features are unreadable."`
-	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be out of service." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"Checks to ignore: \"others\" (all other nodes are in service), \"quorum\" (quorum survives corosync's restart)." example:"[\"quorum\"]"`
+	Run         string   `hcl:"run,optional" doc:"The run to roll back, with all later upgrades (default: the last upgrade)."`
+	KernelOnly  bool     `hcl:"kernel_only,optional" doc:"Roll back only the kernel."`
+	Packages    []string `hcl:"packages,optional" doc:"Roll back only these packages and those whose versions must match them." example:"[\"pve-qemu-kvm\"]"`
+	UnreadPools bool     `hcl:"allow_unread_pools,optional" doc:"Continue even if the ZFS pools' features are unreadable."`
 }
 
 // Traits implements traits.Declarer.
@@ -51,7 +48,7 @@ func (*downgradeArgs) Traits() traits.Traits {
 
 // Validate checks names.
 func (a *downgradeArgs) Validate() error {
-	errs := []error{a.asUpgradeArgs().Validate()}
+	var errs []error
 	for i, word := range a.Packages {
 		if name, _, _ := strings.Cut(word, ":"); !debianName.MatchString(name) {
 			err := fmt.Errorf("%q is not a valid Debian package name", word)
@@ -63,12 +60,6 @@ func (a *downgradeArgs) Validate() error {
 		errs = append(errs, schema.At("kernel_only", err))
 	}
 	return errors.Join(errs...)
-}
-
-// asUpgradeArgs returns upgrade arguments with the same gate settings, so that a rollback can reuse the upgrade's
-// gates.
-func (a downgradeArgs) asUpgradeArgs() *upgradeArgs {
-	return &upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}
 }
 
 func downgrade() module.Module {
@@ -118,7 +109,7 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 		if err := plan.check(ctx, t); err != nil {
 			return nil, err
 		}
-		if refusals := a.asUpgradeArgs().refuseQDeviceStop(ctx, t, rollbackGate, plan.Packages); len(refusals) > 0 {
+		if refusals := (upgradeArgs{}).refuseQDeviceStop(ctx, t, rollbackGate, plan.Packages); len(refusals) > 0 {
 			return nil, refusals
 		}
 	}
@@ -253,7 +244,7 @@ func (a downgradeArgs) readCluster(ctx context.Context, t module.Target, own pkg
 		return []pkgarchive.Host{own}, nil
 	}
 	outOfService := t.Block().Out()
-	policy := gatePolicy(t, a.Tolerate, nil, nil) // accepts no Ceph warning and ignores no gate
+	policy := accept.PolicyOf(t)
 	read := func(node *string) (pkgarchive.Host, error) {
 		if *node == host {
 			return own, nil

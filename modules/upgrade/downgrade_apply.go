@@ -102,7 +102,7 @@ func (a downgradeArgs) prepare(ctx context.Context, t module.Target) (rollback, 
 	// Reuse the upgrade's gates, by presenting the rollback's packages to them as a pending upgrade.
 	asUpgrade := plan.state
 	asUpgrade.Upgrade = plan.Packages
-	if err := a.asUpgradeArgs().checkClusterGates(ctx, t, rollbackGate, asUpgrade); err != nil {
+	if err := checkClusterGates(ctx, t, rollbackGate, asUpgrade); err != nil {
 		return plan, module.Untouched(err)
 	}
 	return plan, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/guestrule"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
@@ -22,8 +23,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
-	"github.com/pxrun/pxrun/modules/internal/gates"
-	"github.com/pxrun/pxrun/modules/internal/incidents"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -51,19 +50,14 @@ type drainArgs struct {
 	DeferStops bool `hcl:"defer_stops,optional" doc:"Stop guests only just before the reboot."`
 	QuorumLoss bool `hcl:"allow_quorum_loss,optional" doc:"Allow a two-node cluster without a QDevice to lose quorum. Refused while HA is active."`
 
-	Shutdown time.Duration      `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a shutdown, unless the guest's startup option sets down=. After that, the guest keeps running."`
-	Move     time.Duration      `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"Time limit for one migration."`
-	Lock     *time.Duration     `hcl:"lock_timeout,optional" min:"0s" doc:"How long to wait for locked guests. By default, as long as the window allows, and at least 30m."`
-	OnStall  string             `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"pxrun cancels a VM's migration after move_timeout. With \"block\", the VM keeps running. With \"shutdown\", pxrun shuts it down."`
-	Attempts int                `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"Number of attempts per migration."`
-	Wait     time.Duration      `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
-	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down or in maintenance. Also list the node to drain if you put it into maintenance yourself." example:"[cluster.lab.pve5]"`
-	Accept   []string           `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
-	Ignore   []string           `hcl:"ignore,optional" doc:"Checks to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start." example:"[\"ha\"]"`
+	Shutdown time.Duration  `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a shutdown, unless the guest's startup option sets down=. After that, the guest keeps running."`
+	Move     time.Duration  `hcl:"move_timeout,optional" default:"2h" min:"1m" doc:"Time limit for one migration."`
+	Lock     *time.Duration `hcl:"lock_timeout,optional" min:"0s" doc:"How long to wait for locked guests. By default, as long as the window allows, and at least 30m."`
+	OnStall  string         `hcl:"on_stall,optional" default:"block" oneof:"block shutdown" doc:"pxrun cancels a VM's migration after move_timeout. With \"block\", the VM keeps running. With \"shutdown\", pxrun shuts it down."`
+	Attempts int            `hcl:"attempts,optional" default:"2" min:"1" max:"10" doc:"Number of attempts per migration."`
+	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
 
 	OnlyOld bool `hcl:"only_old_code,optional" doc:"Drain only VMs with an outdated QEMU process. Use this in a block that does not reboot."`
-
-	Incidents []string `hcl:"accept_incidents,optional" doc:"Names of incidents to ignore." example:"[\"crash:pve1:vm104\"]"`
 }
 
 // GateRole implements sitegate.Guarded.
@@ -74,9 +68,9 @@ func (*drainArgs) Traits() traits.Traits {
 	return traits.Traits{Topic: traits.Steps, Rank: 3, Effects: forecast.Drains, Readiness: true}
 }
 
-// Validate checks policies, ids, gates and the reserve.
+// Validate checks policies, ids and the reserve.
 func (a *drainArgs) Validate() error {
-	errs := []error{incidents.CheckNames(a.Incidents)}
+	var errs []error
 	check := func(path, policy string) {
 		if !slices.Contains(guestrule.Names, policy) {
 			errs = append(errs, schema.At(path, fmt.Errorf("unknown policy %q: use one of %s", policy, strings.Join(guestrule.Names, ", "))))
@@ -93,9 +87,6 @@ func (a *drainArgs) Validate() error {
 	}
 	if _, err := reserveOf(a.Reserve); err != nil {
 		errs = append(errs, schema.At("reserve", err))
-	}
-	if err := gates.CheckIgnore(a.Ignore); err != nil {
-		errs = append(errs, schema.At("ignore", err))
 	}
 	return errors.Join(errs...)
 }
@@ -236,7 +227,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if args.decideDrain(t, old).InPlace {
 		return e.planInPlace(ctx, t)
 	}
-	policy := args.gatePolicy(t)
+	policy := accept.PolicyOf(t)
 	plans, err := d.chooseTargets(ctx, t, &e)
 	if err != nil {
 		return nil, false, err
@@ -279,7 +270,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 // chooseTargets decides what happens to each guest of the node, and notes in e which shutdowns have to wait.
 func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying) ([]rolling.Plan, error) {
 	node, args, w, b := e.node, e.args, e.w, t.Block()
-	policy := args.gatePolicy(t)
+	policy := accept.PolicyOf(t)
 	var away, later, done, failed []string
 	if b != nil {
 		away, later, done, failed = b.Out(), b.Later, b.Done, b.Failed

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
@@ -34,17 +33,6 @@ func (b blockArgs) forHost(host string) drainArgs {
 	return b.fallback
 }
 
-// sharedOverrides returns the entries that all of the hosts have in one list argument, such as "ignore". list selects
-// that argument. Only shared entries can excuse a cluster-wide problem, which would stop any host that lacks the entry.
-func (b blockArgs) sharedOverrides(hosts []string, list func(drainArgs) []string) []string {
-	if len(hosts) == 0 {
-		return list(b.fallback)
-	}
-	return slices.DeleteFunc(slices.Clone(list(b.forHost(hosts[0]))), func(name string) bool {
-		return slices.ContainsFunc(hosts, func(host string) bool { return !slices.Contains(list(b.forHost(host)), name) })
-	})
-}
-
 // settings returns the drain settings of each host, or nil if all hosts have the same arguments.
 func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Settings {
 	differs := func(host string) bool { return !reflect.DeepEqual(b.forHost(host), b.fallback) }
@@ -61,12 +49,4 @@ func (b blockArgs) settings(w *world, hosts []string) map[string]rolling.Setting
 		}
 	}
 	return out
-}
-
-// gatePolicy returns a policy that accepts only the problems that all of the hosts accept.
-func (b blockArgs) gatePolicy(t module.Target, hosts []string) checks.Policy {
-	return gatePolicy(t,
-		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Tolerate }),
-		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Accept }),
-		b.sharedOverrides(hosts, func(a drainArgs) []string { return a.Ignore }))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -68,7 +69,7 @@ func (e emptying) planInPlace(ctx context.Context, t module.Target) (_ []module.
 	timeoutDuringRun := e.gateWait(t, true) // unlike a plan, a run may wait longer for locked guests
 	// These are the gates of a drain, except that StaysUp lets them count on the node's vote and Ceph daemons.
 	refusals, waited, err := mayGoDown(ctx, t, e.node, gateOptions{
-		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: timeoutDuringRun, Policy: e.args.gatePolicy(t),
+		Gate: "upgrade " + e.node + " without a drain", StaysUp: true, Settle: timeoutDuringRun, Policy: accept.PolicyOf(t),
 		BackupWait: e.args.backupWait(t),
 	})
 	if err != nil {

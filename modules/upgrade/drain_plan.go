@@ -284,7 +284,7 @@ func (e emptying) taken(t module.Target) module.Refusals {
 	if ours || !e.w.isInHAMaintenance(e.node) {
 		return nil
 	}
-	return accept.RefuseProblem(t, e.args.gatePolicy(t), pve.MaintenanceProblem(e.node), &module.Refusal{
+	return accept.RefuseProblem(t, accept.PolicyOf(t), pve.MaintenanceProblem(e.node), &module.Refusal{
 		Host: e.node, Gate: "drain " + e.node, Saw: "the node was put into maintenance outside pxrun: someone may be working on it", Want: "a node that no one else is working on",
 		Look: "ha-manager status", Fix: "ha-manager crm-command node-maintenance disable " + e.node,
 	})

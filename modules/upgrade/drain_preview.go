@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -36,7 +37,7 @@ func (w *world) previewGates(t module.Target, block module.Roll, nodes []string)
 		Away: slices.Concat(block.Away, block.Failed, drained),
 		// Ours may be in HA maintenance mode. Each drain later checks that it was pxrun that enabled the mode.
 		Ours:   nodes,
-		Policy: blockArgsOf(block.Hosts).gatePolicy(t, nodes),
+		Policy: accept.PolicyOf(t),
 	}
 	condition := "" // when a problem stops the run; empty if it always does
 	if forecast.Of(t).Some(mayRepair) {
@@ -91,13 +92,11 @@ func followsRelease(t module.Target) bool {
 
 const listImagesWithin = 20 * time.Second
 
-// migratingGuests returns the IDs of the guests that migrate in the simulated run p. It skips drains that ignore the
-// gate gates.CannotStart.
-func (b blockArgs) migratingGuests(p rolling.Proof) (ids []int) {
+// migratingGuests returns the IDs of the guests that migrate in the simulated run p.
+func migratingGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
-		ignored := slices.Contains(b.forHost(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {
-			if g.Fate == rolling.Moves && !ignored {
+			if g.Fate == rolling.Moves {
 				ids = append(ids, g.ID)
 			}
 		}

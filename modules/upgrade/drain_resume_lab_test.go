@@ -37,7 +37,8 @@ func TestHAGuestThatAnOlderVersionIsStoppingIsStartedAgain(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "guest-deaf", Value: "100"})
 		tgt.Must("pve2", `mkdir -p /var/lib/pxrun && cd /var/lib/pxrun && date +%s >stopped-vm:100 && ha-manager set vm:100 --state stopped
 echo '{"run":"old","node":"pve2","since":1,"home":"never","guests":[{"sid":"vm:100","guest":"vm 100","fate":"stopped","state":"started"}]}' >rolling.json`)
-		tgt.Converge(drainModule(), "guests = { 100 = \"shutdown\" }\nignore = [\"ha\", \"tasks\"]")
+		tgt.Accepted = []string{"ha:vm100", "busy:pve2:qmshutdown"}
+		tgt.Converge(drainModule(), "guests = { 100 = \"shutdown\" }")
 		tgt.Converge(release(), "")
 		require.Len(t, tgt.Lab.Guests().Where(100), 1)
 	})

@@ -156,7 +156,7 @@ func (d drainer) simulateBlock(
 	bound := maps.Clone(s.Stays)
 	p = proveWithStays(ctx, t, &s, r.Planning)
 	args := blockArgsOf(r.Hosts)
-	doubtful := append(rolling.OfferedStops(p.Blocks), args.guestsAllowedToStayDown(t, p)...)
+	doubtful := append(rolling.OfferedStops(p.Blocks), guestsAllowedToStayDown(t, p)...)
 	if s.Unstartable = w.findUnstartable(ctx, t, doubtful); len(s.Unstartable) > 0 {
 		p = rolling.Prove(s)
 	}
@@ -209,7 +209,7 @@ func (w *world) checkAllNodes(ctx context.Context, t module.Target, r module.Rol
 	if err != nil {
 		return nil, err
 	}
-	starting := lists.AppendNew(args.guestsToStopInRun(p), w.findDeletedMedia(ctx, t, args.migratingGuests(p))...)
+	starting := lists.AppendNew(args.guestsToStopInRun(p), w.findDeletedMedia(ctx, t, migratingGuests(p))...)
 	stuck := refuseToStop(ctx, t, accept.PolicyOf(t), starting)
 	return slices.Concat(w.successors.refuse(obstacles), taken, closed, stuck), nil
 }
@@ -286,7 +286,7 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			s.Withdrawn = lists.AppendNew(s.Withdrawn, gate.Tag)
 		}
 	}
-	policy := args.gatePolicy(t, left)
+	policy := accept.PolicyOf(t)
 	w.addAbsences(&s, policy)
 	s.Nodes, s.Failed, s.Done, s.Canary = nil, r.Failed, r.Done, r.Canary
 	s.Max = rolling.Limit{Count: r.MaxUnavailable, PerSite: r.PerSite}

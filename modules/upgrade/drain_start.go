@@ -3,7 +3,6 @@ package upgrade
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -13,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
@@ -40,14 +38,11 @@ func (a drainArgs) guestsToStop(plans []rolling.Plan, reboots bool) (ids []int) 
 	return ids
 }
 
-// guestsToStopInRun returns the IDs of the guests that stop in any drain of a simulated run. It skips the nodes whose
-// arguments ignore the check; their own drains record what was ignored.
+// guestsToStopInRun returns the IDs of the guests that stop in any drain of a simulated run.
 func (b blockArgs) guestsToStopInRun(simulation rolling.Proof) (ids []int) {
 	for _, step := range simulation.Steps() {
-		if args := b.forHost(step.Node); !slices.Contains(args.Ignore, gates.CannotStart) {
-			mayReboot := step.Reboot != rolling.No
-			ids = append(ids, args.guestsToStop(step.Guests, mayReboot)...)
-		}
+		mayReboot := step.Reboot != rolling.No
+		ids = append(ids, b.forHost(step.Node).guestsToStop(step.Guests, mayReboot)...)
 	}
 	return lists.SortedSet(ids)
 }
@@ -62,7 +57,7 @@ func refuseUnstartable(t module.Target, policy checks.Policy, heading string, fo
 	for _, r := range found {
 		_, subject, _ := strings.Cut(r.Problem, ":") // a problem's name has the form "check:subject"
 		problem := pve.CannotStartProblem(cmp.Or(subject, "unknown"))
-		problem.Legacy = gates.CannotStart // the name by which the older argument "ignore" accepts the problem
+		problem.Group = problem.Check
 		r.Gate = heading
 		refusals = append(refusals, accept.RefuseProblem(t, policy, problem, r)...)
 	}
@@ -70,18 +65,17 @@ func refuseUnstartable(t module.Target, policy checks.Policy, heading string, fo
 }
 
 // guestsAllowedToStayDown returns the IDs of the guests that a simulated run shuts down even if they cannot start
-// again, because the user ignores the check or has accepted the guest's problem.
-func (b blockArgs) guestsAllowedToStayDown(t module.Target, simulation rolling.Proof) (ids []int) {
+// again, because the user has accepted the guest's problem.
+func guestsAllowedToStayDown(t module.Target, simulation rolling.Proof) (ids []int) {
 	policy := accept.PolicyOf(t)
 	for _, step := range simulation.Steps() {
-		ignored := slices.Contains(b.forHost(step.Node).Ignore, gates.CannotStart)
 		for _, g := range step.Guests {
 			// Stopping means any noticeable downtime. A migrating container has one too, but restarts on another node.
 			if !g.Stopping() || g.Fate == rolling.Moves {
 				continue
 			}
 			problem := pve.CannotStartProblem(problemSubject(guest.Guest{Kind: g.Kind, ID: g.ID}))
-			if ignored || policy.WouldAllow(problem) {
+			if policy.WouldAllow(problem) {
 				ids = append(ids, g.ID)
 			}
 		}

@@ -131,11 +131,12 @@ func TestTheQEMUOfABackupIsNoRunningGuest(t *testing.T) {
 		ran             bool
 		policy          string
 		before, between string
+		accepted        []string
 	}{
-		"before a move":       {before: backUp},
-		"before a shutdown":   {before: backUp, policy: `guests = { "100" = "shutdown" }`},
-		"the gate is ignored": {before: backUp, policy: `guests = { "100" = "leave" }` + "\nignore = [\"tasks\"]"},
-		"before the start":    {ran: true, between: backUp, policy: `guests = { "100" = "shutdown" }`},
+		"before a move":        {before: backUp},
+		"before a shutdown":    {before: backUp, policy: `guests = { "100" = "shutdown" }`},
+		"the task is accepted": {before: backUp, policy: `guests = { "100" = "leave" }`, accepted: []string{"busy:pve2:vzdump"}},
+		"before the start":     {ran: true, between: backUp, policy: `guests = { "100" = "shutdown" }`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -144,6 +145,7 @@ func TestTheQEMUOfABackupIsNoRunningGuest(t *testing.T) {
 				vm.Running = c.ran
 				addGuest(t, tgt, "pve2", vm)
 				tgt.Must("pve2", c.before)
+				tgt.Accepted = c.accepted
 				tgt.Converge(drainModule(), c.policy)
 				require.NoError(t, tgt.Sleep(t.Context(), time.Minute))
 				back, err := tgt.Plan(release(), "")

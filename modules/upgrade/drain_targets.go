@@ -94,14 +94,11 @@ func (a drainArgs) routes(plans []rolling.Plan) []moves.Route {
 	return routes
 }
 
-// routes returns the source and target of each migration in the simulated run p. It skips the nodes whose arguments
-// ignore this check; their own drains record what was ignored.
+// routes returns the source and target of each migration in the simulated run p.
 func (b blockArgs) routes(p rolling.Proof) []moves.Route {
 	var routes []moves.Route
 	for _, step := range p.Steps() {
-		if a := b.forHost(step.Node); !slices.Contains(a.Ignore, gates.MigrationNetwork) {
-			routes = append(routes, a.routes(slices.Concat(step.Guests, step.Home))...)
-		}
+		routes = append(routes, b.forHost(step.Node).routes(slices.Concat(step.Guests, step.Home))...)
 	}
 	return routes
 }

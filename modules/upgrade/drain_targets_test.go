@@ -22,7 +22,9 @@ func TestDrainTriesTheMigrationNetwork(t *testing.T) {
 		require.ErrorContains(t, err, "port 22: Connection timed out")
 		require.ErrorContains(t, err, "[IPSET management]")
 
-		changes, err := tgt.Plan(drainModule(), "ignore = [\"migration_network\"]\nattempts = 1")
+		tgt.Accepted = []string{"migration_network:*"}
+		changes, err := tgt.Plan(drainModule(), "attempts = 1")
+		tgt.Accepted = nil
 		require.NoError(t, err)
 		require.ErrorContains(t, tgt.Apply(changes), "port 22: Connection timed out", "the cause in the migration's log")
 

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/modules/internal/incidents"
 )
 
@@ -12,8 +11,7 @@ type watchingDrain struct{ module.Roller }
 
 var _ module.Watcher = watchingDrain{}
 
-// Watch returns the incident watcher for a block. args holds the *drainArgs of the block's hosts, and the watcher
-// accepts the incidents and the absent nodes that any of them lists.
+// Watch returns the incident watcher for a block. args holds the *drainArgs of the block's hosts.
 //
 // Watch returns nil for manual work and for a node's permanent removal: neither spreads a bad update, and both are ways
 // to fix an incident.
@@ -23,14 +21,11 @@ func (watchingDrain) Watch(t module.Target, args []any) module.Watch {
 	if t.Cluster() == nil || manual {
 		return nil
 	}
-	var acceptedIncidents, toleratedNodes []string
 	for _, hostArgs := range args {
 		a, ok := hostArgs.(*drainArgs)
 		if !ok || a.Permanent {
 			return nil
 		}
-		acceptedIncidents = lists.AppendNew(acceptedIncidents, a.Incidents...)
-		toleratedNodes = lists.AppendNew(toleratedNodes, a.Tolerate...)
 	}
-	return incidents.New(acceptedIncidents, toleratedNodes)
+	return incidents.New()
 }

@@ -7,8 +7,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
-	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -92,15 +90,6 @@ func fromLedger(ctx context.Context, t module.Target, node string) (o gateOption
 // whileDrained is the error of gates that want a drained node to be empty still.
 func whileDrained(refusals module.Refusals) error {
 	return &module.NeedsDrainError{Cause: refusals}
-}
-
-// gatePolicy is what the gates of a task let pass.
-func gatePolicy(t module.Target, tolerate, cephAccept, ignore []string) checks.Policy {
-	return accept.PolicyOf(t).With(checks.Overrides{Tolerate: tolerate, CephAccept: cephAccept, Ignore: ignore})
-}
-
-func (a drainArgs) gatePolicy(t module.Target) checks.Policy {
-	return gatePolicy(t, a.Tolerate, a.Accept, a.Ignore)
 }
 
 // isForRepair reports whether the drained node goes to a person, or leaves for good. Its own dead OSDs do not stop such a drain:

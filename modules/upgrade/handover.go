@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
@@ -35,14 +34,9 @@ var handoverDoc string
 const handoverModule = "handover"
 
 type handoverArgs struct {
-	NotifyAfter time.Duration  `hcl:"notify_after,optional" default:"4h" min:"0s" doc:"Interval between reminders; 0s disables them."`
-	Return      time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond after your confirmation."`
-	Wait        time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
-	Tolerate    inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be out of service." example:"[cluster.lab.pve5]"`
-	Accept      []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"OSD_DOWN\"]"`
-	Ignore      []string       `hcl:"ignore,optional" doc:"Checks to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"links\"]"`
-
-	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
+	NotifyAfter time.Duration `hcl:"notify_after,optional" default:"4h" min:"0s" doc:"Interval between reminders; 0s disables them."`
+	Return      time.Duration `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond after your confirmation."`
+	Wait        time.Duration `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
 }
 
 // Traits implements traits.Declarer.
@@ -54,9 +48,6 @@ func (*handoverArgs) Traits() traits.Traits {
 func (a *handoverArgs) Validate() error {
 	if a.NotifyAfter > 0 && a.NotifyAfter < time.Minute {
 		return schema.At("notify_after", fmt.Errorf("%s is too short: use at least 1m, or 0s to disable the reminders", a.NotifyAfter))
-	}
-	if err := gates.CheckIgnore(a.Ignore); err != nil {
-		return schema.At("ignore", err)
 	}
 	return nil
 }
@@ -86,7 +77,7 @@ func planHandover(ctx context.Context, t module.Target, args handoverArgs) ([]mo
 	h := &manualHandover{host: host, args: args, resumed: reservingRun != ""}
 	if !h.resumed {
 		const repin = false // a handover does not repair the boot loader
-		if refusals := planNextBoot(ctx, t, host, args.Decided, repin); len(refusals) > 0 {
+		if refusals := planNextBoot(ctx, t, host, repin); len(refusals) > 0 {
 			return nil, refusals
 		}
 	}
@@ -114,7 +105,7 @@ type manualHandover struct {
 
 // reserve checks in parallel that the node may go down and that it would boot again, and then writes the reservation.
 func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
-	options := gateOptionsOf(ctx, t, h.host, rebootArgs{Tolerate: h.args.Tolerate, Accept: h.args.Accept, Ignore: h.args.Ignore})
+	options := gateOptionsOf(ctx, t, h.host, rebootArgs{})
 	options.Gate = "hand over " + h.host
 	options.Policy = options.Policy.ForRepairOf(h.host)
 	if !h.resumed {
@@ -122,7 +113,7 @@ func (h *manualHandover) reserve(ctx context.Context, t module.Target) error {
 	}
 	var bootRefusals module.Refusals
 	var noPendingInstalls boot.Ahead
-	checkBoot := func() { bootRefusals = gates.NextBoot(ctx, t, h.host, h.args.Decided, noPendingInstalls) }
+	checkBoot := func() { bootRefusals = gates.NextBoot(ctx, t, h.host, noPendingInstalls) }
 	var bootCheck conc.WaitGroup
 	bootCheck.Go(checkBoot)
 	refusals, waited, err := mayGoDown(ctx, t, h.host, options)

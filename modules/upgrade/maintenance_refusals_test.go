@@ -57,22 +57,22 @@ func TestAnUpgradeInABlockNeedsTheDrainsRecord(t *testing.T) {
 	for record, want := range map[string]string{"": "", `{"run":`: "read:pve1:rolling.json"} {
 		target := canned.New(t, canned.Says(ledgerFile, record)).Target
 		target.Rolls = &module.Block{}
-		testkit.Refused(t, upgradeArgs{}.checkClusterGates(t.Context(), target, "upgrade", node), want)
+		testkit.Refused(t, checkClusterGates(t.Context(), target, "upgrade", node), want)
 	}
 }
 
 func TestACheckerThatFailsDoesNotConfirmAnUpgrade(t *testing.T) {
-	for want, ignore := range map[string][]string{"": {checkChecker}, "pve1 is healthy: " + checkChecker: nil} {
+	for want, accepted := range map[string][]string{"": {"upgraded:pve1:pve8to9"}, "pve1 is healthy: " + checkChecker: nil} {
 		target := canned.New(t, canned.Fails("pve8to9", "Killed")).Target
-		testkit.Refused(t, confirmUpgraded(t.Context(), target, "pve1", nodeHealthyArgs{Ignore: ignore}.policy(target)), want)
+		testkit.Refused(t, confirmUpgraded(t.Context(), target, "pve1", checks.PolicyOf(checks.FromFlags(accepted), "")), want)
 	}
 }
 
 func TestANodeMustComeBackWithItsKernelSettings(t *testing.T) {
-	for reason, want := range map[string]string{"the card is gone": "", "": "kernel settings are not in effect"} {
+	for name, want := range map[string]string{"next_boot:*": "", "": "kernel settings are not in effect"} {
 		s := start{sent: &sentNote{Run: "run1", BootID: "before"}}
 		s.Settings = []kernel.Difference{{Configured: "on", Running: "off", Missed: true}}
-		left, _ := s.withoutAcceptedSettings(checks.Policy{}.With(checks.Overrides{Decided: map[string]string{missedSettings: reason}}))
+		left, _ := s.withoutAcceptedSettings(checks.PolicyOf(checks.FromFlags([]string{name}), ""))
 		_, err := decide(left, rebootArgs{}, "run1", "")
 		testkit.Refused(t, err, want)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -36,8 +35,6 @@ var majorInstallDoc string
 
 type majorInstallArgs struct {
 	MajorArgs
-	Tolerate inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be out of service." example:"[cluster.lab.pve5]"`
-	Ignore   []string           `hcl:"ignore,optional" doc:"Checks to ignore: \"others\" (all other nodes are in service), \"quorum\" (quorum survives corosync's restart)." example:"[\"quorum\"]"`
 }
 
 // Traits implements traits.Declarer.
@@ -49,11 +46,6 @@ func (*majorInstallArgs) Traits() traits.Traits {
 
 		NeedsEveryNode: true,
 	}
-}
-
-// Validate checks names and addresses.
-func (a *majorInstallArgs) Validate() error {
-	return errors.Join(a.MajorArgs.Validate(), (&upgradeArgs{Ignore: a.Ignore}).Validate())
 }
 
 func majorInstall() module.Module {
@@ -256,7 +248,7 @@ func (a majorInstallArgs) checkAndInstall(ctx context.Context, t module.Target, 
 	if err != nil || complete {
 		return module.Untouched(err)
 	}
-	if err := (upgradeArgs{Tolerate: a.Tolerate, Ignore: a.Ignore}).checkClusterGates(ctx, t, majorGate, s); err != nil {
+	if err := checkClusterGates(ctx, t, majorGate, s); err != nil {
 		return module.Untouched(err)
 	}
 	return runUpgradeJob(ctx, t, s, majorCommand())

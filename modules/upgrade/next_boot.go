@@ -101,9 +101,9 @@ func (n nextBoot) writePin(ctx context.Context, conn transport.Conn) (nextBoot, 
 }
 
 // plan predicts the three steps for the module release. It returns the refusals of step 3, or else one change if step 1
-// or 2 has work. decided has the problems that the user accepts in the task's arguments.
-func (n nextBoot) plan(t module.Target, decided map[string]string) ([]module.Change, error) {
-	policy := accept.PolicyOf(t).With(checks.Overrides{Decided: decided})
+// or 2 has work.
+func (n nextBoot) plan(t module.Target) ([]module.Change, error) {
+	policy := accept.PolicyOf(t)
 	n.warnOfUnverifiedPin(t)
 	needsRepair := n.mustRemoveFallback() || n.mustPin()
 	summary := "end the attempt to boot a new kernel on " + n.node

@@ -5,21 +5,17 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -28,15 +24,11 @@ import (
 var nodeHealthyDoc string
 
 type nodeHealthyArgs struct {
-	Within     time.Duration      `hcl:"within,optional" default:"20m" min:"5s" doc:"Time limit for all checks except placement groups."`
-	Ceph       time.Duration      `hcl:"ceph_within,optional" default:"60m" min:"5s" doc:"How long placement groups may take to become clean."`
-	Stalled    time.Duration      `hcl:"ceph_stalled,optional" default:"10m" min:"5s" doc:"How long Ceph's recovery may make no progress."`
-	MaxOffset  time.Duration      `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset."`
-	Tolerate   inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be down." example:"[cluster.lab.pve5]"`
-	Failed     []string           `hcl:"allow_failed,optional" doc:"Failed units to ignore; * is a wildcard." example:"[\"zfs-import@*.service\"]"`
-	Inactive   bool               `hcl:"allow_inactive_storages,optional" default:"false" doc:"Accept storages that were inactive before the drain."`
-	UpgradedTo *int               `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"Require this major release, and check lxcfs and pve8to9." example:"9"`
-	Ignore     []string           `hcl:"ignore,optional" doc:"Checks to ignore: kernel, pmxcfs, membership, links, services, lrm, network, storages, clock, units, packages, ceph, osds, pgs, zfs, raid, multipath, drbd, bonds, shares, sshd, reloads, release, lxcfs, pve8to9." example:"[\"storages\"]"`
+	Within     time.Duration `hcl:"within,optional" default:"20m" min:"5s" doc:"Time limit for all checks except placement groups."`
+	Ceph       time.Duration `hcl:"ceph_within,optional" default:"60m" min:"5s" doc:"How long placement groups may take to become clean."`
+	Stalled    time.Duration `hcl:"ceph_stalled,optional" default:"10m" min:"5s" doc:"How long Ceph's recovery may make no progress."`
+	MaxOffset  time.Duration `hcl:"max_offset,optional" default:"50ms" min:"1ms" doc:"Maximum clock offset."`
+	UpgradedTo *int          `hcl:"upgraded_to,optional" min:"9" max:"9" doc:"Require this major release, and check lxcfs and pve8to9." example:"9"`
 
 	OnlyDrained bool `hcl:"only_drained,optional" doc:"Skip nodes that are not drained."`
 }
@@ -48,23 +40,6 @@ func (*nodeHealthyArgs) Traits() traits.Traits {
 
 // checkKernel is the check whether the node runs what the restart was for.
 const checkKernel = "kernel"
-
-// Validate checks the names of checks and the patterns of units.
-func (a *nodeHealthyArgs) Validate() error {
-	var errs []error
-	known := slices.Concat([]string{checkKernel}, gates.WellChecks, []string{checkRelease, checkLXCFS, checkResets, checkChecker})
-	for i, name := range a.Ignore {
-		if !slices.Contains(known, name) || name == gates.WellAnswers {
-			errs = append(errs, schema.At(fmt.Sprintf("ignore[%d]", i), fmt.Errorf("check %q cannot be ignored: use one of %s", name, strings.Join(slices.DeleteFunc(known, func(k string) bool { return k == gates.WellAnswers }), ", "))))
-		}
-	}
-	for i, pattern := range a.Failed {
-		if _, err := path.Match(pattern, ""); err != nil {
-			errs = append(errs, schema.At(fmt.Sprintf("allow_failed[%d]", i), fmt.Errorf("%q is not a valid pattern", pattern)))
-		}
-	}
-	return errors.Join(errs...)
-}
 
 type nodeHealthyOut struct {
 	Healthy  bool     `hcl:"healthy" doc:"Whether the node passed all checks."`
@@ -158,7 +133,7 @@ func readHealthFacts(ctx context.Context, t module.Target, poller gates.Poller) 
 }
 
 func judgeHealth(t module.Target, host string, args nodeHealthyArgs, f gates.Facts) []gates.Verdict {
-	policy := args.policy(t)
+	policy := accept.PolicyOf(t)
 	all := gates.Well(f, gates.WellOptions{
 		Away: t.Block().Out(), Policy: policy, MaxOffset: args.MaxOffset,
 		Before: storedBaseline(f.Own), AfterManualWork: t.Tasks().RunsEarlierInBlock(handoverModule, host),
@@ -172,15 +147,9 @@ func judgeHealth(t module.Target, host string, args nodeHealthyArgs, f gates.Fac
 	return all
 }
 
-func (a nodeHealthyArgs) policy(t module.Target) checks.Policy {
-	return accept.PolicyOf(t).With(checks.Overrides{
-		Tolerate: a.Tolerate, AllowFailed: a.Failed, Ignore: a.Ignore, InactiveStorages: a.Inactive,
-	})
-}
-
 // outcomeProblem is a node that does not run what its upgrade was for.
 func outcomeProblem(host, check string) checks.Problem {
-	return checks.Problem{Check: "upgraded", Node: host, Subject: check, Legacy: check}
+	return checks.Problem{Check: "upgraded", Node: host, Subject: check}
 }
 
 func decideOutcome(host string, policy checks.Policy, verdicts ...gates.Verdict) []gates.Verdict {
@@ -210,7 +179,7 @@ func waitHealthy(ctx context.Context, t module.Target, host string, args nodeHea
 		t.Record(host, v.Reading)
 	}
 	if err == nil && args.UpgradedTo != nil {
-		err = confirmUpgraded(ctx, t, host, args.policy(t))
+		err = confirmUpgraded(ctx, t, host, accept.PolicyOf(t))
 	}
 	if ended := nodeTime(ctx, t, neighbour(t, host)); began > 0 && ended > began {
 		t.Record(host, module.Phase{Name: "verify", Took: time.Duration(ended-began) * time.Millisecond})

@@ -83,14 +83,14 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 	for name, test := range map[string]struct {
 		fault  lab.Fault
 		want   []string
-		ignore string
+		accept string
 	}{
-		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m: links", "--accept links:pve2:1", "check: corosync-cfgtool -n"}, `"links"`},
-		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "missing: vmbr2; there: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, `"links", "network"`},
-		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "check: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, `"services", "units", "storages"`},
-		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", "--accept units:pve2:cron.service"}, `"units"`},
+		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m: links", "--accept links:pve2:1", "check: corosync-cfgtool -n"}, "links:pve2:1"},
+		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "missing: vmbr2; there: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, "links:* network:*"},
+		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is failed", "check: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, "services:* units:* storage:*"},
+		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", "--accept units:pve2:cron.service"}, "units:pve2:cron.service"},
 		"pmxcfs does not mount": {lab.Fault{Kind: "unit-fails", Value: "pve-cluster"}, []string{": pmxcfs", "/etc/pve is not mounted", "pve-cluster is failed"}, ""},
-		"the clock is off":      {lab.Fault{Kind: "skew", Value: "3s"}, []string{": clock", "off by -3s", "wanted: a clock in sync, no more than 50ms off"}, `"clock"`},
+		"the clock is off":      {lab.Fault{Kind: "skew", Value: "3s"}, []string{": clock", "off by -3s", "wanted: a clock in sync, no more than 50ms off"}, "time:*"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -107,8 +107,10 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 				for _, part := range test.want {
 					require.ErrorContains(t, err, part)
 				}
-				if test.ignore != "" {
-					require.NoError(t, tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nignore = ["+test.ignore+"]")))
+				if test.accept != "" {
+					tgt.Accepted = strings.Fields(test.accept)
+					require.NoError(t, tgt.Apply(wellPlan(t, tgt, `within = "5m"`)))
+					tgt.Accepted = nil
 				}
 				if test.fault.Kind != "unit-fails" {
 					require.NoError(t, tgt.Lab.ClearFault(0))
@@ -207,10 +209,14 @@ func TestRebootAndReturnWithCeph(t *testing.T) {
 			err := tgt.Apply(wellPlan(t, tgt, "within = \"2m\"\nceph_within = \"1m\""))
 			require.ErrorContains(t, err, "osd."+id+" is down")
 			require.ErrorContains(t, err, "pxrun apply replace_osd --arg osd="+id)
-			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\"\nignore = [\"osds\", \"units\"]"))
+			require.NoError(t, tgt.Lab.ClearFault(0))
+			isWell(t, tgt)
+		})
+		labkit.Step(t, "a placement group is stuck", func() {
+			tgt.Fault(lab.Fault{Kind: "pg-stuck", Value: "vm"})
+			err := tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"1m\""))
 			require.ErrorContains(t, err, "is healthy within 1m: pgs")
-			require.ErrorContains(t, err, "objects are degraded")
-			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"10h\"\nceph_stalled = \"2m\"\nignore = [\"osds\", \"units\"]"))
+			err = tgt.Apply(wellPlan(t, tgt, "within = \"5m\"\nceph_within = \"10h\"\nceph_stalled = \"2m\""))
 			require.ErrorContains(t, err, "no progress for 2m (")
 			require.ErrorContains(t, err, "or set a longer ceph_stalled")
 			require.NoError(t, tgt.Lab.ClearFault(0))

@@ -23,7 +23,6 @@ const (
 	checkRelease = "release"
 	checkLXCFS   = "lxcfs"
 	checkChecker = "pve8to9"
-	checkResets  = "resets" // a former check, whose name the argument "ignore" still accepts
 )
 
 // upgradedReads are what upgradedVerdicts needs. They start no Perl program, so they can be polled.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -25,7 +26,7 @@ func refuseStoppedServices(ctx context.Context, t module.Target, args nodeHealth
 	}
 	// A node that is down for its maintenance gives no answer, and so no verdict.
 	answers, _ := members.Answers(ctx, t, host, gates.PreviewProbe)
-	verdicts := gates.ParseBaseline(answers).StoppedServices(host, args.policy(t))
+	verdicts := gates.ParseBaseline(answers).StoppedServices(host, accept.PolicyOf(t))
 	if len(verdicts) == 0 || mayBeDrained(ctx, t, host) {
 		return nil
 	}

@@ -70,7 +70,9 @@ func TestWhoseNooutItIs(t *testing.T) {
 			require.Equal(t, ours, flagsOn(tgt))
 		})
 		labkit.Step(t, "it was set before", func() {
-			made := tgt.Converge(drainModule(), "ignore = [\"ceph_flags\"]")
+			tgt.Accepted = []string{"ceph_flags:noout:pve2"}
+			made := tgt.Converge(drainModule(), "")
+			tgt.Accepted = nil
 			require.NotContains(t, made, "set noout for the OSDs of pve2")
 			tgt.Converge(release(), "")
 			require.Equal(t, ours, flagsOn(tgt))

@@ -13,9 +13,8 @@ import (
 // offline, and which nodes the user allows to be down.
 
 var (
-	_ offline.Finder     = drainArgs{}
-	_ offline.Finder     = releaseArgs{}
-	_ offline.Tolerating = drainArgs{}
+	_ offline.Finder = drainArgs{}
+	_ offline.Finder = releaseArgs{}
 )
 
 // FindOffline implements offline.Finder.
@@ -27,6 +26,3 @@ func (drainArgs) FindOffline(ctx context.Context, t module.Target, unreachable [
 func (releaseArgs) FindOffline(ctx context.Context, t module.Target, unreachable []string) []string {
 	return members.FindOffline(ctx, t, unreachable)
 }
-
-// ToleratedNodes implements offline.Tolerating.
-func (a drainArgs) ToleratedNodes() []string { return a.Tolerate }

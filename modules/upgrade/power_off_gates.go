@@ -44,7 +44,7 @@ func (s *clusterStop) findProblems(cephState *ceph.Cluster, cephErr error, polic
 type stopProblems []gates.Verdict
 
 func (all *stopProblems) add(group string, p checks.Problem, saw, want, checkCommand string) {
-	p.Legacy = group
+	p.Group = group
 	*all = append(*all, gates.Verdict{Reading: module.Reading{Gate: group, Saw: saw, Want: want}, Look: checkCommand, Fault: p})
 }
 
@@ -113,7 +113,7 @@ func (s *clusterStop) undeclaredNodes() []string {
 }
 
 func (s *clusterStop) policy(t module.Target) checks.Policy {
-	return gatePolicy(t, nil, nil, s.args.Ignore)
+	return accept.PolicyOf(t).Ignoring(s.args.Ignore)
 }
 
 // shutdownProblem returns a problem that matters only for the stop of a whole cluster, or that only such a stop may
@@ -167,6 +167,6 @@ func refuseClosedSiteGate(ctx context.Context, g *module.Gate) *module.Refusal {
 // siteGateProblem returns the name by which a user accepts that a gate is closed. ignore = ["gates"] accepts all of them.
 func siteGateProblem(g module.Gate) checks.Problem {
 	p := shutdownProblem("gate:" + g.Name + ":" + g.Host)
-	p.Legacy = "gates"
+	p.Group = "gates"
 	return p
 }

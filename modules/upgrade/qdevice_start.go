@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -72,6 +73,6 @@ func (a upgradeArgs) refuseQDeviceStop(ctx context.Context, t module.Target, gat
 		return nil
 	}
 	// The empty Only turns the usual gates off. StopsQDevice is checked regardless.
-	o := gateOptions{Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), Only: []string{}, NoCeph: true, StaysUp: true, StopsQDevice: true}
+	o := gateOptions{Policy: accept.PolicyOf(t), Only: []string{}, NoCeph: true, StaysUp: true, StopsQDevice: true}
 	return gates.Look(ctx, t, t.Host().Name, o).Refusals(gate)
 }

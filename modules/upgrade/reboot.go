@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
@@ -23,7 +24,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
@@ -35,18 +35,13 @@ import (
 var rebootDoc string
 
 type rebootArgs struct {
-	Mode     string         `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"With \"auto\", reboot only if needed. With \"major_upgrade\", reboot only if Proxmox VE 9 is installed but not yet booted."`
-	Return   time.Duration  `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond again. A server's self-test may take 15 minutes."`
-	Guests   []string       `hcl:"guests,optional" doc:"Guests that may stop with the node. They restart only with onboot." example:"[\"ct:200\"]"`
-	Fallback bool           `hcl:"fallback_kernel,optional" default:"false" doc:"Boot the previous kernel if the new one fails."`
-	Wait     time.Duration  `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
-	Tolerate inventory.Refs `hcl:"tolerate,optional" doc:"Other nodes that may be out of service." example:"[cluster.lab.pve5]"`
-	Accept   []string       `hcl:"ceph_accept,optional" doc:"Ceph health checks to ignore." example:"[\"MON_DISK_LOW\"]"`
-	Ignore   []string       `hcl:"ignore,optional" doc:"Checks to ignore: others, links, clocks, ha, tasks, ceph_flags." example:"[\"ha\"]"`
+	Mode     string        `hcl:"mode,optional" default:"auto" oneof:"auto always never major_upgrade" doc:"With \"auto\", reboot only if needed. With \"major_upgrade\", reboot only if Proxmox VE 9 is installed but not yet booted."`
+	Return   time.Duration `hcl:"return_within,optional" default:"30m" min:"10s" doc:"How long the node may take to respond again. A server's self-test may take 15 minutes."`
+	Guests   []string      `hcl:"guests,optional" doc:"Guests that may stop with the node. They restart only with onboot." example:"[\"ct:200\"]"`
+	Fallback bool          `hcl:"fallback_kernel,optional" default:"false" doc:"Boot the previous kernel if the new one fails."`
+	Wait     time.Duration `hcl:"wait,optional" default:"5m" doc:"How long to repeat temporarily failing checks."`
 
 	OnlyPlanned bool `hcl:"only_planned,optional" doc:"Reboot only if the plan showed a reboot. If an unplanned reboot is needed, pxrun only warns."`
-
-	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"network:pending\" = \"tested on pve1\" }"`
 }
 
 // GateRole implements sitegate.Guarded.
@@ -66,9 +61,6 @@ func (a *rebootArgs) Validate() error {
 		if !guestID.MatchString(g) {
 			errs = append(errs, schema.At(fmt.Sprintf("guests[%d]", i), fmt.Errorf("%q is not a valid guest: write vm:100 or ct:100", g)))
 		}
-	}
-	if err := gates.CheckIgnore(a.Ignore); err != nil {
-		errs = append(errs, schema.At("ignore", err))
 	}
 	return errors.Join(errs...)
 }
@@ -229,7 +221,7 @@ func (r rebooter) planSettled(ctx context.Context, t module.Target, args rebootA
 		}
 		refusals = append(refusals, previewDependents(ctx, t, args, next)...)
 		if args.Mode != rebootMajor { // which has major_check and boot_ready, and their repairs, before it
-			refusals = append(refusals, planNextBoot(ctx, t, host, args.Decided, true)...)
+			refusals = append(refusals, planNextBoot(ctx, t, host, true)...)
 		}
 		if len(refusals) > 0 {
 			return nil, refusals
@@ -418,7 +410,7 @@ func changesOf(host string, s start, args rebootArgs, d decision) []module.Chang
 
 // gateOptionsOf are what the gates let pass for a restart.
 func gateOptionsOf(ctx context.Context, t module.Target, host string, args rebootArgs) gateOptions {
-	o := gateOptions{Gate: "reboot " + host, Empty: true, GoesDown: true, Policy: gatePolicy(t, args.Tolerate, args.Accept, args.Ignore)}
+	o := gateOptions{Gate: "reboot " + host, Empty: true, GoesDown: true, Policy: accept.PolicyOf(t)}
 	var others conc.WaitGroup
 	others.Go(func() { o = inBlock(ctx, t, host, o) })
 	drained := fromLedger(ctx, t, host)

@@ -52,9 +52,9 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	case len(refusals) > 0:
 		return module.Untouched(whileDrained(refusals))
 	case waited || unread != nil:
-		refusals = gates.NextBoot(ctx, t, host, args.Decided, boot.Ahead{})
+		refusals = gates.NextBoot(ctx, t, host, boot.Ahead{})
 	default:
-		refusals = gates.JudgeBoot(t, host, next, nil, args.Decided, boot.Ahead{})
+		refusals = gates.JudgeBoot(t, host, next, nil, boot.Ahead{})
 	}
 	if len(refusals) > 0 {
 		return module.Untouched(refusals)

@@ -38,7 +38,7 @@ func decideReboot(ctx context.Context, t module.Target, bootState start, args re
 	host := t.Host().Name
 	bootState.node = host
 	// Kernel settings that the last boot did not apply are no reason to reboot if the user has accepted that.
-	bootState, acceptance := bootState.withoutAcceptedSettings(accept.PolicyOf(t).With(checks.Overrides{Decided: args.Decided}))
+	bootState, acceptance := bootState.withoutAcceptedSettings(accept.PolicyOf(t))
 	if acceptance != nil {
 		t.Record(host, *acceptance)
 	}

@@ -126,7 +126,9 @@ func TestRebootIsRefused(t *testing.T) {
 
 		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		tgt.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
-		refused(`ignore = ["others"]`, "1 of 3 votes remain without pve2, and 2 are needed")
+		tgt.Accepted = []string{"offline:pve3"}
+		refused("", "1 of 3 votes remain without pve2, and 2 are needed")
+		tgt.Accepted = nil
 		require.NoError(t, tgt.Lab.ClearFault(0))
 		tgt.Eventually("pve1", `[ "$(grep -c '"online": 1' /etc/pve/.members)" = 3 ] && stat -c %a /etc/pve/local | grep -q 755`)
 		tgt.Eventually("pve3", `stat -c %a /etc/pve/local | grep -q 755 && corosync-quorumtool -s`)

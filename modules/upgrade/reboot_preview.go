@@ -63,7 +63,7 @@ func checkRebootGatesOnce(ctx context.Context, t module.Target, node string, arg
 
 // planNextBoot refuses the plan if the node would not boot correctly. repin means that the calling task repairs the boot loader's
 // default before the reboot.
-func planNextBoot(ctx context.Context, t module.Target, host string, acceptedWarnings map[string]string, repin bool) module.Refusals {
+func planNextBoot(ctx context.Context, t module.Target, host string, repin bool) module.Refusals {
 	earlier := forecast.Of(t).On(host)
 	checkedLater := t.Performing() && t.Block() != nil // A running rolling block checks just before the node goes down.
 	if checkedByEarlierTask := earlier.Will(forecast.RepairsBoot); checkedByEarlierTask || checkedLater {
@@ -76,7 +76,7 @@ func planNextBoot(ctx context.Context, t module.Target, host string, acceptedWar
 		ahead.Drivers = true // The old kernel has already run with its drivers, so skip the check for missing DKMS modules.
 		ahead.Unsure = false // No unknown kernel can arrive.
 	}
-	return gates.NextBoot(ctx, t, host, acceptedWarnings, ahead)
+	return gates.NextBoot(ctx, t, host, ahead)
 }
 
 // plannedBootChanges returns which boot-related packages the earlier changes will install on a host.

@@ -186,7 +186,7 @@ func (e emptying) checkRebootGates(ctx context.Context, t module.Target, args re
 	if len(refusals) > 0 {
 		return whileDrained(refusals) // makes the engine check that the node is still drained
 	}
-	if refusals := gates.NextBoot(ctx, t, e.node, args.Decided, boot.Ahead{}); len(refusals) > 0 {
+	if refusals := gates.NextBoot(ctx, t, e.node, boot.Ahead{}); len(refusals) > 0 {
 		return refusals
 	}
 	return askGatesBeforeReboot(ctx, t, e.node)

@@ -32,8 +32,6 @@ type releaseArgs struct {
 	Shutdown time.Duration `hcl:"shutdown_timeout,optional" default:"3m" min:"1s" doc:"Time limit for a container's shutdown."`
 	MayStop  []string      `hcl:"may_stop,optional" doc:"IDs of guests that may stay stopped." example:"[\"104\"]"`
 	Settle   time.Duration `hcl:"settle,optional" default:"10m" min:"0s" doc:"How long to wait for HA guests to return. After that, pxrun only warns."`
-
-	Decided map[string]string `hcl:"decided,optional" doc:"Boot warnings to accept, as a map from the name in the message to your reason." example:"{ \"dkms:nvidia:missing\" = \"not needed\" }"`
 }
 
 // GateRole implements sitegate.Guarded.
@@ -63,7 +61,7 @@ func planRelease(ctx context.Context, t module.Target, args releaseArgs) ([]modu
 	if err != nil {
 		return nil, err
 	}
-	repair, hazards := next.plan(t, args.Decided)
+	repair, hazards := next.plan(t)
 	changes, err := planReturn(ctx, t, args, next.drain, hazards)
 	if err != nil {
 		return nil, err

@@ -167,7 +167,7 @@ func TestARunningContainerKeepsItsHostPath(t *testing.T) {
 		container.Type = "lxc"
 		container.Options = map[string]string{"mp0": "/mnt/a,mp=/data"}
 		addGuest(t, tgt, "pve2", container)
-		refusals := func() module.Refusals { return gates.NextBoot(t.Context(), tgt, "pve2", nil, boot.Ahead{}) }
+		refusals := func() module.Refusals { return gates.NextBoot(t.Context(), tgt, "pve2", boot.Ahead{}) }
 		require.Len(t, refusals(), 1)
 		tgt.Converge(drainModule(), `containers = "shutdown"`)
 		require.Len(t, refusals(), 1, "the return would start it")

@@ -32,7 +32,8 @@ func TestReplicatedGuestsLeaveAndReturnDuringASync(t *testing.T) {
 		for _, before := range []string{"true", "ha-manager add vm:100 && sleep 60"} {
 			tgt.Must("pve2", before)
 			longSync("pve2")
-			tgt.Converge(drainModule(), "policy = \"migrate_with_disks\"\nbring_home = \"moved\"\nignore = [\"tasks\"]")
+			tgt.Accepted = []string{"busy:pve2:replication"}
+			tgt.Converge(drainModule(), "policy = \"migrate_with_disks\"\nbring_home = \"moved\"")
 			require.Equal(t, []string{"pve1"}, tgt.Lab.Guests().Where(100), before)
 			longSync("pve1")
 			tgt.Converge(release(), "")

@@ -18,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
-	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
@@ -27,15 +26,13 @@ import (
 var upgradeDoc string
 
 type upgradeArgs struct {
-	MaxAge      time.Duration      `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Refresh package lists that are older than this."`
-	Hold        []string           `hcl:"hold,optional" doc:"Packages to put on hold. They stay held afterwards." example:"[\"pve-qemu-kvm\"]"`
-	Removals    []string           `hcl:"allow_removals,optional" doc:"Exact names of packages that apt may remove." example:"[\"libfoo1\"]"`
-	Repos       []string           `hcl:"allow_repositories,optional" doc:"Addresses of repositories that are not checked." example:"[\"http://mirror.example.com/pve\"]"`
-	Other       []string           `hcl:"allow_other_versions,optional" doc:"Packages that may get another version if the planned or tested one is gone." example:"[\"libc6\"]"`
-	MinFreeRoot int                `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, besides the download."`
-	MinFreeBoot int                `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot."`
-	Tolerate    inventory.NodeRefs `hcl:"tolerate,optional" doc:"Other nodes that may be out of service." example:"[cluster.lab.pve5]"`
-	Ignore      []string           `hcl:"ignore,optional" doc:"Checks to ignore: \"others\" (all other nodes are in service), \"quorum\" (quorum survives corosync's restart)." example:"[\"quorum\"]"`
+	MaxAge      time.Duration `hcl:"max_age,optional" default:"1h" min:"1m" doc:"Refresh package lists that are older than this."`
+	Hold        []string      `hcl:"hold,optional" doc:"Packages to put on hold. They stay held afterwards." example:"[\"pve-qemu-kvm\"]"`
+	Removals    []string      `hcl:"allow_removals,optional" doc:"Exact names of packages that apt may remove." example:"[\"libfoo1\"]"`
+	Repos       []string      `hcl:"allow_repositories,optional" doc:"Addresses of repositories that are not checked." example:"[\"http://mirror.example.com/pve\"]"`
+	Other       []string      `hcl:"allow_other_versions,optional" doc:"Packages that may get another version if the planned or tested one is gone." example:"[\"libc6\"]"`
+	MinFreeRoot int           `hcl:"min_free_root,optional" default:"2048" min:"0" doc:"MiB that must be free on /, besides the download."`
+	MinFreeBoot int           `hcl:"min_free_boot,optional" default:"200" min:"0" doc:"MiB that must be free on /boot."`
 
 	Rejected   []string `hcl:"allow_rejected,optional" doc:"Versions to unblock: a package, package=version, a rollback's run ID, \"kernel\" or \"all\"." example:"[\"pve-qemu-kvm\"]"`
 	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels first."`
@@ -48,9 +45,6 @@ func (*upgradeArgs) Traits() traits.Traits {
 
 var debianName = lazy.Compile(`^[a-z0-9][a-z0-9+.-]+$`)
 
-// ignorable are the gates of an upgrade.
-var ignorable = []string{"others", "quorum"}
-
 // Validate checks names.
 func (a *upgradeArgs) Validate() error {
 	var errs []error
@@ -59,11 +53,6 @@ func (a *upgradeArgs) Validate() error {
 			if !debianName.MatchString(name) {
 				errs = append(errs, schema.At(fmt.Sprintf("%s[%d]", field, i), fmt.Errorf("%q is not a valid Debian package name", name)))
 			}
-		}
-	}
-	for i, name := range a.Ignore {
-		if !slices.Contains(ignorable, name) {
-			errs = append(errs, schema.At(fmt.Sprintf("ignore[%d]", i), fmt.Errorf("%q is not one of %s", name, strings.Join(ignorable, ", "))))
 		}
 	}
 	return errors.Join(errs...)

@@ -303,12 +303,13 @@ func TestSeveralNodesAtOnceAreRefused(t *testing.T) {
 		require.ErrorContains(t, err, "quorum")
 		require.NotContains(t, err.Error(), "--accept", "it would not get a drained node any further")
 		require.NoError(t, dropLedger(t.Context(), tgt, "pve1"))
-		tgt.Converge(upgradePackages(), `ignore = ["quorum"]`)
+		tgt.Accepted = []string{"corosync_restart:pve1", "corosync_restart:pve2"}
+		tgt.Converge(upgradePackages(), "")
 
 		tgt.Fault(lab.Fault{Kind: "power-off", Target: "pve1"})
 		tgt.Of = tgt.All[1]
 		tgt.Eventually("pve2", `grep -q '"online": 0' /etc/pve/.members`)
-		changes, err = tgt.Plan(upgradePackages(), `ignore = ["quorum"]`)
+		changes, err = tgt.Plan(upgradePackages(), "")
 		require.NoError(t, err)
 		require.ErrorContains(t, tgt.Apply(changes), "no other node down or in maintenance", "without the other node nobody can say")
 	})

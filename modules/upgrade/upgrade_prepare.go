@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -56,7 +57,7 @@ func (a upgradeArgs) prepare(ctx context.Context, t module.Target, heading strin
 			return s, rs
 		}
 	}
-	return s, a.checkClusterGates(ctx, t, heading, s)
+	return s, checkClusterGates(ctx, t, heading, s)
 }
 
 // downloadPackages fetches the host's planned package versions. It first refreshes apt's package lists if they are too old.
@@ -139,7 +140,7 @@ func (a upgradeArgs) canDownloadEarly(s packages.State) bool {
 
 // checkClusterGates selects the gates that apply to the pending upgrade, state.Upgrade, and evaluates them. heading is the
 // title of their refusals.
-func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, heading string, state packages.State) error {
+func checkClusterGates(ctx context.Context, t module.Target, heading string, state packages.State) error {
 	host := t.Host().Name
 	if refusals := gates.RefuseInstallation(ctx, t, host, heading); len(refusals) > 0 {
 		return refusals
@@ -152,7 +153,7 @@ func (a upgradeArgs) checkClusterGates(ctx context.Context, t module.Target, hea
 		selected = append(selected, gates.Quorum)
 	}
 	// NoCeph: the gates neither read nor judge Ceph, because the installation leaves its daemons running.
-	o := gateOptions{Gate: heading, Policy: gatePolicy(t, a.Tolerate, nil, a.Ignore), NoCeph: true}
+	o := gateOptions{Gate: heading, Policy: accept.PolicyOf(t), NoCeph: true}
 	keepsGuests := false
 	if t.Block() != nil { // in a rolling block
 		// Read this node's drain record. Meanwhile, inBlock adds to o the other nodes that this run has taken out of service.
@@ -234,7 +235,6 @@ func reconsiderInstallQuorum(host string, o gateOptions, v gates.Verdict) gates.
 	if drained := o.Empty; !drained {
 		v.Fault = checks.Problem{Check: "corosync_restart", Node: host}
 	}
-	v.Fault.Legacy = gates.Quorum // older sites accept the problem by the name of the gate
 	return gates.Decide(host, o.Policy, v)[0]
 }
 

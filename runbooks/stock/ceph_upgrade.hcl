@@ -5,32 +5,24 @@ runbook "ceph_upgrade" {
 
   task "ceph_upgrade_packages" "packages" {
     to             = arg.to
-    ceph_accept    = arg.ceph_accept
     healthy_within = arg.healthy_within
 
     allow_removals     = arg.allow_removals
     allow_repositories = arg.allow_repositories
 
     allow_other_versions = arg.allow_other_versions
-    accept_incidents     = arg.accept_incidents
   }
 
   task "ceph_upgrade_daemons" "daemons" {
     to             = arg.to
-    ceph_accept    = arg.ceph_accept
     healthy_within = arg.healthy_within
     start_within   = arg.start_within
     soak           = arg.soak
-
-    accept_incidents = arg.accept_incidents
   }
 
   task "ceph_upgrade_finish" "finish" {
     to             = arg.to
-    ceph_accept    = arg.ceph_accept
     healthy_within = arg.healthy_within
-
-    accept_incidents = arg.accept_incidents
   }
 
   task "ceph_keys" "keys" {
@@ -42,12 +34,6 @@ runbook "ceph_upgrade" {
     type        = string
     description = "The next Ceph release; update pxrun if it is not listed"
     choices     = ["CEPH_RELEASES"]
-  }
-  argument "ceph_accept" {
-    type        = list(string)
-    default     = []
-    description = "Ceph health checks to ignore"
-    group       = "Old overrides"
   }
   argument "allow_removals" {
     type        = list(string)
@@ -89,5 +75,4 @@ runbook "ceph_upgrade" {
     default     = false
     description = "Rotate the keys of Ceph's daemons at the end, if Ceph reports them as insecure"
   }
-  arguments "rolling_upgrade" "accept_incidents" {}
 }

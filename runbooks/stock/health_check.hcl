@@ -3,14 +3,5 @@
 runbook "health_check" {
   description = "Check quorum, links, HA, Ceph, storages, guests and leftovers from earlier runs"
 
-  task "health" "cluster" {
-    ignore = arg.ignore
-  }
-
-  argument "ignore" {
-    type        = list(string)
-    default     = []
-    description = "Checks to treat as warnings"
-    group       = "Old overrides"
-  }
+  task "health" "cluster" {}
 }

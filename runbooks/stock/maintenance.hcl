@@ -6,7 +6,6 @@ runbook "maintenance" {
 
   task "preflight" "cluster" {
     for            = "running"
-    ignore         = arg.ignore_preflight
     maintenance_of = [arg.node]
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
@@ -22,17 +21,12 @@ runbook "maintenance" {
     task "handover" "work" {
       notify_after  = arg.notify_after
       return_within = arg.return_within
-      ceph_accept   = arg.ceph_accept
-      tolerate      = arg.tolerate
-      ignore        = arg.ignore
-      decided       = arg.decided
     }
 
     task_of "rolling_upgrade" "node_healthy" {}
 
     task "release" "back" {
       timeout  = arg.release_within
-      decided  = arg.decided
       may_stop = arg.may_stop
     }
   }
@@ -64,7 +58,7 @@ runbook "maintenance" {
   }
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within ignore_checks allow_failed may_stop" {}
+  arguments "rolling_upgrade" "allow_quorum_loss max_nodes backups_within may_stop" {}
 
   # Time limits. The manual work has no time limit.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}

@@ -7,7 +7,6 @@ runbook "major_upgrade" {
   task "preflight" "cluster" {
     for            = "running"
     allow_mixed    = true
-    ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
   }
@@ -44,15 +43,12 @@ runbook "major_upgrade" {
 
     task "drain" "evacuate" {
       # Ceph reports its existing keys as insecure once the first monitor is upgraded.
-      ceph_accept = arg.ceph_accept
 
       settings_of "rolling_upgrade" {}
     }
 
     task "major_install" "packages" {
       timeout  = arg.upgrade_within
-      tolerate = arg.tolerate
-      ignore   = [for gate in arg.ignore : gate if gate == "others"]
 
       channel            = arg.channel
       mirrors            = arg.mirrors
@@ -64,29 +60,18 @@ runbook "major_upgrade" {
       allow_other_versions = arg.allow_other_versions
     }
 
-    task "boot_ready" "bootable" {
-      decided = arg.decided
-    }
+    task "boot_ready" "bootable" {}
 
     task "reboot" "restart" {
       mode            = "major_upgrade"
       fallback_kernel = arg.fallback_kernel
       return_within   = arg.return_within
-      ceph_accept     = arg.ceph_accept
-      tolerate        = arg.tolerate
-      ignore          = arg.ignore
-      decided         = arg.decided
     }
 
     task "node_healthy" "verify" {
       upgraded_to  = arg.to
       ceph_within  = arg.healthy_within
       ceph_stalled = arg.stalled_within
-      ignore       = arg.ignore_checks
-      allow_failed = arg.allow_failed
-      tolerate     = arg.tolerate
-
-      allow_inactive_storages = contains(arg.ignore_preflight, "storages")
     }
 
     # Proxmox VE converts the groups as soon as the last node leaves maintenance.
@@ -107,9 +92,6 @@ runbook "major_upgrade" {
 
   task "health" "after" {
     within      = "5m"
-    ignore      = arg.ignore_findings
-    tolerate    = arg.tolerate
-    ceph_accept = arg.ceph_accept
 
     ask_before = true
   }
@@ -193,7 +175,7 @@ runbook "major_upgrade" {
   arguments "rolling_upgrade" "canary_nodes soak window stop_after" {}
 
   # Overrides, by exact name. The report lists the overrides that were needed.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore ignore_preflight max_nodes backups_within ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
+  arguments "rolling_upgrade" "allow_quorum_loss max_nodes backups_within may_stop" {}
   argument "accept_rules" {
     type        = list(string)
     default     = []

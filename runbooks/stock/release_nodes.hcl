@@ -7,8 +7,6 @@ runbook "release_nodes" {
     over = cluster.nodes
 
     task "node_healthy" "verify" {
-      ignore       = arg.ignore_checks
-      allow_failed = arg.allow_failed
       only_drained = true
     }
 
@@ -18,17 +16,5 @@ runbook "release_nodes" {
   }
 
   # Arguments.
-  argument "ignore_checks" {
-    type        = list(string)
-    default     = []
-    description = "Node health checks to ignore (see the module node_healthy)"
-    group       = "Old overrides"
-  }
-  argument "allow_failed" {
-    type        = list(string)
-    default     = []
-    description = "Failed systemd units to ignore; * is a wildcard"
-    group       = "Old overrides"
-  }
   arguments "rolling_upgrade" "may_stop" {}
 }

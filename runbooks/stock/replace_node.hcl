@@ -23,9 +23,6 @@ runbook "replace_node" {
       reserve        = arg.reserve
       overcommit     = arg.overcommit
       parallel       = arg.parallel
-      ceph_accept    = arg.ceph_accept
-      tolerate       = arg.tolerate
-      ignore         = arg.ignore
       timeout        = arg.drain_within
       move_timeout   = arg.move_within
       lock_timeout   = arg.unlocked_within
@@ -99,9 +96,6 @@ runbook "replace_node" {
 
   task "health" "whole" {
     within      = "10m"
-    ignore      = arg.ignore_checks
-    tolerate    = arg.tolerate
-    ceph_accept = arg.ceph_accept
   }
 
   task "replacement" "done" {
@@ -167,7 +161,7 @@ runbook "replace_node" {
     description = "Packages (or the value kernel) that may be older on the new machine than on the other nodes"
     group       = "Overrides"
   }
-  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore ignore_checks" {}
+  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel" {}
 
   # Time limits.
   argument "install_within" {

@@ -65,5 +65,5 @@ runbook "retire_node" {
     choices     = cluster.nodes
   }
   arguments "replace_node" "policy containers abandon fingerprint reused_addresses ceph_within" {}
-  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel ceph_accept tolerate ignore drain_within move_within unlocked_within" {}
+  arguments "rolling_upgrade" "reserve overcommit ignore_options parallel drain_within move_within unlocked_within" {}
 }

@@ -5,7 +5,6 @@ runbook "rollback" {
 
   task "preflight" "cluster" {
     for            = "running"
-    ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
   }
@@ -32,8 +31,6 @@ runbook "rollback" {
       kernel_only = arg.kernel_only
       packages    = arg.packages
       timeout     = arg.upgrade_within
-      tolerate    = arg.tolerate
-      ignore      = [for gate in arg.ignore : gate if gate == "others"]
 
       allow_unread_pools = arg.allow_unread_pools
     }
@@ -42,10 +39,6 @@ runbook "rollback" {
       mode          = arg.reboot
       only_planned  = arg.drain == "auto"
       return_within = arg.return_within
-      ceph_accept   = arg.ceph_accept
-      tolerate      = arg.tolerate
-      ignore        = arg.ignore
-      decided       = arg.decided
     }
 
     task_of "rolling_upgrade" "node_healthy" {}
@@ -56,8 +49,6 @@ runbook "rollback" {
       kernel_only = arg.kernel_only
       packages    = arg.packages
       timeout     = arg.upgrade_within
-      tolerate    = arg.tolerate
-      ignore      = [for gate in arg.ignore : gate if gate == "others"]
 
       allow_unread_pools = arg.allow_unread_pools
     }
@@ -107,8 +98,8 @@ runbook "rollback" {
   arguments "rolling_reboot" "on_node_failure" {}
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
-  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
+  arguments "rolling_upgrade" "allow_quorum_loss max_nodes backups_within" {}
+  arguments "rolling_upgrade" "may_stop" {}
 
   # Time limits for each phase of a node.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within upgrade_within return_within healthy_within stalled_within release_within" {}

@@ -5,7 +5,6 @@ runbook "rolling_reboot" {
 
   task "preflight" "cluster" {
     for            = "running"
-    ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
   }
@@ -38,8 +37,8 @@ runbook "rolling_reboot" {
   }
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate allow_quorum_loss ignore decided ignore_preflight max_nodes backups_within" {}
-  arguments "rolling_upgrade" "ignore_checks allow_failed ignore_findings may_stop accept_incidents" {}
+  arguments "rolling_upgrade" "allow_quorum_loss max_nodes backups_within" {}
+  arguments "rolling_upgrade" "may_stop" {}
 
   # Time limits for each phase of a node.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within return_within healthy_within stalled_within release_within" {}

@@ -7,10 +7,7 @@ runbook "rolling_restart" {
     when             = contains(["all", "ceph"], arg.only)
     libraries        = true
     soak             = arg.soak
-    ceph_accept      = arg.ceph_accept
     healthy_within   = arg.healthy_within
-    tolerate         = arg.tolerate
-    accept_incidents = arg.accept_incidents
   }
 
   task "old_code_restart" "services" {
@@ -63,7 +60,7 @@ runbook "rolling_restart" {
   arguments "rolling_upgrade" "canary_nodes soak pause pause_timeout" {}
 
   # Overrides, by exact name.
-  arguments "rolling_upgrade" "ceph_accept tolerate ignore may_stop accept_incidents" {}
+  arguments "rolling_upgrade" "may_stop" {}
 
   # Time limits.
   arguments "rolling_upgrade" "drain_within move_within unlocked_within healthy_within release_within" {}

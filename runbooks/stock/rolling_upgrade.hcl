@@ -6,7 +6,6 @@ runbook "rolling_upgrade" {
 
   task "preflight" "cluster" {
     for            = "running"
-    ignore         = arg.ignore_preflight
     backups_within = arg.backups_within
     max_nodes      = arg.max_nodes
 
@@ -52,7 +51,6 @@ runbook "rolling_upgrade" {
       mode              = arg.drain
       ignore_options    = arg.ignore_options
       allow_quorum_loss = arg.allow_quorum_loss
-      accept_incidents  = arg.accept_incidents
       defer_stops       = true
 
       policy      = arg.policy
@@ -66,9 +64,6 @@ runbook "rolling_upgrade" {
       canary      = arg.canary_nodes
       allow_own   = arg.allow_own
       timeout     = arg.drain_within
-      ceph_accept = arg.ceph_accept
-      tolerate    = arg.tolerate
-      ignore      = arg.ignore
 
       on_stall     = arg.on_stall
       move_timeout = arg.move_within
@@ -78,8 +73,6 @@ runbook "rolling_upgrade" {
     task "upgrade" "packages" {
       timeout  = arg.upgrade_within
       hold     = arg.hold
-      tolerate = arg.tolerate
-      ignore   = [for gate in arg.ignore : gate if gate == "others"]
 
       allow_removals     = arg.allow_removals
       allow_repositories = arg.allow_repositories
@@ -99,20 +92,11 @@ runbook "rolling_upgrade" {
       only_planned    = arg.drain == "auto"
       fallback_kernel = arg.fallback_kernel
       return_within   = arg.return_within
-      ceph_accept     = arg.ceph_accept
-      tolerate        = arg.tolerate
-      ignore          = arg.ignore
-      decided         = arg.decided
     }
 
     task "node_healthy" "verify" {
       ceph_within  = arg.healthy_within
       ceph_stalled = arg.stalled_within
-      ignore       = arg.ignore_checks
-      allow_failed = arg.allow_failed
-      tolerate     = arg.tolerate
-
-      allow_inactive_storages = contains(arg.ignore_preflight, "storages")
     }
 
     task "release" "back" {
@@ -129,10 +113,7 @@ runbook "rolling_upgrade" {
     when             = arg.restart_ceph
     optional         = true
     soak             = arg.soak
-    ceph_accept      = concat(arg.ceph_accept, contains(arg.ignore, "ceph_flags") ? ["OSDMAP_FLAGS", "OSD_FLAGS"] : [])
     healthy_within   = arg.healthy_within
-    tolerate         = arg.tolerate
-    accept_incidents = arg.accept_incidents
   }
 
   task "guests_running" "guests" {
@@ -154,8 +135,6 @@ runbook "rolling_upgrade" {
 
   task "health" "after" {
     within   = "5m"
-    ignore   = arg.ignore_findings
-    tolerate = arg.tolerate
 
     ask_before = true
   }
@@ -392,48 +371,11 @@ runbook "rolling_upgrade" {
   }
 
   # Overrides, by exact name. The report lists the overrides that were needed.
-  argument "accept_incidents" {
-    type        = list(string)
-    default     = []
-    description = "Incidents, by name, that do not stop the upgrade"
-    group       = "Old overrides"
-  }
-  argument "ceph_accept" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Ceph health checks to ignore"
-    group       = "Old overrides"
-  }
-  argument "tolerate" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Nodes that may be down or in maintenance during the run"
-    choices     = cluster.nodes
-    group       = "Old overrides"
-  }
   argument "allow_quorum_loss" { # @advised @remedy
     type        = bool
     default     = false
     description = "In a two-node cluster without a QDevice, allow a node to go down although the other node loses quorum"
     group       = "Overrides"
-  }
-  argument "ignore" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Gates to ignore: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start"
-    group       = "Old overrides"
-  }
-  argument "decided" { # @advised
-    type        = map(string)
-    default     = {}
-    description = "Pre-reboot warnings to ignore, as a map from warning to reason"
-    group       = "Old overrides"
-  }
-  argument "ignore_preflight" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Preflight checks to treat as warnings"
-    group       = "Old overrides"
   }
   argument "max_nodes" { # @advised @remedy
     type        = number
@@ -446,24 +388,6 @@ runbook "rolling_upgrade" {
     default     = "0s"
     description = "Maximum age of each guest's newest backup; 0s disables the check"
     group       = "Overrides"
-  }
-  argument "ignore_checks" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Node health checks to ignore (see the module node_healthy)"
-    group       = "Old overrides"
-  }
-  argument "allow_failed" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Failed systemd units to ignore; * is a wildcard"
-    group       = "Old overrides"
-  }
-  argument "ignore_findings" { # @advised
-    type        = list(string)
-    default     = []
-    description = "Checks to ignore in the final health check"
-    group       = "Old overrides"
   }
   argument "may_stop" { # @inherited @advised @remedy
     type        = list(string)

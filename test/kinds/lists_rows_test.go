@@ -15,9 +15,9 @@ import (
 // exemptLists are the lists without a row, by the reason. "*" stands for any module.
 var exemptLists = map[string]string{
 	"overrides a refusal, or relaxes a check": `*.allow *.allow_blank *.allow_closed *.allow_destroy *.allow_different *.allow_expose
-		*.allow_failed *.allow_hide *.allow_in_use *.allow_last_administrator *.allow_lost_logins *.allow_missing *.allow_older
-		*.allow_other_versions *.allow_rejected *.allow_removals *.allow_repositories *.accept_incidents *.ceph_accept *.ignore
-		*.ignore_options *.known_options *.may_stop *.reused_addresses *.tolerate ceph_init.pool.lower ceph_pool.lower ha_migrated.accept
+		*.allow_hide *.allow_in_use *.allow_last_administrator *.allow_lost_logins *.allow_missing *.allow_older
+		*.allow_other_versions *.allow_rejected *.allow_removals *.allow_repositories *.ignore
+		*.ignore_options *.known_options *.may_stop *.reused_addresses ceph_init.pool.lower ceph_pool.lower ha_migrated.accept
 		node_remove.abandon_osds pool.take_from preflight.maintenance_of reboot.guests replacement.abandon sdn_apply.include_pending`,
 	"selects what an action or a check covers": `*.ignore_runbooks *.keep *.with_tags *.dead ceph_osd.ids corosync_link.links
 		downgrade.packages drain.canary guest_upgrade.guests major_prepare.skip migrate.guests network_check.bond network_check.links

@@ -94,8 +94,7 @@ func TestADrainStopsNoGuestThatCannotStart(t *testing.T) {
 		require.Regexp(t, `vm 100.* would fail to start(?s:.*)pxrun explain cannot_start:vm100`,
 			p.apply(engine.ExitRefused, "maintenance", "node=pve1", "policy=shutdown"))
 		p.shell("qm status 100 | grep running")
-		p.declare(fmt.Sprintf(drain, `ignore = ["cannot_start"]`))
-		p.run("apply", "site", "--auto-approve", "-i", p.dir)
+		p.run("apply", "site", "--auto-approve", "--accept", "cannot_start:vm100", "-i", p.dir)
 		p.shell("qm status 100 | grep stopped")
 	})
 }

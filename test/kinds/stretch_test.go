@@ -115,7 +115,7 @@ func TestScenarioAStretchedClusterIsMaintained(t *testing.T) {
 
 		// Ceph's ok-to-stop would allow the second node of a room.
 		powerOn := s.strike("power-off", "pve3")
-		out := s.expect(engine.ExitRefused, "plan", "rolling_reboot", "--limit", "pve4", "--arg", "reboot=always", "--arg", `tolerate=["pve3"]`, "-i", s.dir)
+		out := s.expect(engine.ExitRefused, "plan", "rolling_reboot", "--limit", "pve4", "--arg", "reboot=always", "--accept", "offline:pve3", "-i", s.dir)
 		require.Contains(t, strings.Join(strings.Fields(out), " "), "stretch mode")
 		powerOn()
 		<-time.After(5 * time.Minute)

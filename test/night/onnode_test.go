@@ -225,7 +225,7 @@ func TestScenarioARunSurvivesAPowerCutOfTheNodeThatHoldsIt(t *testing.T) {
 		require.Equal(t, []string{"pve2", "pve3"}, n.having("9.1.8"), "the power cut is an incident")
 		require.False(t, n.drained("pve1"), "the takeover finishes the node that was begun")
 		require.Contains(t, n.paged(), "pve3: the node booted without a clean shutdown")
-		n.laptop("ann").must("resume", "--auto-approve", "--arg", `accept_incidents=["boot:pve3"]`)
+		n.laptop("ann").must("resume", "--auto-approve", "--accept", "boot:pve3")
 		for _, node := range n.hosts {
 			require.False(t, n.hasManager(node, "9.1.8") || n.drained(node), node)
 		}

@@ -41,25 +41,6 @@ func TestAStaleAcceptanceIsNotifiedOnce(t *testing.T) {
 	})
 }
 
-func TestAProblemThatAnOldOverrideHidesIsNotifiedOnce(t *testing.T) {
-	at(t, sunday, func(t *testing.T, n *night) {
-		n.cluster("east", 1)
-		n.site += "runbook \"look\" {\n cluster = cluster.east\n task \"health\" \"all\" { ignore = [\"services\"] }\n}\n"
-		run := func(want ...string) {
-			n.laptop("ann").must("apply", "look", "--auto-approve")
-			n.received("pager", want...)
-		}
-		for range 2 {
-			mend := n.faultOn(lab.Fault{Kind: "pveproxy-down", Target: "east1"})
-			run(`accept "services:east1:pveproxy" \{`)
-			run()
-			mend()
-			n.pass(time.Minute)
-			run()
-		}
-	})
-}
-
 func TestAPolicyDoesNotPassToTheNextGuestWithItsID(t *testing.T) {
 	const policy = `guests = { "200" = "shutdown" }`
 	for runbook, site := range map[string]string{

@@ -14,7 +14,6 @@ func TestScenarioAcceptStoppedServiceBeforeMaintenance(t *testing.T) {
 		c := w.controller()
 		require.Contains(t, c.onSite(refused, plan), "--accept services:pve2:pvestatd")
 		c.onSite(done, plan+" --accept services:pve2:pvestatd")
-		c.onSite(done, plan+` --arg ignore_checks=["services"]`)
 		c.onSite(done, "plan maintenance --arg node=pve3")
 	})
 }
@@ -40,12 +39,12 @@ func TestScenarioAcceptBeforeARebootWithoutADrain(t *testing.T) {
 	})
 }
 
-func TestScenarioAcceptDeadStorageByAnOldArgument(t *testing.T) {
+func TestScenarioAcceptDeadStorageOnAllNodes(t *testing.T) {
 	inWorld(t, three(withoutGuests), func(t *testing.T, w *world) {
 		w.must("pve1", `printf '\ndir: usb\n\tpath /mnt/usb\n\tis_mountpoint 1\n' >>/etc/pve/storage.cfg`)
 		w.pass(time.Minute)
-		out := w.controller().onSite(done, `apply rolling_upgrade --auto-approve --arg ignore_preflight=["storages"]`)
-		require.Contains(t, out, `- storage:usb: storage usb is inactive (ignore_preflight = ["storages"])`)
+		out := w.controller().onSite(done, `apply rolling_upgrade --auto-approve --accept storage:usb`)
+		require.Contains(t, out, `- storage:usb: storage usb is inactive (accepted with --accept)`)
 		require.NotContains(t, out, "- storage:pve1:usb")
 	})
 }

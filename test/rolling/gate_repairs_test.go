@@ -46,14 +46,14 @@ func TestScenarioAGateDoesNotWaitForAGuestThatADrainKeepsStopped(t *testing.T) {
 	s := oneMemberEach("qemu")
 	s.nodes, s.current, s.out = 5, 5, 2
 	const runbook = "runbook %q {\ncluster = cluster.lab\ntask \"drain\" \"it\" {\nhosts = [%[1]q]\npolicy = \"shutdown\"\n" +
-		"tagged = { db = \"shutdown\" }\ntolerate = [\"pve1\"]\n}\n}\n"
+		"tagged = { db = \"shutdown\" }\n}\n}\n"
 	for name, gate := range map[string]string{"a script": membersGate, "no script": "gate \"db\" { guests = tag(\"db\") }\n"} {
 		t.Run(name, func(t *testing.T) {
 			inService(t, s, gate+fmt.Sprintf(runbook, "pve1")+fmt.Sprintf(runbook, "pve2"), func(t *testing.T, v service) {
 				v.write("gate.lua", `for _, g in ipairs(guests) do if g.status ~= "running" then retry(g.name .. " is down") end end pass()`)
 				v.succeed("apply pve1")
 				began := time.Now()
-				require.Contains(t, v.fail("apply pve2"), "gate:pve2:db")
+				require.Contains(t, v.fail("apply pve2 --accept maintenance:pve1"), "gate:pve2:db")
 				require.Less(t, time.Since(began), time.Minute, "in simulated time")
 				require.Len(t, v.lab.Guests().Where(202), 1)
 			})

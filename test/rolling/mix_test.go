@@ -162,7 +162,7 @@ func (m *mix) followAdvice(out string) (did []string) {
 	}
 	if len(policies) > 0 {
 		arg := "guests={" + strings.Join(slices.Compact(policies), ",") + "}"
-		code, out := m.next.upgrade("--arg", arg, "--arg", `accept_incidents=["daemon:*"]`)
+		code, out := m.next.upgrade("--arg", arg, "--accept", "daemon:*")
 		m.keep("started again", code, out)
 		did = append(did, arg)
 	}

@@ -22,7 +22,7 @@ func TestAStagedNetworkIsRefusedBeforeTheDrain(t *testing.T) {
 		_, out = c.run("status", "-i", site)
 		require.Contains(t, out, "interfaces.new")
 
-		code, out = c.upgrade("--arg", `decided={"network:pending"="planned"}`)
+		code, out = c.upgrade("--accept", "next_boot:*:network:pending")
 		require.Equal(t, partly, code, out)
 		require.Contains(t, out, "pve1 is back in the cluster, but pxrun has not reached it")
 		require.NotContains(t, out, "if the node hangs, power it off")

@@ -61,7 +61,6 @@ func TestScenarioOfflineNodeIsNamedOnceAndCatchesUp(t *testing.T) {
 		require.Contains(t, c.onSite(4, "plan release_nodes"), "--accept offline:pve1")
 		require.NotContains(t, c.onSite(6, "plan rolling_reboot --limit pve3"), "no route to host")
 		c.onSite(6, "plan maintenance --arg node=pve1 --accept offline:pve1")
-		c.onSite(done, "plan "+quickUpgrade+` --arg tolerate=["pve1"]`)
 
 		c.onSite(done, "plan "+quickUpgrade+" --accept offline:pve1 --out "+w.path("plan"))
 		require.Contains(t, c.expect(done, "apply", w.path("plan")), "pve1 is offline and skipped")

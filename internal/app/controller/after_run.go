@@ -15,6 +15,20 @@ import (
 	"github.com/pxrun/pxrun/runbooks"
 )
 
+// runOutcome is a sink that keeps the status of a run. It is empty until the run has ended.
+type runOutcome struct{ status event.Status }
+
+// Handle implements event.Sink.
+func (o *runOutcome) Handle(_ context.Context, e event.Event) error {
+	if done, ok := e.Body.(event.RunDone); ok {
+		o.status = done.Status
+	}
+	return nil
+}
+
+// Close implements event.Sink.
+func (*runOutcome) Close() error { return nil }
+
 // afterRun does two independent chores for the run's cluster when a session closes. Their errors are only warnings, because the
 // run has ended.
 func (s *session) afterRun() {
@@ -67,29 +81,22 @@ func (s *session) waveEntryNames() []string {
 	return names
 }
 
-// reviewSiteExceptions notifies the user of exceptions that need attention. A site can make three kinds of exceptions:
+// reviewSiteExceptions notifies the user of exceptions that need attention. A site can make two kinds of exceptions:
 //
 //   - An acceptance tolerates a known problem. That problem may be gone by now.
-//   - An override is an argument that disables a check. It may hide a new problem.
 //   - A guest policy gives a guest special treatment. Its ID may now belong to another guest.
 func (s *session) reviewSiteExceptions(ctx context.Context) error {
-	isResumed := s.past != nil
-	s.outcome.ranWholeRunbook = s.coversWholeRunbook() && !isResumed // Only then can the review conclude that a problem is gone.
 	if !s.needsReview() {
 		return nil
 	}
 	r := s.req
 	r.Cluster = s.book.Cluster.Name
-	return s.c.reviewAfter(ctx, s.net, s.doc, r, s.outcome)
+	const periodic = false
+	return s.c.reviewAfter(ctx, s.net, s.doc, r, periodic)
 }
 
-// needsReview reports whether there may be a problem to notify of, a guest to record, or a policy or acceptance to check.
-// s.outcome.hidden has the problems that an override has excused.
+// needsReview reports whether there may be a guest to record, or a policy or acceptance to check.
 func (s *session) needsReview() bool {
-	mayHaveProblems := s.runbookHasChecks() || len(s.outcome.hidden) > 0
-	if mayHaveProblems && len(s.doc.Notifies) > 0 {
-		return true
-	}
 	if slices.ContainsFunc(s.req.Accept, func(name string) bool { return strings.HasPrefix(name, guestpolicy.Check) }) {
 		return true // The review records that the user has accepted another guest for a policy.
 	}

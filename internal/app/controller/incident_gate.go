@@ -48,10 +48,6 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 		return nil, nil
 	}
 	r := lists.First(parts, c.updatesOrDrainsNodes).Request
-	accept, err := soak.ParseAccepted(r.Arguments)
-	if err != nil {
-		return nil, Invalid("--arg %w", err)
-	}
 	r.SecretsOf = NoRunbooks()
 	doc, err := c.For(r.Cluster).Load(ctx, r, WithSecrets)
 	if err != nil {
@@ -65,7 +61,7 @@ func (c *Controller) newIncidentGate(ctx context.Context, parts []*Part) (*incid
 	for _, p := range parts {
 		name := p.Request.Cluster
 		g.names = append(g.names, name)
-		g.policies[name] = c.AcceptedProblems(doc, p.Request).WithIncidents(accept)
+		g.policies[name] = c.AcceptedProblems(doc, p.Request)
 		const recordName = "@apply" // Each schedule has a separate record.
 		g.clusters[name] = soak.Of(doc.Site, name, recordName, c.Board(doc, net, name), net.Open)
 		if p.shouldRun() || p.Code() != engine.ExitDone { // a cluster whose plan failed still lacks the update

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -78,6 +79,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 		if err != nil {
 			return nil, nil, Invalid("--arg: %w", err)
 		}
+		v.Recorded = slices.Contains(r.recordedArguments, text)
 		opts.Arguments = append(opts.Arguments, v)
 	}
 	doc, problems := c.fromFiles(ctx, r.Paths(), opts)

@@ -43,6 +43,9 @@ func (c *Controller) loadSiteAndRunbook(ctx context.Context, r Request) (*sessio
 	if err != nil {
 		return nil, err
 	}
+	if r, err = r.withoutRemovedArguments(doc); err != nil {
+		return nil, err
+	}
 	if len(r.Arguments) > 0 && r.Runbook == "" {
 		return nil, Invalid("--arg requires a runbook name: pxrun apply RUNBOOK --arg NAME=VALUE")
 	}

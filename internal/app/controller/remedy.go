@@ -24,7 +24,7 @@ import (
 func (s *session) describeInvocation(command string) remedy.Invocation {
 	in := remedy.Invocation{Accept: s.req.Accept, Today: s.c.Now(), Script: s.script != nil, Risk: explain.Risk}
 	if isResume := s.past != nil; isResume {
-		in.Recorded = s.run.Meta().Accept // the problems that the run had already accepted
+		in.Recorded = slices.Concat(s.run.Meta().Accept, s.req.translatedAccept) // the problems that the run had already accepted
 	}
 	if s.book == nil {
 		return in

@@ -86,6 +86,9 @@ type Request struct {
 	Question string `json:",omitempty"`
 	// SpareArguments are used only where the run's record has no trusted value, as for a sensitive argument.
 	SpareArguments []string
+	// recordedArguments are those of Arguments that come from a run's record or a saved plan.
+	// translatedAccept are those of Accept that replace such arguments.
+	recordedArguments, translatedAccept []string
 	// Takeover marks an automatic resume outside a schedule, such as after a reboot.
 	Takeover bool
 	// KeepSources refuses a resume if the site's files have changed since the approval.
@@ -213,6 +216,8 @@ func (r Request) withRecordedRun(m journal.Meta) Request {
 	}
 	r.Runbook, r.Cluster = m.Runbook, m.Cluster
 	r.Arguments = slices.Concat(m.Arguments, r.Arguments)
+	repeated := lists.Map(m.Unconfirmed, func(flag string) string { return strings.TrimPrefix(flag, flagArg) })
+	r.recordedArguments = slices.Concat(m.Arguments, repeated)
 	return r
 }
 

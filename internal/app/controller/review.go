@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/board"
-	"github.com/pxrun/pxrun/internal/app/explain"
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -31,8 +30,7 @@ import (
 // the last value of each condition, and the message is sent only when the value changes.
 //
 // An obstacle is a problem that would make a scheduled upgrade refuse. An acceptance (an "accept" block) is reviewed because a
-// forgotten one would hide the next failure. An override is an older runbook argument that switches a whole check off, so it also
-// hides problems that appear later; runOutcome collects those during a run.
+// forgotten one would hide the next failure.
 
 const (
 	// reviewWithin bounds a review, and reportWithin its reading of one cluster.
@@ -62,11 +60,11 @@ func (c *Controller) AcceptedProblems(doc *runbooks.Document, r Request) checks.
 // Review notifies of the acceptances and guest policies of a cluster that have become stale, of changes in its
 // readiness for a scheduled upgrade, and of security updates that are held back.
 func (c *Controller) Review(ctx context.Context, net Network, doc *runbooks.Document, r Request) error {
-	return c.reviewAfter(ctx, net, doc, r, runOutcome{})
+	return c.reviewAfter(ctx, net, doc, r, true)
 }
 
-// reviewAfter performs a review. run is the outcome of the run that has just ended, or zero for a periodic review.
-func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, run runOutcome) error {
+// reviewAfter performs a review. Only a periodic one plans the upgrades, which is slow and would delay the end of a run.
+func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks.Document, r Request, periodic bool) error {
 	ctx, cancel := context.WithTimeout(ctx, reviewWithin)
 	defer cancel()
 	v := review{c: c, doc: doc, net: net, req: r, store: c.Board(doc, net, r.Cluster), reports: map[string]health.Report{}}
@@ -84,8 +82,7 @@ func (c *Controller) reviewAfter(ctx context.Context, net Network, doc *runbooks
 	if len(doc.Notifies) == 0 {
 		return err
 	}
-	conditions := slices.Concat(v.hiddenProblems(ctx, run), ofGuests, v.staleAcceptances(ctx))
-	periodic := run.status == "" // planning the upgrades is slow, and would delay the end of a run
+	conditions := slices.Concat(ofGuests, v.staleAcceptances(ctx))
 	// A run that changes its controller has no lease meanwhile, and its rebooting node would look like an obstacle.
 	if periodic && b.Busy(now) == "" {
 		conditions = append(conditions, v.upgradeConditions(ctx, now)...)
@@ -347,79 +344,4 @@ func obstacleConditions(answer readiness.Readiness, previous schedule.Conditions
 		}
 	}
 	return conditions
-}
-
-// runOutcome is a sink that collects the status and the problems of a run.
-type runOutcome struct {
-	runbook string
-	// hidden are the problems that an override has excused, by name. refused names the problems for which the run was refused.
-	hidden  map[string]module.Reading
-	refused []string
-	// status is empty until the run has ended. ranWholeRunbook says that this process ran all of the runbook.
-	status          event.Status
-	ranWholeRunbook bool
-}
-
-// Handle implements event.Sink.
-func (p *runOutcome) Handle(_ context.Context, e event.Event) error {
-	switch b := e.Body.(type) {
-	case module.Reading:
-		hiddenByOverride := b.Legacy && b.Problem != ""
-		if _, known := p.hidden[b.Problem]; hiddenByOverride && !known {
-			p.hidden[b.Problem] = b
-		}
-	case event.RunDone:
-		p.status = b.Status
-		for _, r := range b.Summary.Refused {
-			if r.Problem != "" {
-				p.refused = append(p.refused, r.Problem)
-			}
-		}
-	}
-	return nil
-}
-
-// Close implements event.Sink.
-func (*runOutcome) Close() error { return nil }
-
-// hiddenProblems returns conditions for the problems that an override has hidden in a run, and clears the conditions
-// of problems that are gone.
-func (v review) hiddenProblems(ctx context.Context, run runOutcome) (conditions []schedule.Condition) {
-	prefix := "problem " + run.runbook + " "
-	for _, name := range slices.Sorted(maps.Keys(run.hidden)) {
-		c := schedule.Condition{Name: prefix + name, Holds: true}
-		// A storage that is down on all nodes gets one message, not another for each node.
-		if _, implied := run.hidden[checks.ClusterWide(name)]; !implied {
-			c.News = v.hiddenNews(run.runbook, run.hidden[name])
-		}
-		conditions = append(conditions, c)
-	}
-	for _, name := range run.refused { // the run has notified these itself, so they are recorded without News
-		conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: true})
-	}
-	for _, name := range v.activeConditions(prefix) {
-		if _, hidden := run.hidden[name]; hidden || slices.Contains(run.refused, name) {
-			continue
-		}
-		// For a problem that `pxrun status` does not look for, only a run can show that it is gone. A partial run, or one
-		// with nothing to do, may have skipped the check.
-		ranAllChecks := run.ranWholeRunbook && run.status == event.Changed
-		seenByStatusCommand := checks.Acceptance{Name: name}.SeenByStatus()
-		checkedByRun := ranAllChecks && !seenByStatusCommand
-		if checkedByRun || v.isGone(ctx, name, v.req.Cluster) {
-			conditions = append(conditions, schedule.Condition{Name: prefix + name, Holds: false})
-		}
-	}
-	return conditions
-}
-
-// hiddenNews is the text of the notification about a hidden problem.
-func (v review) hiddenNews(runbook string, r module.Reading) string {
-	text := fmt.Sprintf("an old override hides the new problem %s\n%s\nRunbook %s did not stop for this problem, because of %s.\n"+
-		"To do: fix the problem, and remove the override. Otherwise the override will also hide future problems.", r.Problem, r.Saw, runbook, r.Override)
-	if checks.Validate(r.Problem) != nil || checks.RisksOutage(r.Problem) { // suggest no invalid or dangerous acceptance
-		return text
-	}
-	return text + "\nRisk: " + explain.Risk(r.Problem) + " To accept only this problem, write:\n" +
-		v.c.AcceptBlocks(v.doc.Site, v.req.Cluster, r.Problem)
 }

@@ -64,7 +64,7 @@ func (p *SavedPlan) Request(r Request) Request {
 	r.Saved, r.AutoApprove, r.Runbook, r.Lab = p, true, p.plan.Runbook, r.Lab || p.Lab
 	r.Cluster = cmp.Or(p.Cluster, r.Cluster)
 	r.Files, r.Limit, r.Tags, r.SkipTags, r.Only = p.Paths, p.Limit, p.Tags, p.SkipTags, p.Only
-	r.Accept = p.Accept
+	r.Accept, r.recordedArguments = p.Accept, p.Args
 	r.guests = p.Guests
 	r.timestamp = p.Timestamp
 	r.VarFiles, r.Vars, r.Arguments = slices.Concat(p.VarFiles, r.VarFiles), slices.Concat(p.Vars, r.Vars), slices.Concat(p.Args, r.Arguments)

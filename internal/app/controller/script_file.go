@@ -58,7 +58,7 @@ func (c *Controller) prepareScriptFile(ctx context.Context, r Request) (*session
 	}
 	s.script.Code = script
 	s.scriptDigest = fmt.Sprintf("%x", sha256.Sum256(src))
-	return s, nil
+	return s, c.showProblems(s.removedArgumentsInScript())
 }
 
 // prepareSite loads the site and chooses the cluster. The session gets an empty runbook with the given name.

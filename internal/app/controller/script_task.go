@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/calls"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/inventory"
@@ -52,6 +53,9 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	args, err := s.common(t, args)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if text := calls.DescribeRemoved(name, args, calls.KeysOf(m.Args().Type().AttributeTypes())); text != "" {
+		return nil, errors.New(text)
 	}
 	value, err := scripts.Arguments(args, m.Args().Type())
 	if err != nil {

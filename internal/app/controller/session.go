@@ -56,10 +56,10 @@ type session struct {
 	// Only for a run, which has a journal, unlike a mere plan.
 	hasJournal      bool // whether this is such a run
 	run             *journal.Run
-	mirror          *records.Mirror   // copies the journal to nodes
-	detacher        *detacher         // moves the run into the background; nil in the foreground
-	messages        event.Sink        // sends the notifications; nil if the site has none
-	outcome         runOutcome        // collects the problems that the run's events report
+	mirror          *records.Mirror // copies the journal to nodes
+	detacher        *detacher       // moves the run into the background; nil in the foreground
+	messages        event.Sink      // sends the notifications; nil if the site has none
+	outcome         runOutcome
 	began           time.Time         // when `pxrun apply` started; zero for other commands
 	skipped         []offline.Skipped // the nodes that were off during the run
 	guestIdentities guestIdentities   // lets a resume detect guests that were replaced
@@ -391,7 +391,6 @@ func (s *session) openRunSinks(run *journal.Run, past *event.History) []event.Si
 	} else if s.req.Schedule != "" {
 		sinks = append(sinks, s.newCancelWatcher())
 	}
-	s.outcome = runOutcome{runbook: s.book.Name, hidden: map[string]module.Reading{}}
 	sinks = append(sinks, c.View.Report(run), &s.outcome)
 	if s.messages = s.notifier(run, past); s.messages != nil {
 		sinks = append(sinks, s.messages)

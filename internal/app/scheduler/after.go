@@ -114,7 +114,7 @@ func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state
 	if w.hasFollowed(ctx, w.sch, lastUpgrade) { // This cluster already has that update, so waiting would protect nothing.
 		pendingUpdate = soak.Record{Accepted: lastUpgrade.Accepted}
 	}
-	policy := w.incidentPolicy(state.Cluster, w.sch)
+	policy := w.policy(state.Cluster)
 	found := predecessor.incidentsSinceUpgrade(ctx, state, pendingUpdate, readWrite)
 	sinceUpgrade, inUnfinishedUpgrade, err := predecessor.soakStore().BlockingIncidents(ctx, pendingUpdate, found, policy, true)
 	if open := slices.Concat(sinceUpgrade, inUnfinishedUpgrade); len(open) > 0 {

@@ -204,7 +204,7 @@ func (w *worker) fillIncidents(ctx context.Context, r schedule.Rollout, m *sched
 		found = w.incidentsSinceUpgrade(ctx, *m, lastUpgrade, mode)
 	}
 	m.SoakRound = lastUpgrade.Round
-	accepted := w.incidentPolicy(m.Cluster, m.Schedule)
+	accepted := w.policy(m.Cluster)
 	storeOnCluster := mode == readWrite
 	// The first list has the incidents since the upgrade, and the second those that have stopped an upgrade halfway.
 	m.Incidents, m.StoppingIncidents, err = w.soakStore().BlockingIncidents(ctx, lastUpgrade, found, accepted, storeOnCluster)
@@ -218,8 +218,6 @@ func (s *Scheduler) checkHealth(ctx context.Context, sch schedule.Schedule) (rea
 	if status.Code() == engine.ExitDone {
 		return "", nil
 	}
-	// The schedule's runbook may tolerate more problems than the site does, so judge the report again with its policy.
-	status.Report = status.Report.WithPolicy(s.healthPolicy(ctx, sch))
 	status.Report.Findings = slices.DeleteFunc(status.Report.Findings, func(f pve.Finding) bool { return f.UpgradeSafe })
 	code := status.Code()
 	if code == engine.ExitDone {

@@ -13,7 +13,6 @@ import (
 	"github.com/pxrun/pxrun/internal/app/board"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/schedule"
-	"github.com/pxrun/pxrun/internal/app/soak"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
@@ -42,9 +41,6 @@ func Load(ctx context.Context, c *controller.Controller, site controller.Request
 
 // Open reads a site and prepares its connections. Close must be called.
 func Open(ctx context.Context, c *controller.Controller, site controller.Request) (*Scheduler, error) {
-	if _, err := soak.ParseAccepted(site.Arguments); err != nil { // reject an invalid accept_incidents before anything connects
-		return nil, controller.Invalid("--arg %w", err)
-	}
 	site.SecretsOf = controller.NoRunbooks() // each run reads the secrets of its own runbook
 	doc, err := c.Load(ctx, site, controller.WithSecrets)
 	if err != nil {

@@ -139,8 +139,7 @@ func (w *worker) openIncidents(ctx context.Context, m schedule.Member) ([]incide
 			}
 		})
 	}
-	firstWaiting := w.awaitingSoak(w.sch)[0] // its arguments may accept incidents beyond those that the site accepts
-	return soak.Unaccepted(record.OpenIncidentsWith(found), w.incidentPolicy(m.Cluster, firstWaiting)), err
+	return soak.Unaccepted(record.OpenIncidentsWith(found), w.policy(m.Cluster)), err
 }
 
 func hasFault(m schedule.Member) bool { return m.ReadError != "" || len(m.Incidents) > 0 }

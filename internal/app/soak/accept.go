@@ -1,33 +1,12 @@
 package soak
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
-
-const argument = "accept_incidents"
-
-// ParseAccepted reads the names of incidents from a runbook's arguments, which are NAME=VALUE. No name has a character that
-// a list is written with.
-func ParseAccepted(arguments []string) (names []string, err error) {
-	punctuation := func(r rune) bool { return strings.ContainsRune("[]\", \t\n", r) }
-	for _, a := range arguments {
-		if name, list, _ := strings.Cut(a, "="); strings.TrimSpace(name) == argument {
-			names = append(names, strings.FieldsFunc(list, punctuation)...)
-		}
-	}
-	for _, name := range names {
-		if err := incident.CheckName(name); err != nil {
-			return nil, fmt.Errorf("%s: %w", argument, err)
-		}
-	}
-	return names, nil
-}
 
 // Names are those of the incidents' problems.
 func Names(all []incident.Incident) []string {

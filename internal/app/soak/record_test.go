@@ -66,11 +66,3 @@ func TestAStateIsRememberedOnlyBeforeTheMarkIsReplaced(t *testing.T) {
 	r.Remember(found, true)
 	require.Equal(t, found[:1], r.Open)
 }
-
-func TestAcceptedNames(t *testing.T) {
-	names, err := soak.ParseAccepted([]string{"policy=shutdown", `accept_incidents=["boot:pve1@1", "nic:*"]`})
-	require.NoError(t, err)
-	require.Equal(t, []string{"boot:pve1@1", "nic:*"}, names)
-	_, err = soak.ParseAccepted([]string{`accept_incidents=["*"]`})
-	require.ErrorContains(t, err, "not the name of an incident")
-}

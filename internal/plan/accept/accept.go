@@ -37,7 +37,6 @@ func Named(r *module.Refusal, p checks.Problem) *module.Refusal {
 func Excused(r module.Reading, p checks.Problem, why checks.Excuse) module.Reading {
 	r.Problem = p.Name()
 	r.Override = why.Text
-	r.Legacy = why.Legacy
 	return r
 }
 

@@ -12,14 +12,23 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/lua"
 )
 
 // Check reports the calls that cannot work in the place p. They are only warnings, because the script may never reach
-// them.
+// them. A removed argument is an error: a script that has worked so far would otherwise fail halfway through an upgrade.
 func Check(uses []lua.Use, p Place) (found diag.List) {
 	reported := map[string]bool{}
 	for _, u := range uses {
+		name, _ := argument(u, 0).(string)
+		if given, ok := argument(u, 1).(map[string]lua.Value); ok && u.Name == "task" && slices.Contains(p.Tasks, name) {
+			if problem := DescribeRemoved(name, given, p.ArgumentsOf(name)); problem != "" {
+				found = append(found, diag.Error(diag.UnknownArgument, problem, u.At)...)
+				continue
+			}
+		}
 		problem := p.describeMisplacedCall(u)
 		if problem == "" {
 			problem = p.describeUnknownName(u)
@@ -31,6 +40,29 @@ func Check(uses []lua.Use, p Place) (found diag.List) {
 		found = append(found, diag.Warning("Invalid use in this script", problem, u.At)...)
 	}
 	return found
+}
+
+// DescribeRemoved returns the error text if a task is given an argument that acceptances have replaced, or else "".
+func DescribeRemoved(task string, given map[string]lua.Value, declared Names) string {
+	for _, key := range lists.Without(KeysOf(given), declared...) {
+		if text := checks.DescribeRemoved(task, key, wordsOf(given[key])); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+// wordsOf returns the items of a list, or the keys of a table.
+func wordsOf(v lua.Value) []string {
+	switch v := v.(type) {
+	case string, bool:
+		return []string{fmt.Sprint(v)}
+	case []lua.Value:
+		return slices.Concat(lists.Map(v, wordsOf)...)
+	case map[string]lua.Value:
+		return KeysOf(v)
+	}
+	return nil
 }
 
 // Kind is the role in which a site uses a script. The values appear in messages.

@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -84,13 +85,20 @@ func (p Policy) withRule(excuse Excuse, matches func(Problem) bool) Policy {
 	return p
 }
 
+// Ignoring returns a policy that also excuses the problems of the groups.
+func (p Policy) Ignoring(groups []string) Policy {
+	for _, group := range groups {
+		p = p.withRule(Excuse{Text: fmt.Sprintf("ignore = [%q]", group)}, func(problem Problem) bool { return problem.Group == group })
+	}
+	return p
+}
+
 // Excuse is why a problem does not stop a task.
 type Excuse struct {
 	// Text is what the user sees beside the problem.
 	Text string
-	// Acceptance is set if an acceptance covers the problem. Legacy means that an old override argument covers it.
+	// Acceptance is set if an acceptance covers the problem.
 	Acceptance *Acceptance
-	Legacy     bool
 }
 
 // Excuses reports whether a task may continue despite the problem, and why. All such decisions are made here.

@@ -30,17 +30,13 @@ type Problem struct {
 	Repairable bool
 	// RepairOn is the node whose dead OSD the problem is, or follows from. It does not stop the maintenance of that node.
 	RepairOn string
-	// BeforeDrain says that the node had the problem before it was drained.
-	BeforeDrain bool
 	// Parts are like Causes, but explain this problem only together, so all of them must be accepted.
 	Parts []Problem
 	// Former is set only for an incident, which is a failure after an update. It has the names that older versions of pxrun
 	// gave the incident. There may be several: two lost disks are one incident today, but used to be two.
 	Former []string
-	// LegacyNode is the node that the old argument tolerate must list to excuse the problem, if it differs from Node.
-	LegacyNode string
-	// Legacy is the problem's name in the old override arguments of the reporting task.
-	Legacy string
+	// Group is the word in the argument "ignore" of power_off that excuses the problem.
+	Group string
 }
 
 // Name is CHECK[:NODE][:SUBJECT][+LEVEL][@TIME], such as "disk:pve1:/+critical".

@@ -24,10 +24,6 @@ type Finder interface {
 	FindOffline(ctx context.Context, t module.Target, unreachable []string) []string
 }
 
-// Tolerating is implemented by a Finder that has the argument `tolerate`. Listing a node there is an older way to accept
-// that the node is off.
-type Tolerating interface{ ToleratedNodes() []string }
-
 // Skips reports whether the run skips a node.
 func Skips(t module.Target, node string) bool { return slices.Contains(t.Rules().OfflineNodes(), node) }
 

@@ -17,8 +17,6 @@ func Problem(host string, f major.Finding) checks.Problem {
 	p := checks.Problem{Check: "next_boot", Node: host, Subject: f.Name}
 	if f.Kind == major.Blocker {
 		p.Level = pve.Worse
-	} else {
-		p.Legacy = f.Name
 	}
 	if unit, ok := strings.CutPrefix(f.Name, "service:"); ok { // a site may do without the service
 		p.Causes = []checks.Problem{pve.UnitProblem(host, unit)}

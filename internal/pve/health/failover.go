@@ -94,7 +94,7 @@ func (u *Maintenance) strandedGuests(source Node) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(stranded)) {
 		dir := "/etc/pve/nodes/" + node
-		u.warnOf(checks.Problem{Check: "stranded", Subject: node, Level: len(stranded[node]), Legacy: "guests"},
+		u.warnUnder("guests", checks.Problem{Check: "stranded", Subject: node, Level: len(stranded[node])},
 			fmt.Sprintf("%s cannot be started or backed up: the config is in %s, and there is no such node", few(stranded[node]), dir),
 			"ls "+dir+"/qemu-server "+dir+"/lxc",
 			"make sure that the guest is not running on another node, then move its config to the directory of the node that has its disks")

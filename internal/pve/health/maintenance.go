@@ -134,8 +134,13 @@ func (u *Maintenance) warn(node, check, saw, look, remedy string) {
 }
 
 func (u *Maintenance) warnOf(p checks.Problem, saw, look, remedy string) {
+	u.warnUnder(p.Check, p, saw, look, remedy)
+}
+
+// warnUnder is for a finding that is listed under another check than that of its problem.
+func (u *Maintenance) warnUnder(check string, p checks.Problem, saw, look, remedy string) {
 	u.Findings = append(u.Findings, pve.Finding{
-		Severity: pve.Warning, Node: p.Node, Check: cmp.Or(p.Legacy, p.Check), Fault: p, Saw: saw, Look: look, Remedy: remedy,
+		Severity: pve.Warning, Node: p.Node, Check: check, Fault: p, Saw: saw, Look: look, Remedy: remedy,
 	})
 }
 
@@ -158,14 +163,14 @@ var dependents = map[string][]string{"updates": {"security"}, "reboot": {"packag
 func (u *Maintenance) unreadable(n Node, check, what string, err error, look string) {
 	if n.Err == nil {
 		text := err.Error()
-		p := checks.Problem{Check: check, Node: n.Host, Subject: subjectUnread, Legacy: check}
+		p := checks.Problem{Check: check, Node: n.Host, Subject: subjectUnread}
 		if check == "backup" { // that name is the incident's
 			p.Check = "backups"
 		}
 		for _, other := range append([]string{p.Check}, dependents[check]...) {
 			u.unseen = append(u.unseen, blindSpot{check: other})
 		}
-		u.warnOf(p, "cannot read "+what+": "+text[strings.LastIndexByte(text, '\n')+1:], look, "")
+		u.warnUnder(check, p, "cannot read "+what+": "+text[strings.LastIndexByte(text, '\n')+1:], look, "")
 	}
 }
 
@@ -202,7 +207,6 @@ func (u *Maintenance) nextBoot(n Node, kernels packages.Boot) {
 		// Without any kernel, or in the middle of an installation, another finding says it better.
 		if !strings.HasPrefix(f.Name, "kernel:") || kernels.Next() != "" && n.unfinished().String() == "" {
 			p := boot.Problem(n.Host, f)
-			p.Legacy = p.Check
 			u.warnOf(p, f.Text+" ("+f.Name+")", "", f.Remedy())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
@@ -24,7 +25,7 @@ func tell(t *testing.T, stories []story) {
 			require.NoError(t, err)
 			require.Equal(t, s.want, strings.Join(lists.Map(found, func(i Incident) string { return strings.Split(i.Name, "@")[0] }), " "))
 			for _, i := range found {
-				require.NoError(t, CheckName(i.Name))
+				require.NoError(t, checks.Validate(i.Problem().Name()))
 				require.True(t, i.AcceptedBy([]string{i.Name}))
 			}
 		})
@@ -295,9 +296,6 @@ func TestAnIncidentSaysWhatWhenWhereAndWhichPackages(t *testing.T) {
 	} {
 		require.Equal(t, accepts, len(Open(found, []string{name})) == 0, name)
 	}
-	for _, name := range []string{"", "*", "crash", "chrash:pve1", "crash:["} {
-		require.Error(t, CheckName(name), name)
-	}
 }
 
 func TestASoakBlamesOnlyTheLastUpdateBeforeTheIncident(t *testing.T) {
@@ -329,7 +327,7 @@ func FuzzTraces(f *testing.F) {
 		r := Reading{nodes: []node{nodeOf(w.pve1.NodeState, frame.Of(answers))}}
 		require.False(t, r.Baseline().IsZero())
 		for _, i := range Find(mark, r, Run{}) {
-			require.NoError(t, CheckName(i.Name))
+			require.NoError(t, checks.Validate(i.Problem().Name()))
 		}
 	})
 }

@@ -4,7 +4,6 @@ package incident
 
 import (
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -59,7 +58,7 @@ type Incident struct {
 	Packages []string `json:"packages,omitempty"`
 	// CanRollBack says that a rollback could take the update back.
 	CanRollBack bool `json:"way_back,omitempty"`
-	// Former are the names that accept_incidents knows it by, where they differ from Name.
+	// Former are the names that older records know it by, where they differ from Name.
 	Former []string `json:"former,omitempty"`
 	// Causes name the problems that would explain it. Accepting one of them accepts the incident.
 	Causes  []string `json:"causes,omitempty"`
@@ -155,7 +154,7 @@ func Open(all []Incident, accepted []string) []Incident {
 	return lists.Filter(all, func(i Incident) bool { return !i.AcceptedBy(accepted) })
 }
 
-// AcceptedBy reports whether the names of accept_incidents, or those that a record keeps, accept it.
+// AcceptedBy reports whether the names that a record keeps accept it.
 func (i Incident) AcceptedBy(names []string) bool {
 	return checks.Policy{}.WithIncidents(names).Allows(i.Problem())
 }
@@ -168,19 +167,4 @@ func (i Incident) Repeats(other Incident) bool {
 	own, _, timed := strings.Cut(i.Problem().Name(), "@")
 	others, _, otherTimed := strings.Cut(other.Problem().Name(), "@")
 	return own == others && (timed == otherTimed || i.Kind != Redundancy)
-}
-
-// CheckName refuses what can be the name of no incident.
-func CheckName(name string) error {
-	kinds := []Kind{Boot, Crash, Paused, Start, Agent, Function, Daemon, Kernel, NIC, Backup, Replication, Redundancy, Storage, StorageError, Hardware, Unread}
-	kind, rest, _ := strings.Cut(name, ":")
-	entry := checks.EntryFor(kind)
-	lostPart := entry.Redundancy && entry.Name == kind
-	if lostPart || kind == "ceph" || kind == "qdevice" {
-		return checks.Validate(name)
-	}
-	if _, err := path.Match(name, ""); err != nil || rest == "" || !slices.Contains(kinds, Kind(kind)) {
-		return fmt.Errorf(`%q is not the name of an incident: copy the name from the error message, such as "crash:pve1:vm104"`, name)
-	}
-	return nil
 }

@@ -3,8 +3,6 @@ package gates
 import (
 	"testing"
 
-	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
@@ -18,8 +16,6 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 		Ceph: &CephFacts{Map: before.osds}, OSDs: []int{0, 1},
 	}, WellOptions{Before: before}}
 	require.Equal(t, "nas is inactive, pbs is inactive", w.storages().Saw)
-	decided := Decide("pve1", checks.Policy{}.With(checks.Overrides{InactiveStorages: true}), w.storages())
-	require.Equal(t, []bool{false, true}, lists.Map(decided, Verdict.Stops))
 	require.Contains(t, w.osds().Saw, "osd.1 is down", "Ceph still counts on one that is in")
 }
 

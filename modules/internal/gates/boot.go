@@ -84,18 +84,18 @@ func BootProbe(t module.Target) transport.Command {
 	return boot.Probe()
 }
 
-// NextBoot reads what will change at a host's next boot, and refuses what nobody has decided.
-func NextBoot(ctx context.Context, t module.Target, host string, decided map[string]string, ahead boot.Ahead) module.Refusals {
+// NextBoot reads what will change at a host's next boot, and refuses what nobody has accepted.
+func NextBoot(ctx context.Context, t module.Target, host string, ahead boot.Ahead) module.Refusals {
 	var s boot.State
 	conn, err := t.Conn(ctx, host)
 	if err == nil {
 		s, err = boot.AskWith(ctx, conn, BootProbe(t))
 	}
-	return JudgeBoot(t, host, s, err, decided, ahead)
+	return JudgeBoot(t, host, s, err, ahead)
 }
 
 // JudgeBoot is NextBoot for a state that was read, or failed to be read with err, along with other things.
-func JudgeBoot(t module.Target, host string, s boot.State, err error, decided map[string]string, ahead boot.Ahead) module.Refusals {
+func JudgeBoot(t module.Target, host string, s boot.State, err error, ahead boot.Ahead) module.Refusals {
 	// A rollback may be the fix, so it can accept an unreadable setup.
 	if unread := forms.EssentialUnreadIn(err); len(unread) > 0 && !t.Upgrade().RollsBack() {
 		return module.Refusals{UnreadRefusal(host, unread[0])}
@@ -108,7 +108,7 @@ func JudgeBoot(t module.Target, host string, s boot.State, err error, decided ma
 	} else {
 		proofs = s.Restart(ahead)
 	}
-	v := BootRules{Policy: accept.PolicyOf(t).With(checks.Overrides{Decided: decided})}.Judge(host, proofs, nil)
+	v := BootRules{Policy: accept.PolicyOf(t)}.Judge(host, proofs, nil)
 	for _, text := range v.warnings {
 		t.Warn(host, text)
 	}

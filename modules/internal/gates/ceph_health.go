@@ -66,7 +66,6 @@ func (f Facts) outage(o Options) outage {
 	for _, name := range c.Mons {
 		if !c.Status.InQuorum(name) && !slices.Contains(away, name) {
 			p := on(name, ceph.MonProblem(name))
-			p.Legacy = checks.NoLegacy
 			out.mons.add(p, "MON_DOWN: monitor "+name+" is not in quorum").fix = "bring the monitor back online"
 		}
 	}

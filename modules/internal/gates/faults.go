@@ -79,7 +79,7 @@ func (v Verdict) byFault() []Verdict {
 	return lists.Map(v.faults, func(f fault) Verdict {
 		one := closed(v.Gate, f.saw, v.Want, cmp.Or(f.look, v.Look), cmp.Or(f.fix, v.Fix)).about(f.problem)
 		one.Lasting = v.Lasting || f.lasting
-		one.Override, one.recheck, one.standing, one.firm = v.Override, v.recheck, f.standing, v.firm
+		one.Override, one.recheck, one.standing = v.Override, v.recheck, f.standing
 		return one
 	})
 }
@@ -88,11 +88,8 @@ func (v Verdict) under(node string, policy checks.Policy) Verdict {
 	if v.Fault.Check == "" {
 		v.Fault = checks.Problem{Check: "unverified", Node: node, Subject: v.Gate}
 	}
-	if !v.firm {
-		v.Fault.Legacy = cmp.Or(v.Fault.Legacy, v.Gate)
-	}
 	why, excused := policy.Excuses(v.Fault)
-	if excused && why.Acceptance == nil && !why.Legacy && v.Fault.RepairOn != "" && len(v.Fault.Parts) == 1 {
+	if excused && why.Acceptance == nil && v.Fault.RepairOn != "" && len(v.Fault.Parts) == 1 {
 		v.Fault = v.Fault.Parts[0] // a dead disk is reported once
 	}
 	switch {

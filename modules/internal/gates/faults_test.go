@@ -69,13 +69,11 @@ func TestAnOfflineNodeHasNoVote(t *testing.T) {
 func TestWhatAnOfflineNodeExplainsInCeph(t *testing.T) {
 	const resting = "active+undersized+degraded"
 	off := accepting("offline:pve3")
-	tolerated := Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}
 	for name, c := range map[string]struct {
 		o              Options
 		from, to, want string
 	}{
 		"not accepted":    {want: "offline:pve3"},
-		"only tolerated":  {o: tolerated, want: "offline:pve3"},
 		"accepted":        {o: off},
 		"its OSD is out":  {off, `"up":0,"in":1`, `"up":0,"in":0`, ""},
 		"another OSD":     {off, `"osd":0,"up":1`, `"osd":0,"up":0`, "ceph:OSD_DOWN:osd.0"},

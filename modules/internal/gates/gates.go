@@ -5,10 +5,8 @@ package gates
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -21,7 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
-// The gates, as they are named in readings and in the old argument ignore.
+// The gates, as they are named in readings.
 const (
 	Quorum    = "quorum"     // votes left without the node
 	Others    = "others"     // no other node is down or in maintenance
@@ -34,15 +32,6 @@ const (
 	CephFlags = "ceph_flags" // nobody else works on Ceph
 	CephStop  = "ceph_stop"  // Ceph bears that the node's daemons stop
 )
-
-// The gates of a drain that try the migration network, and ask whether the guests that stop can start again.
-const (
-	MigrationNetwork = "migration_network"
-	CannotStart      = "cannot_start"
-)
-
-// Ignorable are the gates that the old argument ignore takes.
-var Ignorable = []string{Others, Links, Clocks, HA, Tasks, CephFlags, MigrationNetwork, CannotStart}
 
 // Options say what is asked, and what is allowed.
 type Options struct {
@@ -98,8 +87,8 @@ type Verdict struct {
 	// Fault is the problem of a closed gate. A gate with several has faults instead, until Decide takes them apart.
 	Fault  checks.Problem
 	faults faults
-	// standing is that of the fault. firm says that the old argument ignore does not reach the gate.
-	standing, firm bool
+	// standing is that of the fault.
+	standing bool
 }
 
 // Judgement is what all gates of a node saw at one time.
@@ -190,7 +179,6 @@ func Judge(f Facts, o Options) Judgement {
 		if v.Gate == Quorum {
 			v.Fault = rolling.VotesProblem(f.Node)
 		}
-		v.firm = !slices.Contains(Ignorable, v.Gate)
 		j.Verdicts = append(j.Verdicts, Decide(f.Node, o.Policy, v)...)
 	}
 	lost := rolling.VotesProblem(f.Node)
@@ -298,16 +286,3 @@ func overridden(v Verdict, argument string) Verdict { v.Reading.Override = argum
 
 // lasting is a closed gate that does not open by itself.
 func lasting(v Verdict) Verdict { v.Lasting = true; return v }
-
-// ErrIgnore says that a gate cannot be ignored.
-var ErrIgnore = errors.New("this gate cannot be ignored; the gates (safety checks) that you can ignore are: " + strings.Join(Ignorable, ", "))
-
-// CheckIgnore reports a name in a list of gates to be ignored that cannot be.
-func CheckIgnore(names []string) error {
-	for _, name := range names {
-		if !slices.Contains(Ignorable, name) {
-			return fmt.Errorf("%q: %w", name, ErrIgnore)
-		}
-	}
-	return nil
-}

@@ -132,7 +132,7 @@ func TestGates(t *testing.T) {
 		"five nodes, one under way": {cluster(5, 0, nil), away("pve3"), nil},
 		"five nodes, two under way": {cluster(5, 0, nil), away("pve3", "pve4"), map[string]string{Quorum: "2 of 5 votes remain without pve2, pve3, pve4, and 3 are needed"}},
 		"five nodes, one is down":   {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{}, map[string]string{Others: "pve4 is down"}},
-		"and may be":                {cluster(5, 0, func(f *Facts) { gone(f, 4) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve4"}})}, nil},
+		"and may be":                {cluster(5, 0, func(f *Facts) { gone(f, 4) }), accepting("offline:pve4"), nil},
 		"or is this run's":          {cluster(5, 0, func(f *Facts) { gone(f, 4) }), away("pve4"), nil},
 		"another is in maintenance": {cluster(5, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Time: f.HA.Now, Nodes: map[string]string{"pve4": "maintenance", "pve2": "maintenance"}}
@@ -168,7 +168,7 @@ func TestGates(t *testing.T) {
 			f.States[2].Quorum.Total = 2
 			f.States[2].Quorum.Members = f.States[2].Quorum.Members[1:]
 		}), Options{}, map[string]string{Quorum: "pve1 counts 3 of 3 votes from 3 nodes, but pve3 counts 2 of 3 from 2"}},
-		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve3"}})}, map[string]string{Quorum: "1 of 1 votes remain without pve2, and 2 are needed"}},
+		"somebody lowered the votes": {cluster(3, 0, func(f *Facts) { gone(f, 3); f.States[0].Quorum.Expected, f.States[0].Quorum.Quorum = 1, 1 }), accepting("offline:pve3"), map[string]string{Quorum: "1 of 1 votes remain without pve2, and 2 are needed"}},
 		"a link is down":             {cluster(3, 0, func(f *Facts) { f.States[0].Links[1].Connected = false }), Options{}, map[string]string{Links: "link 0 from pve1 to pve3 is down"}},
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
@@ -188,7 +188,7 @@ func TestGates(t *testing.T) {
 			f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(20*time.Second), 0, 25*time.Second)
 		}), Options{}, nil},
 		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
-		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{Clocks}})}, nil},
+		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), accepting("time:*"), nil},
 		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: cannot read the clock"}},
 		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node reported the HA state", Others: "no quorate node could report"}},
 		"a guest is recovered": {cluster(3, 0, func(f *Facts) {
@@ -234,7 +234,7 @@ func TestGates(t *testing.T) {
 		"and that is ignored": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-5 * time.Minute)}
-		}), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{HA}})}, nil},
+		}), accepting("ha:master"), nil},
 		"tasks are not known":  {cluster(3, 0, func(f *Facts) { f.WorkersErr = fmt.Errorf("no answer") }), Options{}, map[string]string{Tasks: "no answer"}},
 		"a backup":             {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}} }), Options{}, map[string]string{Tasks: "in progress: vzdump 100 on pve2"}},
 		"a console":            {cluster(3, 0, func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vncproxy", ID: "100"}} }), Options{}, nil},
@@ -246,7 +246,7 @@ func TestGates(t *testing.T) {
 				f.States[i] = pve.NodeState{Host: f.States[i].Host, Err: fmt.Errorf("away")}
 			}
 		}), Options{}, map[string]string{Quorum: "no node of the cluster could report"}},
-		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no response within 15 s"} }), Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}, map[string]string{Ceph: "no response within 15 s"}},
+		"Ceph is silent": {cluster(3, 0, func(f *Facts) { f.Ceph = &CephFacts{Silence: "no response within 15 s"} }), accepting("*"), map[string]string{Ceph: "no response within 15 s"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -303,7 +303,7 @@ func factsOf(said string, exit int) CephFacts {
 // An override is recorded where it was needed, and only there.
 func TestOverridesThatWereNeeded(t *testing.T) {
 	t.Parallel()
-	all := Options{Policy: checks.Policy{}.With(checks.Overrides{Tolerate: []string{"pve4"}, CephAccept: []string{"POOL_FULL"}, Ignore: Ignorable})}
+	all := accepting("offline:pve4", "ceph:POOL_FULL", "busy:pve2:vzdump")
 	used := func(f Facts, o Options) map[string]string {
 		out := map[string]string{}
 		j := Judge(f, o)
@@ -322,13 +322,12 @@ func TestOverridesThatWereNeeded(t *testing.T) {
 		p["status"] = strings.Replace(p["status"], `"status":"HEALTH_OK","checks":{}`, `"status":"HEALTH_WARN","checks":{"POOL_FULL":{"severity":"HEALTH_WARN","summary":{"message":"1 pool(s) full"}}}`, 1)
 	}), 0)
 	require.Equal(t, map[string]string{
-		Others: `tolerate = ["pve4"]: pve4 is down`, Ceph: `ceph_accept = ["POOL_FULL"]: POOL_FULL: 1 pool(s) full`, Tasks: `ignore = ["tasks"]: in progress: vzdump 100 on pve2`,
+		Others: `accepted with --accept: pve4 is down`, Ceph: `accepted with --accept: POOL_FULL: 1 pool(s) full`, Tasks: `accepted with --accept: in progress: vzdump 100 on pve2`,
 	}, used(cluster(5, 0, func(f *Facts) {
 		gone(f, 4)
 		f.Ceph = &full
 		f.Workers = []Worker{{Node: "pve2", Type: "vzdump", ID: "100"}}
 	}), all))
-	require.EqualError(t, CheckIgnore([]string{"ha", "task"}), `"task": this gate cannot be ignored; the gates (safety checks) that you can ignore are: others, links, clocks, ha, tasks, ceph_flags, migration_network, cannot_start`)
 }
 
 // hostNode is a host of the CRUSH map with one OSD.
@@ -357,7 +356,7 @@ func TestGatesOfCeph(t *testing.T) {
 		"well":               {out: cephSays(nil)},
 		"a harmless warning": {out: cephSays(check("PG_NOT_SCRUBBED", "3 pgs not scrubbed"))},
 		"another":            {out: cephSays(check("POOL_FULL", "1 pool(s) full")), want: map[string]string{Ceph: "POOL_FULL: 1 pool(s) full"}},
-		"that is accepted":   {out: cephSays(check("POOL_FULL", "1 pool(s) full")), o: Options{Policy: checks.Policy{}.With(checks.Overrides{CephAccept: []string{"POOL_FULL"}})}},
+		"that is accepted":   {out: cephSays(check("POOL_FULL", "1 pool(s) full")), o: accepting("ceph:POOL_FULL")},
 		"not clean": {out: cephSays(func(p map[string]string) {
 			p["status"] = strings.Replace(p["status"], "active+clean", "active+recovering", 1)
 		}), want: map[string]string{Ceph: "33 active+recovering"}},
@@ -454,7 +453,7 @@ func FuzzParseCeph(f *testing.F) {
 	f.Fuzz(func(t *testing.T, out []byte, exit int) {
 		c := factsOf(string(out), exit)
 		facts := cluster(3, 0, func(f *Facts) { f.Ceph = &c })
-		if exit != 0 && len(Judge(facts, Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: Ignorable})}).Refusals("x")) == 0 {
+		if exit != 0 && len(Judge(facts, accepting("*")).Refusals("x")) == 0 {
 			t.Error("a script that failed lets pass")
 		}
 		_ = Well(facts, WellOptions{})

@@ -89,7 +89,7 @@ func TestGatesOnALab(t *testing.T) {
 					becomes(t, tgt, "pve2", empty, map[string]string{gates.Quorum: "1 of 3 votes remain without pve2, and 2 are needed", gates.Others: "pve3 is down"})
 					// That it is ours helps against the second gate only.
 					becomes(t, tgt, "pve2", gates.Options{Empty: true, Away: []string{"pve3"}}, map[string]string{gates.Quorum: "1 of 3 votes remain without pve2, pve3, and 2 are needed"})
-					becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Others, gates.Quorum}})}, map[string]string{gates.Quorum: "1 of 3 votes remain"})
+					becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.PolicyOf(checks.FromFlags([]string{"offline:pve3", "reachable:pve3"}), "")}, map[string]string{gates.Quorum: "1 of 3 votes remain"})
 					require.NoError(t, tgt.Lab.ClearFault(id))
 					becomes(t, tgt, "pve2", empty, all)
 				})
@@ -119,7 +119,7 @@ func guestsCount(t *testing.T, tgt *labkit.Target) {
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Guests: "guests are running on the node: vm:100"})
 	becomes(t, tgt, "pve2", gates.Options{}, all)
 	becomes(t, tgt, "pve2", gates.Options{Empty: true, Stay: []string{"vm:100"}}, all)
-	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Guests}})},
+	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.PolicyOf(checks.FromFlags([]string{"*"}), "")},
 		map[string]string{gates.Guests: "guests are running on the node: vm:100"})
 	tgt.Must("pve2", "qm stop 100")
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, all)
@@ -130,7 +130,7 @@ func tasksCount(t *testing.T, tgt *labkit.Target) {
 	id := fault(t, tgt, lab.Fault{Kind: "slow", Value: "6m", Phase: "migrate:locked"})
 	tgt.Must("pve2", "(qm migrate 101 pve1 >/dev/null 2>&1 &)")
 	becomes(t, tgt, "pve2", gates.Options{Empty: true}, map[string]string{gates.Tasks: "in progress: qmigrate 101 on pve2"})
-	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.Tasks}})}, all)
+	becomes(t, tgt, "pve2", gates.Options{Empty: true, Policy: checks.PolicyOf(checks.FromFlags([]string{"busy:pve2:qmigrate"}), "")}, all)
 	becomes(t, tgt, "pve1", gates.Options{}, map[string]string{gates.Tasks: "in progress: qmigrate 101 on pve2 to pve1"})
 	becomes(t, tgt, "pve3", gates.Options{}, all)
 	require.NoError(t, tgt.Lab.ClearFault(id))
@@ -174,7 +174,7 @@ func TestGatesOfCephOnALab(t *testing.T) {
 			becomes(t, tgt, "pve2", gates.Options{Noout: []string{"pve2"}}, all)
 			tgt.Must("pve1", "ceph osd unset-group noout pve2; ceph osd set noout")
 			becomes(t, tgt, "pve2", gates.Options{Noout: []string{"pve2"}}, map[string]string{gates.CephFlags: "set: noout"})
-			becomes(t, tgt, "pve2", gates.Options{Policy: checks.Policy{}.With(checks.Overrides{Ignore: []string{gates.CephFlags}})}, all)
+			becomes(t, tgt, "pve2", gates.Options{Policy: checks.PolicyOf(checks.FromFlags([]string{"ceph_flags:noout"}), "")}, all)
 			tgt.Must("pve1", "ceph osd unset noout")
 			becomes(t, tgt, "pve2", o, all)
 		})

@@ -26,13 +26,6 @@ func (f Facts) inMaintenance(name string) bool {
 	return f.HA.Manager.Nodes[name] == "maintenance" || slices.Contains(f.HA.Manager.Maintenance, name)
 }
 
-// dropout is another node that runs, and has left the cluster or is about to.
-func dropout(host string) checks.Problem {
-	p := pve.MembershipProblem(host)
-	p.LegacyNode = host
-	return p
-}
-
 // Absent names the problems of the other members that are down or do not answer, by their names in the cluster.
 func (f Facts) Absent(away []string) map[string]checks.Problem {
 	absent := map[string]checks.Problem{}
@@ -43,7 +36,7 @@ func (f Facts) Absent(away []string) map[string]checks.Problem {
 		_, down := absent[nameOf(s)]
 		switch {
 		case down && s.Err == nil:
-			absent[nameOf(s)] = dropout(s.Host)
+			absent[nameOf(s)] = pve.MembershipProblem(s.Host)
 		case !down && s.Err != nil && s.Host != f.Node:
 			absent[nameOf(s)] = pve.UnreachableProblem(s.Host)
 		}
@@ -76,7 +69,7 @@ func (f Facts) absences(o Options) map[string]fault {
 		if run, since, yes := s.GoingDown(); yes {
 			ago := humanize.Span(since.Round(time.Second))
 			saw := fmt.Sprintf("%s is about to go down: run %s requested its reboot %s ago", nameOf(s), run, ago)
-			all[nameOf(s)] = fault{problem: dropout(s.Host), saw: saw}
+			all[nameOf(s)] = fault{problem: pve.MembershipProblem(s.Host), saw: saw}
 		}
 	}
 	return all

@@ -62,7 +62,6 @@ func ServerRoles(t module.Target, site *guest.Site, locations []infra.Location) 
 func HarmVerdict(h infra.Harm) Verdict {
 	v := lasting(closed(infra.Check, h.Saw, h.Want, h.Look, h.Fix).about(h.Problem))
 	v.Lasting = !h.MayPass
-	v.firm = true
 	return v
 }
 

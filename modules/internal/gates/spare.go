@@ -49,6 +49,6 @@ func (f Facts) fencingWithoutDevice() []Verdict {
 	}
 	saw := f.Node + " has no quorum while corosync-qdevice is replaced; " + armed + ", so the node could fence itself"
 	v := lasting(closed(Quorum, saw, "quorum without the QDevice", quorumLook, "power the other node on for this run"))
-	v.Fault, v.firm = rolling.VotesProblem(f.Node), true
+	v.Fault = rolling.VotesProblem(f.Node)
 	return []Verdict{v}
 }

@@ -98,9 +98,8 @@ func Well(f Facts, o WellOptions) []Verdict {
 		if old.OK || old.Gate == WellStorages || slices.ContainsFunc(verdicts, old.repeats) {
 			continue
 		}
-		if old.Stops() || old.Legacy {
+		if old.Stops() {
 			old = overridden(old, "already present before the drain")
-			old.Legacy = false
 		}
 		verdicts = append(slices.DeleteFunc(verdicts, func(v Verdict) bool { return v.OK && v.Gate == old.Gate }), old)
 	}
@@ -345,7 +344,6 @@ func (w well) storages() Verdict {
 		case "disabled":
 		default:
 			p := w.inactiveProblem(s)
-			p.BeforeDrain = w.o.Before.had(WellStorages, s.ID) // that alone is no excuse: returning guests may need it
 			bad.add(p, s.ID+" is "+s.Status)
 		}
 	}

@@ -52,11 +52,11 @@ func CheckNode(ctx context.Context, t module.Target, node string, left time.Time
 	}
 	w, watched := t.Upgrade().BlockWatch().(*Watch)
 	if !watched {
-		w = New(nil, nil)
+		w = New()
 	}
 	failing := lists.Filter(function.All(), func(name string) bool { return results[name].Failure != "" && !results[name].Unclear })
 	suspect := incident.SuspectFunctions(results, progress.Baseline.Nodes[node], rollbacks.Tolerates(t).BrokenBaseline)
-	policy := accept.PolicyOf(t).WithIncidents(w.accept)
+	policy := accept.PolicyOf(t)
 	hazards = slices.DeleteFunc(hazards, func(i incident.Incident) bool { return policy.WouldAllow(i.Problem()) })
 	working := lists.Filter(function.All(), func(name string) bool { return function.IsTool(name) && results[name].Failure == "" })
 	w.tested.Store(node, testedTools{working, now.Add(time.Second)})

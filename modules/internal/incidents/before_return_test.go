@@ -14,14 +14,14 @@ import (
 func TestFunctionsBeforeANodeReturns(t *testing.T) {
 	onCluster(t, "an old fault costs no wait", 2, func(t *testing.T, tgt *labkit.Target) {
 		failing("^pct ")(tgt)
-		require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
+		require.NoError(t, New().BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", "systemctl restart pvestatd pveproxy; "+logUpdate)
 		tolerated, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() { t.Error("a function is under suspicion") })
 		require.NoError(t, err)
 		require.Equal(t, []string{"pct"}, tolerated)
 	})
 	onCluster(t, "a daemon starts slowly", 2, func(t *testing.T, tgt *labkit.Target) {
-		require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
+		require.NoError(t, New().BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; systemctl stop pvedaemon; (sleep 40; systemctl start pvedaemon) >/dev/null 2>&1 &")
 		tolerated, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() {})
 		require.NoError(t, err)
@@ -32,7 +32,7 @@ func TestFunctionsBeforeANodeReturns(t *testing.T) {
 		"function:pve1:statistics": running("sleep 1; systemctl stop pvestatd"),
 	} {
 		onCluster(t, name, 2, func(t *testing.T, tgt *labkit.Target) {
-			require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
+			require.NoError(t, New().BeforeChange(t.Context(), tgt, "pve1"))
 			tgt.Must("pve1", logUpdate)
 			breakIt(tgt)
 			_, err := CheckNode(t.Context(), tgt, "pve1", time.Time{}, func() {})
@@ -72,7 +72,7 @@ func TestHazardsBeforeANodeReturns(t *testing.T) {
 			if c.old {
 				tgt.Must(c.node, logIt+logIt)
 			}
-			require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
+			require.NoError(t, New().BeforeChange(t.Context(), tgt, "pve1"))
 			tgt.Must(c.node, logIt+logUpdate)
 			left := time.Unix(1, 0)
 			if c.empty {
@@ -91,7 +91,7 @@ func TestHazardsBeforeANodeReturns(t *testing.T) {
 
 func TestASlowDaemonDoesNotRepeatTheToolsThatWork(t *testing.T) {
 	onCluster(t, "pvedaemon", 2, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; systemctl stop pvedaemon; (sleep 40; systemctl start pvedaemon) >/dev/null 2>&1 &")
 		starts := tgt.CountStarts("pve1", "pct")

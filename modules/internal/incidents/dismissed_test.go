@@ -24,12 +24,12 @@ func TestADismissedEventIsLoggedByOneRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt, ctx := labkit.New(t, 2, nil), t.Context()
 		tgt.Form()
-		first := New(nil, nil)
+		first := New()
 		require.NoError(t, first.BeforeChange(ctx, tgt, "pve1"))
 		tgt.Must("pve1", `echo "$(date '+%F %T') upgrade bash:amd64 1 2" >>/var/log/dpkg.log; `+emptyDrive)
 		require.NoError(t, first.BeforeChange(ctx, tgt, "pve2"))
 		require.NoError(t, first.End(ctx, tgt, module.BlockPostponed))
-		require.NoError(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"))
+		require.NoError(t, New().BeforeChange(ctx, tgt, "pve2"))
 		require.Equal(t, 1, timesLogged(tgt, "removable-media"))
 	})
 }
@@ -48,7 +48,7 @@ func TestARunLogsWhatWasDismissedOnAnEarlierWave(t *testing.T) {
 			incident.ReportDismissed(ctx, dismissed)
 			return nil, nil
 		})
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(ctx, tgt, "pve1"))
 		require.NoError(t, w.BeforeChange(ctx, tgt, "pve1"))
 		require.Equal(t, 1, timesLogged(tgt, "removable-media"))
@@ -66,7 +66,7 @@ func TestAStorageErrorStopsTheUpdateUnlessEveryBootHasIt(t *testing.T) {
 			tgt.Must("pve1", reset+"; sleep 2")
 		}
 		boot()
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(ctx, tgt, "pve1"))
 		boot()
 		require.NoError(t, w.BeforeChange(ctx, tgt, "pve1"))

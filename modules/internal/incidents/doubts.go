@@ -28,7 +28,7 @@ func (w *Watch) pollDoubts(ctx context.Context, t module.Target) (unchanged bool
 		run.OfUpdate = w.record.Update.explains
 	}
 	found := incident.Find(w.record.Baseline, w.readNodes(ctx, t, w.record.Baseline), run)
-	next, doubts := w.record.judge(found, run.Policy.WithIncidents(w.accept), false)
+	next, doubts := w.record.judge(found, run.Policy, false)
 	sameDoubts := len(doubts) == len(w.doubts) && len(newAmong(doubts, w.doubts)) == 0
 	return sameDoubts && len(next.Open) == 0
 }

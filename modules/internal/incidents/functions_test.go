@@ -57,18 +57,19 @@ func TestAFunctionThatAnUpdateBreaksIsAnIncident(t *testing.T) {
 		"storage:pve1:extra":       running("rm -r /srv/extra && touch /srv/extra"),
 	} {
 		onCluster(t, name, 2, func(t *testing.T, tgt *labkit.Target) {
-			require.NoError(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"))
+			require.NoError(t, New().BeforeChange(t.Context(), tgt, "pve1"))
 			tgt.Must("pve1", logUpdate)
 			breakIt(tgt)
-			resumed := New(nil, nil)
+			resumed := New()
 			require.ErrorContains(t, resumed.BeforeChange(t.Context(), tgt, "pve2"), "does not work")
 			require.Contains(t, names(resumed.record.Open), name)
-			require.NoError(t, New(names(resumed.record.Open), nil).BeforeChange(t.Context(), tgt, "pve2"))
+			tgt.Accepted = names(resumed.record.Open)
+			require.NoError(t, New().BeforeChange(t.Context(), tgt, "pve2"))
 		})
 		onCluster(t, name+" before the update", 2, func(t *testing.T, tgt *labkit.Target) {
 			breakIt(tgt)
 			require.NoError(t, tgt.Sleep(t.Context(), 20*time.Second))
-			w := New(nil, nil)
+			w := New()
 			require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 			tgt.Must("pve1", logUpdate)
 			require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve2"))
@@ -87,7 +88,7 @@ func TestOrdinaryFailuresOfFunctionsAreNoIncidents(t *testing.T) {
 		"a storage that all lose":   "pvesm set extra --is_mountpoint 1",
 	} {
 		onCluster(t, name, 2, func(t *testing.T, tgt *labkit.Target) {
-			w := New(nil, nil)
+			w := New()
 			require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 			tgt.Must("pve1", logUpdate+"; "+command)
 			require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve2"))
@@ -97,18 +98,18 @@ func TestOrdinaryFailuresOfFunctionsAreNoIncidents(t *testing.T) {
 
 func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 	onCluster(t, "the only node is repaired", 1, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; rm "+toolkit)
 		require.ErrorContains(t, w.End(t.Context(), tgt, module.BlockComplete), "GET /proxmoxlib.js: HTTP 500")
-		require.Error(t, New(nil, nil).Plan(t.Context(), tgt))
+		require.Error(t, New().Plan(t.Context(), tgt))
 		tgt.Must("pve1", "echo // >"+toolkit)
-		require.NoError(t, New(nil, nil).Plan(t.Context(), tgt))
-		require.NoError(t, New(nil, nil).End(t.Context(), tgt, module.BlockComplete))
+		require.NoError(t, New().Plan(t.Context(), tgt))
+		require.NoError(t, New().End(t.Context(), tgt, module.BlockComplete))
 		tgt.Must("pve1", "test ! -e "+file)
 	})
 	onCluster(t, "a syntax error stops the update without a wait", 1, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate+"; echo '}' >>"+toolkit)
 		require.ErrorContains(t, w.End(t.Context(), tgt, module.BlockComplete), toolkit)
@@ -116,7 +117,7 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 	})
 	onCluster(t, "tools run twice, and the API stays watched", 3, func(t *testing.T, tgt *labkit.Target) {
 		tgt.Lab.ResetCosts()
-		w := New(nil, nil)
+		w := New()
 		for _, node := range tgt.In.Nodes {
 			require.NoError(t, w.BeforeChange(t.Context(), tgt, node))
 			tgt.Must(node, logUpdate)
@@ -129,7 +130,7 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		require.Equal(t, 2*3, tgt.Lab.PerlStarts()["qm"])
 	})
 	onCluster(t, "a node that waits for days gets a new baseline", 2, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve2"))
 		old := w.record.Baseline.Nodes["pve1"]
 		old.Tried = old.Tried.Add(-48 * time.Hour)
@@ -137,7 +138,7 @@ func TestFunctionsInTheCourseOfAnUpdate(t *testing.T) {
 		failing("^qm ")(tgt)
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate)
-		require.NoError(t, New(nil, nil).End(t.Context(), tgt, module.BlockComplete))
+		require.NoError(t, New().End(t.Context(), tgt, module.BlockComplete))
 	})
 	onCluster(t, "status and the soak of a wave see a dead API", 2, func(t *testing.T, tgt *labkit.Target) {
 		wanted := pve.WantedCluster(tgt.In, tgt.Whole)

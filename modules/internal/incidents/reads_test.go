@@ -12,7 +12,7 @@ import (
 
 func TestAFloodInTheJournalHidesNoOtherEvent(t *testing.T) {
 	onCluster(t, "flood", 2, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		left := tgt.Lab.Machine("pve1").Now()
 		tgt.Must("pve1", logUpdate+"; sleep 5")
@@ -28,7 +28,7 @@ func TestAFloodInTheJournalHidesNoOtherEvent(t *testing.T) {
 
 func TestANodeThatLeavesTheClusterLosesItsLinks(t *testing.T) {
 	onCluster(t, "corosync stops", 3, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		statistics := tgt.CountStarts("pve2", "corosync-cmapctl")
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		require.Zero(t, statistics.Load())
@@ -40,7 +40,7 @@ func TestANodeThatLeavesTheClusterLosesItsLinks(t *testing.T) {
 
 func TestAWaitForADoubtPollsItAndStillFindsOtherIncidents(t *testing.T) {
 	onCluster(t, "link", 3, func(t *testing.T, tgt *labkit.Target) {
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 		tgt.Must("pve1", logUpdate)
 		tgt.Fault(lab.Fault{Kind: "link-down", Target: "pve1"})

@@ -1,15 +1,12 @@
 package incidents
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
-	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -26,17 +23,6 @@ const (
 	fixBack     = rollbacks.IncidentFix + ": "
 	fixRollback = "find the cause of the incident: the update that is being rolled back does not explain this incident"
 )
-
-// CheckNames validates the argument accept_incidents.
-func CheckNames(accepted []string) error {
-	var errs []error
-	for i, name := range accepted {
-		if err := incident.CheckName(name); err != nil {
-			errs = append(errs, schema.At(fmt.Sprintf("accept_incidents[%d]", i), err))
-		}
-	}
-	return errors.Join(errs...)
-}
 
 // refusal has one for each incident. The first also names the guests that are left down, and each node's packages.
 func refusal(open []incident.Incident, down []string, updated map[string][]string, fix string) error {

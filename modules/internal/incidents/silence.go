@@ -27,7 +27,7 @@ func (w *Watch) mayBeSilent(t module.Target, node string) bool {
 	if rollbacks.Tolerates(t).BrokenNodes {
 		return slices.Contains(w.out(t), node)
 	}
-	off := slices.Contains(w.tolerated, node) || slices.Contains(t.Rules().OfflineNodes(), node)
+	off := slices.Contains(t.Rules().OfflineNodes(), node)
 	return off || t.Upgrade().Activity(node) == module.Rebooting
 }
 

@@ -29,7 +29,7 @@ func TestOnlyARebootExcusesASilentNode(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tgt := labkit.New(t, 3, nil)
 				tgt.Form()
-				w := New(nil, nil)
+				w := New()
 				require.NoError(t, w.BeforeChange(t.Context(), tgt, "pve1"))
 				tgt.Rolls = c.block
 				tgt.Fault(lab.Fault{Kind: "slow", Value: outage.String(), Phase: "boot:start", Target: "pve1"})

@@ -30,8 +30,6 @@ const (
 
 // Watch implements module.Watch.
 type Watch struct {
-	accept, tolerated []string
-
 	// tested maps nodes to their testedTools. A healthy node returns to service without waiting for busy.
 	tested sync.Map
 
@@ -68,9 +66,9 @@ type Watch struct {
 
 var _ module.Watch = (*Watch)(nil)
 
-// New takes the names of the incidents to accept, and the nodes that may be down.
-func New(accepted, tolerated []string) *Watch {
-	return &Watch{accept: accepted, tolerated: tolerated, busy: make(chan struct{}, 1), scope: incident.DuringUpdate, begun: map[string]bool{}}
+// New returns a watch that has not looked yet.
+func New() *Watch {
+	return &Watch{busy: make(chan struct{}, 1), scope: incident.DuringUpdate, begun: map[string]bool{}}
 }
 
 func (w *Watch) lock() (unlock func()) {
@@ -258,7 +256,7 @@ func (w *Watch) look(ctx context.Context, t module.Target) error {
 }
 
 func (w *Watch) out(t module.Target) []string {
-	return slices.Concat(t.Block().Out(), w.tolerated, t.Rules().OfflineNodes())
+	return slices.Concat(t.Block().Out(), t.Rules().OfflineNodes())
 }
 
 // halfDone are the nodes that are out of service, although this process does not work on them.
@@ -286,7 +284,7 @@ func (w *Watch) judge(t module.Target, lasted bool) {
 	own := lists.Filter(w.doubts, func(i incident.Incident) bool { return !slices.ContainsFunc(w.elsewhere, i.Repeats) })
 	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.excused(t), Doubts: own, Policy: accept.PolicyOf(t)})
 	found = slices.Concat(found, lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
-	policy := accept.PolicyOf(t).WithIncidents(w.accept)
+	policy := accept.PolicyOf(t)
 	w.closeRepaired(t)
 	next, doubts := w.record.judge(found, policy, lasted)
 	for _, name := range next.Accepted[len(w.record.Accepted):] {

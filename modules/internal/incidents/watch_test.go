@@ -79,19 +79,19 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt, ctx := labkit.New(t, 3, nil), t.Context()
 		tgt.Form()
-		first := New(nil, nil)
+		first := New()
 		require.NoError(t, first.BeforeChange(ctx, tgt, "pve1"))
 		tgt.Must("pve1", `echo "$(date '+%F %T') upgrade corosync:amd64 3.1.9-1 3.1.9-2" >>/var/log/dpkg.log`)
 		require.NoError(t, first.End(ctx, tgt, module.BlockPostponed))
 
 		tgt.Lab.Machine("pve3").PowerOff()
-		require.ErrorContains(t, New(nil, nil).BeforeChange(ctx, tgt, "pve2"), "pve3: the node is not responding")
+		require.ErrorContains(t, New().BeforeChange(ctx, tgt, "pve2"), "pve3: the node is not responding")
 		tgt.Lab.Machine("pve3").PowerOn()
 		require.NoError(t, tgt.Sleep(ctx, 3*time.Minute))
 
-		_, turn := New(nil, nil).BeforeHost(ctx, tgt)
+		_, turn := New().BeforeHost(ctx, tgt)
 		for _, err := range []error{
-			turn, New(nil, nil).Plan(ctx, tgt), New(nil, nil).End(ctx, tgt, module.BlockComplete),
+			turn, New().Plan(ctx, tgt), New().End(ctx, tgt, module.BlockComplete),
 		} {
 			refusal, refused := errors.AsType[*module.Refusal](err)
 			require.True(t, refused, err)
@@ -102,8 +102,10 @@ func TestAResetBindsEveryLaterWatchUntilItIsAccepted(t *testing.T) {
 		status := health.Judge(health.Read(ctx, tgt.In.Nodes, tgt.Conn), pve.WantedCluster(tgt.In, tgt.Whole))
 		require.Contains(t, fmt.Sprint(status.Findings), "the incident boot:pve3@")
 
-		require.NoError(t, New([]string{"boot:pve3"}, nil).BeforeChange(ctx, tgt, "pve2"))
-		require.NoError(t, New(nil, nil).End(ctx, tgt, module.BlockComplete))
+		tgt.Accepted = []string{"boot:pve3"}
+		require.NoError(t, New().BeforeChange(ctx, tgt, "pve2"))
+		tgt.Accepted = nil
+		require.NoError(t, New().End(ctx, tgt, module.BlockComplete))
 		tgt.Must("pve2", "test ! -e "+file)
 	})
 }
@@ -115,12 +117,12 @@ func TestAnotherClusterStopsARunByAnIncidentAndNotBySilence(t *testing.T) {
 		beside := func(err error, found ...incident.Incident) context.Context {
 			return incident.WithElsewhere(t.Context(), func(context.Context) ([]incident.Incident, error) { return found, err })
 		}
-		require.NoError(t, New(nil, nil).BeforeChange(beside(errors.New("cluster b: silent")), tgt, "pve1"))
+		require.NoError(t, New().BeforeChange(beside(errors.New("cluster b: silent")), tgt, "pve1"))
 		require.Contains(t, fmt.Sprint(tgt.Warnings()), "cluster b: silent")
 
 		crash := incident.Incident{Name: "crash:b1:vm100@1", Kind: incident.Crash, Node: "b1", What: "vm 100 crashed"}
-		require.ErrorContains(t, New(nil, nil).BeforeChange(beside(nil, crash), tgt, "pve1"), crash.What)
-		require.ErrorContains(t, New(nil, nil).BeforeChange(t.Context(), tgt, "pve1"), crash.What, "after a takeover")
+		require.ErrorContains(t, New().BeforeChange(beside(nil, crash), tgt, "pve1"), crash.What)
+		require.ErrorContains(t, New().BeforeChange(t.Context(), tgt, "pve1"), crash.What, "after a takeover")
 	})
 }
 
@@ -128,7 +130,7 @@ func TestANodeInItsTurnIsReadIfItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tgt, ctx := labkit.New(t, 3, nil), t.Context()
 		tgt.Form()
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(ctx, tgt, "pve1"))
 		tgt.Rolls = &module.Block{Away: []string{"pve1"}}
 
@@ -150,7 +152,7 @@ func TestASilentAgentStopsTheUpdateAlsoIfItsVMIsLockedMeanwhile(t *testing.T) {
 		tgt.Form()
 		require.NoError(t, tgt.Lab.AddGuest(ctx, "pve1", guest.Spec{ID: 100, Running: true, Agent: true}))
 		tgt.Eventually("pve1", "qm agent 100 ping")
-		w := New(nil, nil)
+		w := New()
 		require.NoError(t, w.BeforeChange(ctx, tgt, "pve2"))
 
 		tgt.Must("pve1", "qm migrate 100 pve2 --online && sleep 15")

@@ -53,7 +53,6 @@ func TryRoutes(
 	var refusals module.Refusals
 	refuse := func(p checks.Problem, r *module.Refusal) {
 		r.Gate = "migration network"
-		p.Legacy = networkCheck
 		refusals = append(refusals, accept.RefuseProblem(t, policy, p, r)...)
 	}
 	for _, r := range unaddressed {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/schema"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -39,23 +38,12 @@ func Complete(language *runbooks.BlockType, names Names, p Place) []Item {
 	switch p.Kind {
 	case Statement:
 		items = statements(inner(language, p.Blocks), p.Used)
-		items = slices.DeleteFunc(items, func(i Item) bool { return isUnaskedOverride(p, i.Label) })
 	case Label:
 		items = labels(inner(language, p.Blocks), names, p.Head)
 	case Value:
 		items = values(inner(language, p.Blocks), names, p)
 	}
 	return slices.DeleteFunc(items, func(i Item) bool { return !strings.HasPrefix(i.Label, p.Word) })
-}
-
-// isUnaskedOverride reports whether an argument of a task is an old override whose name the user has not begun to type.
-func isUnaskedOverride(p Place, argument string) bool {
-	const askedFrom = 4 // letters
-	if len(p.Blocks) == 0 || len(p.Word) >= askedFrom {
-		return false
-	}
-	block := p.Blocks[len(p.Blocks)-1]
-	return len(block.Labels) > 0 && checks.IsOldArgument(block.Labels[0], argument)
 }
 
 // inner is the type of the innermost of some blocks; nil where the language has none.

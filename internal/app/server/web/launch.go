@@ -12,7 +12,6 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/base/input"
-	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 const (
@@ -30,8 +29,6 @@ type launchForm struct {
 	Usual    []field
 	Groups   []fieldGroup
 	Required bool
-	// HidesOld says that old override arguments are left out.
-	HidesOld bool
 }
 
 type fieldGroup struct {
@@ -117,16 +114,11 @@ func optionsOf(a fleet.Argument, site fleet.Site, book fleet.Runbook) (groups []
 	return groups
 }
 
-// launchView lays out a form with values and their problems, both by the argument's name. An old override
-// argument appears only if values has an entry for it, which may be empty.
+// launchView lays out a form with values and their problems, both by the argument's name.
 func launchView(site fleet.Site, book fleet.Runbook, cluster string, values, problems map[string]string) view {
 	form := launchForm{Runbook: book, Site: site, Chosen: cluster}
 	focused := false
 	for _, a := range book.Arguments {
-		if _, asked := values[a.Name]; a.Group == checks.OldGroup && !asked {
-			form.HidesOld = true
-			continue
-		}
 		f := field{Argument: a, Value: values[a.Name], Problem: problems[a.Name], Options: optionsOf(a, site, book)}
 		f.Focus, focused = f.Problem != "" && !focused, focused || f.Problem != ""
 		if a.Required || a.Group == "" {
@@ -156,11 +148,6 @@ func (p *Pages) runbook(r *http.Request) (view, error) {
 	from, _ := p.fleet.Origin(r.URL.Query().Get("from"))
 	values := postedValues(r.URL.Query(), nil)
 	maps.Copy(values, from.Values)
-	for _, a := range book.Arguments {
-		if values[a.Name] == "" && r.URL.Query().Has("old") {
-			values[a.Name] = ""
-		}
-	}
 	return launchView(site, book, cmp.Or(r.URL.Query().Get("cluster"), from.Cluster), values, withheld(from)), nil
 }
 

@@ -163,7 +163,7 @@ func TestChoicesRefuseNothingThatWorks(t *testing.T) {
 		for command, works := range map[string]bool{
 			"rolling_upgrade reboot=major_upgrade": true, "rolling_reboot reboot=major_upgrade": true,
 			"maintenance node=rack": true, "maintenance node=pve1,pve3": true,
-			"replace_node node=rack": false, "replace_node node=pve1 policy=leave": false, "rolling_upgrade tolerate=rack": false,
+			"replace_node node=rack": false, "replace_node node=pve1 policy=leave": false, "rolling_upgrade canary_nodes=rack": false,
 		} {
 			words := strings.Fields(command)
 			wrong, err := w.Fleet.CheckArguments(t.Context(), fleet.PlanRequest{Site: "north", Runbook: words[0], Arguments: words[1:]})

@@ -4,23 +4,15 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// An incident is a failure after an update. It stops the upgrade unless the user accepts it by name. This file keeps two things
-// working that a site may still have from earlier releases of pxrun:
-//
-//  1. The argument accept_incidents, which took the names before --accept did.
-//  2. The former names. For example, "redundancy:pve1:md0" is now "raid:pve1:md0".
+// An incident is a failure after an update. The records on the nodes keep the names of open and accepted incidents, also in their
+// former form. For example, "redundancy:pve1:md0" is now "raid:pve1:md0".
 
-// WithIncidents returns a policy that also excuses the incidents in the old argument accept_incidents.
+// WithIncidents returns a policy that also excuses the incidents that a record lists as accepted.
 func (p Policy) WithIncidents(names []string) Policy {
-	quoted := lists.Map(names, strconv.Quote)
-	excuse := Excuse{Text: "accept_incidents = [" + strings.Join(quoted, ", ") + "]", Legacy: true}
-	return p.withRule(excuse, func(problem Problem) bool { return isIncidentIn(names, problem) })
+	return p.withRule(Excuse{Text: "accepted earlier"}, func(problem Problem) bool { return isIncidentIn(names, problem) })
 }
 
 // isIncidentIn reports whether names accepts an incident. Two lost disks are one incident today, but used to be two, and p.Former
