@@ -18,8 +18,11 @@ func stopsEarly(kind, value string, code int, says string) majorCase {
 }
 
 // survives is a hazard that pxrun removes. The script before must succeed on its node when the first drain begins, after in the end.
-func survives(kinds, before, after string, decided ...string) majorCase {
-	c := majorCase{name: "hazard " + kinds + " is repaired", shape: eights(2, deciding(decided...)), plans: []string{}}
+func survives(kinds, before, after string, accepted ...string) majorCase {
+	c := majorCase{name: "hazard " + kinds + " is repaired", shape: eights(2), plans: []string{}}
+	for _, name := range accepted {
+		c.shape.more += "accept \"" + name + "\" { reason = \"known\" }\n"
+	}
 	c.what.begin = func(m *mix, r *rand.Rand) {
 		for kind := range strings.FieldsSeq(kinds) {
 			m.fault(lab.Fault{Kind: kind, Target: "pve2"})
@@ -55,7 +58,7 @@ var majorHazards = []majorCase{
 	survives("systemd-boot", "! "+installed("systemd-boot"), ""),
 	survives("nic-unpinned", "ls /etc/systemd/network /usr/local/lib/systemd/network | grep -q pxrun", ""),
 	survives("networking-disabled", "systemctl is-enabled networking", ""),
-	survives("dkms-no-headers", installed("proxmox-default-headers"), `dkms status | grep "$(uname -r).*installed"`, "dkms:r8125"),
+	survives("dkms-no-headers", installed("proxmox-default-headers"), `dkms status | grep "$(uname -r).*installed"`, "next_boot:pve2:dkms:r8125").in(scenarioTier),
 	survives("crypttab", "", installed("systemd-cryptsetup")),
 	survives("apt-forgotten", "", installed("proxmox-ve")),
 	survives("apt-foreign", "", "apt-get update"),
