@@ -22,8 +22,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/sitecode"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 //go:embed command.md
@@ -251,16 +253,16 @@ func (a commandArgs) command() transport.Command {
 }
 
 // perform runs a command that changes things, attached or as a job. Errors call it by the name.
-func (cs conditions) perform(ctx context.Context, t module.Target, c transport.Command, secretInput bool, name string, detach bool, ok []int) error {
+func (cs conditions) perform(ctx context.Context, t module.Target, c transport.Command, secretInput bool, name string, detached bool, ok []int) error {
 	c.Mutates, c.Abridge, c.Timeout = true, true, limit(ctx, attachedLimit)
 	if cs.useOutput() || t.Output().OutputsUsed() {
 		c.Keep = transport.AnswerLimit
 	}
 	var r transport.Result
 	var err error
-	if detach {
+	if detached {
 		c.Timeout = 0
-		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: jobName(t, c, secretInput), Command: c, Timeout: limit(ctx, detachedLimit)})
+		r, err = t.Detach(ctx, t.Host().Name, module.Job{Name: jobName(ctx, t, c, secretInput), Command: c, Timeout: limit(ctx, detachedLimit)})
 	} else {
 		c.Sheltered = true
 		c.OKExit = cs.possibleSuccesses(ok)
@@ -307,11 +309,22 @@ func failed(r transport.Result, name string) error {
 
 // jobName names a detached command. Every user of the host can see a digest of the name in the job's unit, and could
 // test guesses of a secret input against it. So the task's place in the runbook stands in for such an input.
-func jobName(t module.Target, c transport.Command, secretInput bool) string {
-	if secretInput || t.Output().Sensitive() && len(c.Stdin) > 0 {
-		c.Stdin = []byte(t.Situation().Step)
+func jobName(ctx context.Context, t module.Target, c transport.Command, secretInput bool) string {
+	name := "command-" + fingerprint(c)
+	if !secretInput && !(t.Output().Sensitive() && len(c.Stdin) > 0) || isLeftOnHost(ctx, t, name) {
+		return name
 	}
+	c.Stdin = []byte(t.Situation().Step)
 	return "command-" + fingerprint(c)
+}
+
+// isLeftOnHost reports whether an earlier attempt has stored a job under a name, as releases up to 5387464f0 did for a secret input.
+func isLeftOnHost(ctx context.Context, t module.Target, name string) bool {
+	if !t.Memory().HasEarlierChange(func(string) bool { return true }) {
+		return false
+	}
+	r, err := members.Try(ctx, t, t.Host().Name, transport.Command{Script: detach.ListCommand(""), Timeout: time.Minute})
+	return err == nil && slices.ContainsFunc(detach.ParseList(string(r.Stdout)), func(j detach.Left) bool { return j.Name == name && j.Run == t.Run() })
 }
 
 // fingerprint names the same work with the same name.
