@@ -74,7 +74,9 @@ func (l *loader) declareSecrets() {
 func (l *loader) checkSecrets() {
 	for _, name := range l.decls.secrets.order {
 		s := l.secretBy[name]
-		l.secretSource(s)
+		if words := l.secretSource(s); s.source == "file" && len(words) > 0 && l.hidden.redactor != nil {
+			l.hidden.redactor.AddFile(secretReader{around: l.around, dir: filepath.Dir(l.src.open(s.block.DefRange.Filename))}.locate(words[0]))
+		}
 		var d time.Duration
 		l.attributes(s.content, constantScope).duration("timeout", &d)
 	}

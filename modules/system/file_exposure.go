@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"io/fs"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -23,12 +25,20 @@ func (c content) classified(t module.Target) content {
 	return c
 }
 
-// isKnownSecret reports whether a text is one of the run's secrets, as a copy of a secret's file is. A text that only contains
-// a secret does not count, because a weak password may be an ordinary word.
+// isKnownSecret reports whether a text is one of the run's secrets, or the content of a secret's file. A text that only
+// contains a secret does not count, because a weak password may be an ordinary word.
 func isKnownSecret(t module.Target, text string) bool {
-	text = strings.TrimSpace(text)
-	secrets := t.Output().Secrets()
-	return secrets != nil && text != secret.Masked && secrets.Redact(text) == secret.Masked
+	secrets, core := t.Output().Secrets(), strings.TrimSpace(text)
+	if secrets == nil || core == "" {
+		return false
+	}
+	return core != secret.Masked && secrets.Redact(core) == secret.Masked || slices.ContainsFunc(secrets.Files(), func(path string) bool {
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() != int64(len(text)) {
+			return false
+		}
+		content, err := os.ReadFile(path)
+		return err == nil && string(content) == text
+	})
 }
 
 // isConfidential reports whether other users may read the content only by the admin's choice.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/stretchr/testify/require"
@@ -40,4 +41,30 @@ func TestAPlanShowsNoDigestOfAPrivateFile(t *testing.T) {
 	}
 	require.Contains(t, before("644"), "sha256")
 	require.Equal(t, secret.Masked, before("600"))
+}
+
+func TestAResumeFindsAJobThatIsNamedAfterItsSecret(t *testing.T) {
+	h := newMarkedHost(t)
+	h.OnDetach = func(string, module.Job) (transport.Result, error) { return transport.Result{}, nil }
+	h.RunID, h.Begun = "01A", []string{"pve1/run"}
+	jobOf := func() string {
+		changes := testkit.Plan(t, get(t, "command"), h.Target, "run = \"chpasswd\"\nstdin = \"pw\"\ndetach = true")
+		require.NoError(t, changes[0].Apply(t.Context(), h.Target))
+		return h.Jobs()[len(h.Jobs())-1].Name
+	}
+	stored := jobOf()
+	h.IsSensitive = true
+	require.NotEqual(t, stored, jobOf())
+	h.sh("d=/run/pxrun/" + detach.Unit("pve1", stored) + "; mkdir -p $d; echo hash 01A nonce >$d/job; echo 0 >$d/rc; echo " + stored + " >$d/name")
+	require.Equal(t, stored, jobOf())
+}
+
+func TestACopyOfAnUnusedSecretsFileIsPrivate(t *testing.T) {
+	h, source := newMarkedHost(t), filepath.Join(t.TempDir(), "token")
+	require.NoError(t, os.WriteFile(source, []byte("otter\n"), 0o600))
+	h.Redactor = secret.NewRedactor()
+	require.NoError(t, h.write(fmt.Sprintf("path = \"/etc/a\"\nsource = %q", source)))
+	h.Redactor.AddFile(source)
+	require.NoError(t, h.write(fmt.Sprintf("path = \"/etc/b\"\nsource = %q", source)))
+	h.sh(`test "$(stat -c %a /etc/a) $(stat -c %a /etc/b)" = "644 600"`)
 }

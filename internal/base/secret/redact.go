@@ -1,6 +1,7 @@
 package secret
 
 import (
+	"slices"
 	"strings"
 	"sync"
 )
@@ -16,6 +17,24 @@ type Redactor struct {
 	// learned is the state of Once. It is no sync.Map, because Go would compile that type's generic code again in each of the
 	// hundred packages whose types lead to a Redactor.
 	learned map[string]chan bool
+	// files are the sources of the site's secrets, whether or not the run has read them.
+	files []string
+}
+
+// AddFile makes the file of a secret known. Its content is not masked, since the run may not use that secret.
+func (r *Redactor) AddFile(path string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.Contains(r.files, path) {
+		r.files = append(r.files, path)
+	}
+}
+
+// Files returns the paths that AddFile was given.
+func (r *Redactor) Files() []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Clone(r.files)
 }
 
 // NewRedactor makes a redactor that knows some secrets.
