@@ -76,7 +76,12 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	if r.interrupts() > 0 || ctx.Err() != nil || r.e.isHandingOver() && err != nil {
 		return event.Cancelled, &RunError{Status: event.Cancelled, Reason: "the run was interrupted"}
 	}
-	if ended, ok := errors.AsType[*RunError](err); ok && ended.postponed && !isFailure(status) {
+	ended, _ := errors.AsType[*RunError](err)
+	isPostponed := ended != nil && ended.postponed && !isFailure(status)
+	if down := r.e.verdict.failure(); down != nil && (err == nil || isPostponed) {
+		return event.Failed, down
+	}
+	if isPostponed {
 		return event.Deferred, err
 	}
 	if err != nil {
@@ -213,11 +218,12 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 		r.undos.revertSafeChanges(work, r.undos.isSafeToRevert)
 	}
 	r.undos.resolveRunbookUndos(work)
-	r.reportEarlyEnd(work)
 	r.recheckFindings(work)
 	r.clearFollowUpNotes(work)
 	r.writeBaselines(work)
-	r.rollback.performSteps(work)
+	if r.rollback.performSteps(work); r.rollback.secondRun == nil {
+		r.closeGuests(work, r.blocked(), true)
+	}
 	r.recovery.readReport(work)
 	return r.blocked()
 }

@@ -140,6 +140,8 @@ type Config struct {
 	OutputsOfRun func(run, key string) []byte
 	// SiteTasks lists what all runbooks of the site declare. nil refuses the modules that revoke the rest.
 	SiteTasks rights.Site
+	// CloseGuests is the closing step of a run that has drained a node; nil for none.
+	CloseGuests module.CloseGuests
 	// BuildGates builds the site's gate blocks for the task of a path that has no Task.Gates. nil means that the site has none.
 	BuildGates func(path, cluster string) ([]*Task, error)
 	// ClosedGates names the gates that have stopped an earlier run, as problems. They are asked before any node leaves service.

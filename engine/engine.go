@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -23,6 +24,8 @@ type Engine struct {
 	saved approved      // of Config.Saved
 
 	censuses     censusLog
+	guests       guestKeepers
+	verdict      guestVerdict
 	failedStarts failedStarts
 	rollbacks    rollbackLog
 	packages     packagePins
@@ -54,6 +57,7 @@ type Engine struct {
 func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{cfg: cfg, forks: make(chan struct{}, cfg.Parallelism), asking: make(chan struct{}, 1)}
+	e.guests.byCluster = map[string]asfound.Keeper{}
 	if cfg.Saved != nil {
 		e.saved = approve(cfg.Saved)
 	}

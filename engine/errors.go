@@ -55,6 +55,7 @@ type RunError struct {
 	Reason string
 
 	postponed bool // nothing went wrong: a rolling block has used its time
+	partly    bool // the tasks are done, but a guest is down
 }
 
 func (e *RunError) Error() string { return e.Reason }
@@ -98,6 +99,9 @@ func ExitCode(s event.Summary, err error) int {
 	}
 	code := statusExit(status, err)
 	if _, requests := outside.Count(s.Sent); requests > 0 && code != ExitRefused { // a gate that asks by POST still refuses
+		done = true
+	}
+	if run, ok := errors.AsType[*RunError](err); ok && run.partly {
 		done = true
 	}
 	if done && (code == ExitFailed || code == ExitUnreachable || code == ExitRefused) {

@@ -171,6 +171,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 	if runbook == nil {
 		return
 	}
+	_, _ = upgrade.callClosingStep(ctx, module.Closing{Hurried: true}) // The plan asks the gates, and names a guest that stays down.
 	second, err := k.planSecondRun(ctx, runbook)
 	if err != nil {
 		k.recordRefusal(ctx, second, err)
@@ -181,6 +182,7 @@ func (k *rollback) performSteps(ctx context.Context) {
 	second.undos.forgetFinishedWork()
 	second.steps(ctx, runbook.Steps, nil)
 	second.undos.resolveRunbookUndos(ctx)
+	second.closeGuests(ctx, second.failureOrStop(), true)
 	second.rollback.recordEnd(ctx, second.failureOrStop())
 }
 
@@ -299,9 +301,12 @@ func (k *rollback) describeProblem(failure error) string {
 	return cmp.Or(firstTaskError, endReason(failure))
 }
 
-// checkHealth finds what the rollback's own checks do not see: pending undos and open incidents.
+// checkHealth finds what the rollback's own checks do not see: guests that are down, pending undos and open incidents.
 func (k *rollback) checkHealth(ctx context.Context) error {
 	r := k.run
+	if down := r.e.verdict.failure(); down != nil {
+		return down
+	}
 	if p, found := lists.Find(r.undos.listPending(), func(p pendingUndo) bool { return p.Run == r.e.cfg.RunID }); found {
 		return errors.New("left in place: " + p.Left().Describe())
 	}

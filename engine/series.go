@@ -432,6 +432,9 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 		r.undos.revertSafeChanges(s.work, r.undos.isSafeToRevert)
 	}
 	failed = s.resolveScriptUndos(r, failed)
+	if !s.previews {
+		r.closeGuests(s.work, failed, len(s.leases) > 0 || s.e.cfg.Locker == nil)
+	}
 	s.giveBack()
 	s.close()
 	sum := r.summary(&Plan{}, nil)

@@ -24,6 +24,7 @@ func (r *run) summary(p *Plan, why error) event.Summary {
 	s.Partial = r.b.describeSelection(r.b.followUps.recordedChanges())
 	s.Recovery = r.recovery.report
 	s.Offline = p.Offline
+	s.Down = r.e.verdict.down
 	s.Undeclared = p.Undeclared
 	s.Sent, s.LeftOut = r.e.outside.lists()
 	for i, rec := range r.records {

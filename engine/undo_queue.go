@@ -3,11 +3,14 @@ package engine
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 )
@@ -25,14 +28,22 @@ type undoQueue struct {
 	site   *inventory.Site
 	// mayContinue is false once no further command may be sent, for example after the loss of the lease.
 	mayContinue func() bool
+	// runFor returns the run whose closing step cares for a node's guests. drained has the nodes whose drains the undos revert,
+	// and says for each whether the revert has begun.
+	runFor  func(node string) *run
+	drained map[string]bool
 	// mayRunEarly has the remaining undos that start a guest, newest first. ranEarly has those that have succeeded early.
 	mayRunEarly, ranEarly []event.Pending
 }
 
 // newUndoQueue takes the undos that the caller intends to run, oldest first.
 func (e *Engine) newUndoQueue(site *inventory.Site, pending []event.Pending, mayContinue func() bool) *undoQueue {
-	q := &undoQueue{engine: e, site: site, mayContinue: mayContinue}
+	q := &undoQueue{engine: e, site: site, mayContinue: mayContinue, drained: map[string]bool{}}
+	q.runFor = func(node string) *run { return e.runOn(site, node) }
 	for _, p := range slices.Backward(pending) {
+		if p.ID == nodestate.DrainID(p.Subject()) {
+			q.drained[p.Subject()] = false
+		}
 		guest := p.Undo.Guest
 		startsInPlace := guest != nil && guest.From == guest.To // as opposed to a migration
 		needsNoOtherUndo := p.Undo.Apart
@@ -51,7 +62,9 @@ func (u *undos) newQueue(all []pendingUndo, selected func(pendingUndo) bool) *un
 			pending = append(pending, p.Pending)
 		}
 	}
-	return u.r.e.newUndoQueue(u.r.b.rb.Site, pending, u.mayRevert)
+	q := u.r.e.newUndoQueue(u.r.b.rb.Site, pending, u.mayRevert)
+	q.runFor = func(string) *run { return u.r }
+	return q
 }
 
 // isGuestLocked reports whether an undo has failed on a guest's lock. The exit statuses of a site's undos have no such meaning.
@@ -69,11 +82,24 @@ func (q *undoQueue) revert(ctx context.Context, p event.Pending) error {
 		return nil
 	}
 	q.mayRunEarly = slices.DeleteFunc(q.mayRunEarly, same)
+	node := p.Subject()
+	begun, ofDrain := q.drained[node]
+	ofDrain = ofDrain && p.Undo.Origin == nil
+	if ofDrain && !begun { // No guest that is down waits for the others to migrate back.
+		q.drained[node] = true
+		q.runFor(node).startDrainedGuests(ctx, node, true)
+	}
 	result := q.engine.attemptUndo(ctx, nil, q.site, p)
 	if isGuestLocked(p, result.err) {
 		result = q.retryWhileLocked(ctx, p, result)
 	}
-	return q.engine.recordUndo(ctx, q.site, p, result)
+	err := q.engine.recordUndo(ctx, q.site, p, result)
+	migrates := p.Undo.Guest != nil && p.Undo.Guest.From != p.Undo.Guest.To
+	mayHaveStopped := migrates && (result.err != nil || strings.Contains(result.stdout, module.UndoCaveat))
+	if isLast := p.ID == nodestate.DrainID(node); ofDrain && (isLast || mayHaveStopped) && q.mayContinue() {
+		q.runFor(node).startDrainedGuests(ctx, node, !isLast)
+	}
+	return err
 }
 
 // retryWhileLocked repeats an undo until its guest is unlocked, and returns the last result. The first attempt

@@ -381,6 +381,8 @@ type Summary struct {
 	Left []module.Undo `json:"left,omitempty"`
 	// Nodes are the states at the end of the run, for each cluster in which it has drained a node.
 	Nodes nodestate.Nodes `json:"node_states,omitempty"`
+	// Down are the guests that ran before the run's work, and do not run at its end.
+	Down []module.GuestDown `json:"guests_down,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Undeclared is the access beyond the site, as the plan of the run has it.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -239,6 +240,8 @@ type Upgrade interface {
 	// DecideStays decides which containers stay on their nodes. In DecidedStays, open is false if no container may stay at all.
 	DecideStays(stay, migrate []int)
 	DecidedStays() (decided Stays, open bool)
+	// Guests carries the record of the guests that should run.
+	Guests() asfound.Keeper
 	// Censuses returns every Census of the run, oldest first.
 	Censuses() []Census
 

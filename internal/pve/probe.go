@@ -78,6 +78,9 @@ const QDeviceNote = "/etc/pve/priv/pxrun-qdevice.json"
 // that is to go down, and at, the time by the node's clock.
 const RestartNote = "/var/lib/pxrun/reboot"
 
+// StopNotes, followed by a name such as vm:100, is the file of a node with the time at which pxrun began to shut that guest down.
+const StopNotes = "/var/lib/pxrun/stopped-"
+
 // HandoverNote is the file of a node that names the run which has reserved it for manual work.
 const HandoverNote = "/var/lib/pxrun/handover"
 

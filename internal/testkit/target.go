@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -73,6 +74,7 @@ type Target struct {
 
 	mu       sync.Mutex
 	counters sync.Map
+	guests   *asfound.Keeper
 	findings []finding.Finding
 	elapsed  time.Duration
 	logs     []string

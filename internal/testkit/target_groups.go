@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/finding"
@@ -208,6 +209,15 @@ func (g *groups) RollsBack() bool                                   { return g.I
 func (*groups) RollsItselfBack() bool                               { return false }
 func (g *groups) InRun(host string) bool                            { return g.target().Selected(host) }
 func (*groups) NoteRolledBack(string)                               {}
+
+func (g *groups) Guests() asfound.Keeper {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.guests == nil {
+		g.guests = new(asfound.NewKeeper())
+	}
+	return *g.guests
+}
 
 func (g *groups) Censuses() (all []module.Census) {
 	for _, r := range g.target().Records() {

@@ -4,37 +4,13 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/stretchr/testify/require"
 )
-
-func TestFollowGuests(t *testing.T) {
-	all := buildGuestHistories([]module.Census{
-		{Node: "pve1", BootID: "a", At: 10, Running: []int{100, 101, 102, 103}},
-		{Node: "pve2", BootID: "x", At: 10},
-		{Node: "pve1", BootID: "a", At: 20, Running: []int{100, 102, 103}},
-		{Node: "pve2", BootID: "x", At: 30, Running: []int{103}},
-		{Node: "pve1", BootID: "b", At: 80, Running: []int{102, 104}},
-	})
-	require.Equal(t, map[int]*guestHistory{
-		100: {initial: true, node: "pve1", since: 10, until: 20, lostWithNode: true},
-		101: {initial: true, node: "pve1", since: 10, until: 10},
-		102: {initial: true, node: "pve1", since: 80, until: 80, running: true, outages: []outage{{"pve1", time.Minute}}},
-		103: {initial: true, node: "pve2", since: 30, until: 30, running: true},
-		104: {afterBoot: true, node: "pve1", since: 80, until: 80, running: true},
-	}, all)
-}
-
-func beginCensus(t *testing.T, tgt *labkit.Target) {
-	t.Helper()
-	tgt.KeepsCensus, tgt.Performs = true, true
-	_, err := look(t.Context(), tgt, "", nil)
-	require.NoError(t, err)
-}
 
 func TestGuestsThatWentDownWithTheirNodeAreStarted(t *testing.T) {
 	t.Parallel()
@@ -45,13 +21,14 @@ func TestGuestsThatWentDownWithTheirNodeAreStarted(t *testing.T) {
 		addGuest(t, tgt, "pve3", onSAN(100))
 		addGuest(t, tgt, "pve3", onSAN(101))
 		addGuest(t, tgt, "pve3", dormant)
-		beginCensus(t, tgt)
+		beginCensus(t, tgt, "pve3")
 		tgt.Must("pve3", "qm shutdown 101 && sync")
 		tgt.Lab.Machine("pve3").PowerOff()
 		tgt.Lab.Machine("pve3").PowerOn()
 		tgt.Eventually("pve3", "qm status 102 | grep -q running")
 
-		require.Equal(t, []string{"start vm 100 (guest100) on pve3 again: it ran before, and went down with its node"}, tgt.Converge(guestsRunning(), ""))
+		require.Len(t, tgt.Converge(guestsRunning(), ""), 1)
+		require.Empty(t, closeRun(t, tgt, false))
 		require.Equal(t, map[int][]string{100: {"pve3"}, 102: {"pve3"}}, tgt.Lab.Guests().Places())
 		require.Contains(t, strings.Join(tgt.Warnings(), "\n"), "vm 102 (guest102) was stopped when the run started, but is running now. The guest has onboot enabled, so it started when")
 		down := records[module.Downtime](tgt)
@@ -67,12 +44,10 @@ func TestAGuestThatHAIsAboutToStartIsWaitedFor(t *testing.T) {
 		addGuest(t, tgt, "pve3", onSAN(100))
 		tgt.Must("pve1", "ha-manager add vm:100 --state started")
 		tgt.Eventually("pve1", "ha-manager status | grep -q 'vm:100 (pve3, started)'")
-		beginCensus(t, tgt)
+		beginCensus(t, tgt, "pve3")
 		tgt.Fault(lab.Fault{Kind: "guest-poweroff", Target: "pve3", Value: "100"})
 		tgt.Eventually("pve3", "! test -e /run/qemu-server/100.pid")
-		c, err := guestsRunningArgs{Start: time.Minute}.compareAfterHA(t.Context(), tgt)
-		require.NoError(t, err)
-		require.Empty(t, c.lost)
+		require.Empty(t, closeRun(t, tgt, false))
 		require.Equal(t, []string{"pve3"}, tgt.Lab.Guests().Where(100))
 	})
 }
@@ -97,4 +72,32 @@ func TestAGuestStoppedDuringTheRunStaysStoppedOverTheRestart(t *testing.T) {
 		require.Empty(t, tgt.Lab.Guests().Where(100))
 		require.Contains(t, tgt.Must("pve2", "qm config 100"), "onboot: 1")
 	})
+}
+
+// beginCensus records the running guests, as the drain of a node without guests would.
+func beginCensus(t *testing.T, tgt *labkit.Target, worked ...string) {
+	t.Helper()
+	tgt.KeepsCensus, tgt.Performs = true, true
+	w, err := look(t.Context(), tgt, "", nil)
+	require.NoError(t, err)
+	editFound(t.Context(), tgt, w.Now, func(r *asfound.Record) {
+		w.addRunning(tgt, r)
+		for _, node := range worked {
+			r.Work(node, w.Now.Unix())
+		}
+	})
+}
+
+// closeRun ends a run as the engine does, and returns the causes of the differences by guest ID.
+func closeRun(t *testing.T, tgt *labkit.Target, failed bool) map[int]asfound.Cause {
+	t.Helper()
+	down, err := CloseGuests(t.Context(), tgt, module.Closing{Final: true, Failed: failed})
+	require.NoError(t, err)
+	causes := map[int]asfound.Cause{}
+	for _, d := range down {
+		if d.Difference {
+			causes[d.ID] = d.Cause
+		}
+	}
+	return causes
 }

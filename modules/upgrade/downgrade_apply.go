@@ -12,12 +12,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
-	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/health"
-	"github.com/pxrun/pxrun/internal/pve/incident"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -230,43 +227,3 @@ func removeLeftoverFallback(ctx context.Context, t module.Target, host string) e
 	}
 	return err
 }
-
-// hasCrashedSince reports whether a guest has crashed on its node since the given Unix time.
-func hasCrashedSince(ctx context.Context, t module.Target, g guest.Guest, since int64) bool {
-	r := incident.Read(ctx, []string{g.Node}, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
-	return r.Crashed(nameInIncidents(g), time.Unix(since, 0))
-}
-
-// warnOfCrashed warns about guests that had crashed and were down when a rollback began. The crashes may be the reason
-// for the rollback. A guest that went down with its node has left no trace of a crash, but its last order is a start.
-func warnOfCrashed(ctx context.Context, t module.Target, guests []guest.Guest) {
-	if !t.Upgrade().RollsBack() || t.Upgrade().RollsItselfBack() { // a run that rolls back its own upgrade starts these guests
-		return
-	}
-	var nodes []string
-	for _, g := range guests {
-		nodes = lists.AppendNew(nodes, g.Node)
-	}
-	r := incident.Read(ctx, nodes, t.Conn, pve.WantedCluster(t.Cluster(), t.Site()), incident.Baseline{})
-	down := r.StillDown()
-	histories, yesterday := buildGuestHistories(t.Upgrade().Censuses()), t.WallTime().Add(-24*time.Hour).Unix()
-	failed := wait.All(guests, maxParallelOrderReads, func(g guest.Guest) bool {
-		if crashed := slices.Contains(down, nameInIncidents(g)); crashed || histories[g.ID] != nil || g.ByHA() || g.Lock != "" {
-			return crashed
-		}
-		order, _ := readLastOrder(ctx, t, g.Node, g.ID, yesterday) // an unreadable task log proves nothing
-		return order == orderStart
-	})
-	for i, g := range guests {
-		if failed[i] {
-			t.Warn(g.Node, fmt.Sprintf("%s has crashed or gone down with its node. To start it, run on %s: %s start %d",
-				g, g.Node, g.Kind.Tool(), g.ID))
-		}
-	}
-}
-
-// maxParallelOrderReads stays below the ten sessions that sshd allows for one connection.
-const maxParallelOrderReads = 4
-
-// nameInIncidents returns a name such as "vm100".
-func nameInIncidents(g guest.Guest) string { return strings.ReplaceAll(g.SID(), ":", "") }

@@ -232,9 +232,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if err != nil {
 		return nil, false, err
 	}
-	if e.keepStopped, err = e.stoppedMeanwhile(ctx, t); err != nil {
-		return nil, false, err
-	}
+	e.keepStopped = e.stoppedMeanwhile(ctx, t)
 	changes = e.changes(t, plans)
 	if len(changes) == 0 {
 		return nil, false, nil

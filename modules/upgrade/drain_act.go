@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -148,14 +149,20 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 	if err := writeLedger(ctx, t, next); err != nil {
 		return err
 	}
+	editFound(ctx, t, m.w.Now, func(r *asfound.Record) { addDrain(r, next) })
 	return m.shutDown(ctx, t, m.guest)
 }
 
 // shutDownScript notes when the guest ($2, with the program $1, $3 in the HA manager) was stopped, and shuts it down within $4 seconds.
 // The note stays if that fails: the guest may go down later. Under HA, the command would become a request that ends in a hard stop.
-var shutDownScript = haStateScript + `managed=$(ha_state "$3") || exit 1
+// A guest that somebody else has stopped, or is stopping, gets no note, so pxrun does not start it again.
+var shutDownScript = guest.RunningFunc + haStateScript + `managed=$(ha_state "$3") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "it was put under HA in the meantime" >&2; exit 1; }
-mkdir -p ` + notesDir + ` && date +%s >"` + stoppedNotes + `$3" || exit 1
+running=$(running_guests) || exit 1
+printf '%s\n' "$running" | grep -qx "$3" || exit 0
+if ! grep -qsE "^UPID(:[^:]*){4}:(qm|vz)(shutdown|stop):$2:[^ ]* [01]\$" /var/log/pve/tasks/active; then
+	mkdir -p ` + notesDir + ` && date +%s >"` + stoppedNotes + `$3" || exit 1
+fi
 "$1" shutdown "$2" --timeout "$4"`
 
 // shutdownLimit is how long a shutdown with a timeout takes at most: pct waits twice (pve-container 6.1.10, LXC.pm, vm_stop).

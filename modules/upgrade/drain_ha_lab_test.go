@@ -158,7 +158,7 @@ func TestRevertedDrainLeavesTheNodeAsItWas(t *testing.T) {
 		require.Empty(t, resumed.Refusals)
 		require.Contains(t, resumed.Showing.Lead[0], "3 migrations", "the plan of a resume knows who comes home")
 
-		revertAll(t, tgt, changes)
+		require.NoError(t, revertWithEngine(tgt, changes))
 		require.NotContains(t, tgt.Must("pve1", "ha-manager status"), "maintenance")
 		for id := 100; id <= 102; id++ {
 			require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(id), id)

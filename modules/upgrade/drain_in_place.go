@@ -93,7 +93,6 @@ func (e emptying) inPlaceRecord(run string) ledger {
 		record = *recordOfEarlierRun
 		record.TakeOver(run)
 	}
-	record.Elsewhere = e.elsewhere() // the guests that run on other nodes
 	var entries []ledgerGuest
 	for _, g := range e.w.Guests {
 		if runs, known := e.w.Runs(g); g.Node == e.node && known && runs {

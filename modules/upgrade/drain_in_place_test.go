@@ -26,22 +26,3 @@ func TestAReturnAfterAnUpgradeInPlaceAsksOtherNodesOnlyForAMissingGuest(t *testi
 		require.Equal(t, 3, countAskedNodes(true))
 	})
 }
-
-func TestAPollOfHAGuestsEndsWhenOneRuns(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		tgt := labkit.New(t, 3, nil)
-		tgt.Form()
-		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100}))
-		tgt.Must("pve2", "systemctl stop pve-ha-lrm && ha-manager add vm:100")
-		w, err := readCensus(t.Context(), tgt)
-		require.NoError(t, err)
-		dead := deadGuests(ledger{Guests: []ledgerGuest{{SID: "vm:100"}}}, w.Site)
-		require.Len(t, dead, 1)
-		c := comparison{actor: w.actor, lost: []lostGuest{{deadGuest: dead[0]}}}
-		require.True(t, c.pollHAGuests(t.Context(), tgt))
-		tgt.Must("pve2", "systemctl start pve-ha-lrm")
-		tgt.Eventually("pve2", "qm status 100 | grep -q running")
-		require.False(t, c.pollHAGuests(t.Context(), tgt))
-	})
-}

@@ -216,7 +216,7 @@ func TestAGuestThatDied(t *testing.T) {
 		require.NoError(t, err)
 		require.NotEmpty(t, changes, "the node is not given back as long as it stands still")
 		tgt.Must(at[0], "qm unlock 100")
-		require.Contains(t, tgt.Converge(release, ""), "start vm 100 (guest100) on "+at[0]+": it stopped after its migration")
+		require.Contains(t, tgt.Converge(release, "")[0], "start vm 100 (guest100) on "+at[0]+": it crashed")
 		require.Equal(t, at, tgt.Lab.Guests().Where(100))
 		readings := records[module.Reading](tgt)
 		require.Equal(t, module.Reading{Gate: "guests", Saw: "all guests are running", Want: "all guests that ran on the node running again", OK: true}, readings[len(readings)-1])

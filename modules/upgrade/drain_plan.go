@@ -165,7 +165,7 @@ func (e emptying) nextRecord(t module.Target) ledger {
 	ignored := map[string]string{}
 	maps.Copy(ignored, l.Ignored)
 	l.Ignored = ignored
-	l.Elsewhere, l.QuorumLoss, l.Deferred = e.elsewhere(), e.args.QuorumLoss, nil
+	l.QuorumLoss, l.Deferred = e.args.QuorumLoss, nil
 	if e.deferring {
 		l.Deferred = &drainrecord.Deferral{
 			Shutdown: e.args.Shutdown, Lock: *cmp.Or(e.args.Lock, new(gates.LeastBackupWait)), LockIsDefault: e.args.Lock == nil, Workers: e.workers,
@@ -221,17 +221,6 @@ func (e emptying) recorded(t module.Target, decided []ledgerGuest) bool {
 	return ours && !e.old.InPlace && e.old.QuorumLoss == e.args.QuorumLoss && e.noted(decided)
 }
 
-// elsewhere are the guests that run on other nodes.
-func (e emptying) elsewhere() []string {
-	var out []string
-	for _, g := range e.w.Guests {
-		if runs, known := e.w.Runs(g); g.Node != e.node && known && runs {
-			out = append(out, g.SID())
-		}
-	}
-	return out
-}
-
 // noted reports whether the ledger has these guests as decided.
 func (e emptying) noted(decided []ledgerGuest) bool {
 	return !slices.ContainsFunc(decided, func(d ledgerGuest) bool {
@@ -253,9 +242,15 @@ func (e emptying) note(l ledger) module.Change {
 		Impact:     module.Impact{Routine: len(left) == 0},
 		Imperative: true, // it is written anew when something is decided otherwise
 		Undo: &module.Undo{Host: e.node, Summary: "delete the drain record of " + e.node, State: e.node + " has a record of an unfinished drain", Minor: true, Command: transport.Command{
-			Script: revertDrainRecordScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: reviveAllTimeout,
+			Script: revertDrainRecordScript, Argv: []string{l.Claim(), e.node}, Mutates: true, Timeout: 10 * time.Minute,
 		}},
-		Apply: func(ctx context.Context, t module.Target) error { return writeLedger(ctx, t, l) },
+		Apply: func(ctx context.Context, t module.Target) error {
+			if err := writeLedger(ctx, t, l); err != nil {
+				return err
+			}
+			e.w.recordFound(ctx, t, l)
+			return nil
+		},
 	}
 }
 
@@ -294,7 +289,8 @@ func (e emptying) taken(t module.Target) module.Refusals {
 // What cannot be read is not taken for gone, and a command that still waits for the HA master counts too.
 // The request goes first, then the LRM changes its mode, then the manager has the node online and sends guests back (pve-ha-manager 5.2.0,
 // NodeStatus.pm, update). A node that is down gets no further than the first step. Returning guests get five minutes.
-var leaveScript = quorateScript + reviveAllFunc + shellfile.Fill(leaveFile, "caveat", module.UndoCaveat, "keep", keepMaintenanceScript) + reviveHAScript
+var leaveScript = quorateScript + haStateScript + haManagerScript + remoteNodeFuncs +
+	shellfile.Fill(leaveFile, "caveat", module.UndoCaveat, "keep", keepMaintenanceScript)
 
 //go:embed drain_leave.sh
 var leaveFile string
@@ -420,10 +416,10 @@ const endedScript = `ended() {
 `
 
 // bringBackScript takes a guest ($2, with the program $1) back from $3 to $4, if it still is where it was put and nothing holds it.
-// With a reason in $5, a guest that runs stays where it is.
+// With a reason in $5, it stays where it is. So does a guest that does not run: the closing step decides about that one.
 // pvesh passes the migration on to the node that the guest is on. It runs in a unit, which an attempt after this one waits for: it would die
 // with the connection, a container between its stop and its start. A node that does not answer would keep it waiting.
-var bringBackScript = endedScript + quorateScript + reviveFunc + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
+var bringBackScript = endedScript + quorateScript + haStateScript + remoteNodeFuncs + shellfile.Fill(bringBackFile, "caveat", module.UndoCaveat)
 
 //go:embed drain_bring_back.sh
 var bringBackFile string

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
@@ -107,17 +108,12 @@ func TestRunThatEndsEarlyNamesLostGuests(t *testing.T) {
 		addGuest(t, tgt, "pve3", onSAN(100))
 		addGuest(t, tgt, "pve1", onSAN(101))
 		beginCensus(t, tgt)
-		reporter, ok := guestsRunning().(module.EarlyEndReporter)
-		require.True(t, ok)
 		tgt.Lab.Machine("pve3").PowerOff()
 		tgt.Eventually("pve1", `grep -q '"online": 0' /etc/pve/.members`)
-		reporter.ReportEarlyEnd(t.Context(), tgt)
+		require.Equal(t, map[int]asfound.Cause{100: asfound.Offline}, closeRun(t, tgt, true))
 		tgt.Lab.Machine("pve3").PowerOn()
 		tgt.Eventually("pve3", "test $(stat -c %a /etc/pve/local) = 755")
-		reporter.ReportEarlyEnd(t.Context(), tgt)
-		warnings := tgt.Warnings()
-		require.Len(t, warnings, 2)
-		require.Contains(t, warnings[0], "vm 100 (guest100) last ran on pve3, which is offline")
-		require.Contains(t, warnings[1], "vm 100 (guest100) went down with pve3 and is not running")
+		require.Empty(t, closeRun(t, tgt, true))
+		require.Equal(t, []string{"pve3"}, tgt.Lab.Guests().Where(100))
 	})
 }

@@ -2,16 +2,13 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -75,7 +72,7 @@ func TestAfterARevertAGuestRunsOrIsNamed(t *testing.T) {
 		"no start on the target": {kind: "lxc", before: events{noStartOn("pve1")}, drain: "but is not running there", runs: home},
 		"no start anywhere": {
 			kind: "lxc", before: events{noStartOn("pve1", "pve2")},
-			drain: "but is not running there", revert: "ct 100 ran before, and does not start on pve2",
+			drain: "but is not running there", revert: "ct 100 (guest100) on pve2 should run",
 		},
 		"no start at home":          {kind: "lxc", after: events{noStartOn("pve2")}, runs: []string{"pve1"}},
 		"a crash":                   {after: events{crashesOn("pve1")}, runs: home},
@@ -94,7 +91,7 @@ func TestAfterARevertAGuestRunsOrIsNamed(t *testing.T) {
 		},
 		"HA, no start anywhere": {
 			ha: true, after: events{noStartOn("pve1", "pve2", "pve3"), crashesOn("pve1")},
-			revert: "vm 100 ran before, and the HA manager does not get it to run",
+			revert: "should run, but is down",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +106,7 @@ func TestAfterARevertAGuestRunsOrIsNamed(t *testing.T) {
 				happen(tgt, c.before)
 				failsWith(t, tgt.Apply(changes), c.drain)
 				happen(tgt, c.after)
-				failsWith(t, tryUndos(t, tgt, changes), c.revert)
+				failsWith(t, revertWithEngine(tgt, changes), c.revert)
 				require.Equal(t, c.runs, tgt.Lab.Guests().Where(100))
 			})
 		})
@@ -123,18 +120,6 @@ func failsWith(t *testing.T, err error, text string) {
 		return
 	}
 	require.ErrorContains(t, err, text)
-}
-
-func tryUndos(t *testing.T, tgt *labkit.Target, changes []module.Change) (failed error) {
-	t.Helper()
-	for _, c := range slices.Backward(changes) {
-		if c.Undo == nil {
-			continue
-		}
-		r, err := tgt.Conns[c.Undo.Host].Run(t.Context(), c.Undo.Command)
-		failed = errors.Join(failed, err, r.Err(c.Undo.Command))
-	}
-	return failed
 }
 
 func TestOrdinaryLifeFailsNeitherDrainNorRelease(t *testing.T) {
@@ -199,30 +184,6 @@ func TestOvercommitHoldsWhenTheGuestMoves(t *testing.T) {
 		_, err := tgt.Plan(drainModule(), restartAndReturn)
 		require.ErrorContains(t, err, "overcommit = true")
 		tgt.Converge(drainModule(), restartAndReturn+"\novercommit = true")
-	})
-}
-
-func TestTheLastOrderForAGuest(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		tgt := labkit.New(t, 1, nil)
-		for tasks, want := range map[string]string{
-			"qmstop:100":                                    "",
-			"old: qmstop:1000":                              "",
-			"old: stopall: qmshutdown:100":                  orderStop,
-			"old: stopall: qmshutdown:100 boot:":            "start",
-			"old: qmshutdown:100 stopall: boot:":            orderStop,
-			"old: stopall: boot: vzstop:100 boot:":          orderStop,
-			"old: stopall: qmstop:100 stopall: boot:":       orderStop,
-			"old: vzstart:100 vzshutdown:100 vzmigrate:100": orderStopAndMove,
-		} {
-			tgt.Must("pve1", "n=4026531840; for task in "+tasks+`; do
-				n=$((n + 1)); printf "UPID:pve1:00000001:00000001:%08X:$task:root@pam: F0000009 OK\n" $n
-			done >/var/log/pve/tasks/index; : >/var/log/pve/tasks/active`)
-			order, err := readLastOrder(t.Context(), tgt, "pve1", 100, 0xF0000002)
-			require.NoError(t, err)
-			require.Equal(t, want, order, tasks)
-		}
 	})
 }
 
@@ -329,8 +290,7 @@ func TestAVMThatItsMigrationHasLeftPausedIsNotBack(t *testing.T) {
 		tgt.Fault(lab.Fault{Kind: "guest-io-error", Target: host})
 		changes, err := tgt.Plan(release(), "")
 		require.NoError(t, err)
-		require.ErrorContains(t, tgt.Apply(changes), "qm unlock 100; qm resume 100")
-
+		require.ErrorContains(t, tgt.Apply(changes), "qm unlock 100 && qm resume 100")
 		tgt.Must(host, "qm unlock 100; qm resume 100")
 		require.NoError(t, tgt.Sleep(t.Context(), 15*time.Second))
 		tgt.Converge(release(), "")

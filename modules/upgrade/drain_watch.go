@@ -27,5 +27,5 @@ func (watchingDrain) Watch(t module.Target, args []any) module.Watch {
 			return nil
 		}
 	}
-	return incidents.New()
+	return incidents.New().Tending(betweenNodes)
 }

@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/asfound"
+	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/stretchr/testify/require"
 )
 
@@ -37,7 +40,7 @@ func TestAPowerOffStaysAndACrashIsRepaired(t *testing.T) {
 				require.NoError(t, tgt.Sleep(t.Context(), 30*time.Second))
 				require.Empty(t, tgt.Lab.Guests().Where(100))
 				if c.revert {
-					require.NoError(t, tryUndos(t, tgt, changes))
+					require.NoError(t, revertWithEngine(tgt, changes))
 				} else {
 					tgt.Converge(release(), "")
 				}
@@ -49,15 +52,13 @@ func TestAPowerOffStaysAndACrashIsRepaired(t *testing.T) {
 
 func TestTheBackupOfAStoppedVMIsNoOrder(t *testing.T) {
 	t.Parallel()
-	for fault, want := range map[string]string{"guest-poweroff": orderStop, "guest-oom": orderStart} {
+	for fault, want := range map[string]asfound.Cause{"guest-poweroff": asfound.PowerOff, "guest-oom": asfound.Crash} {
 		synctest.Test(t, func(t *testing.T) {
 			tgt := oneGuest(t, "", false)
 			tgt.Must("pve2", "qm stop 100 && qm start 100 && sleep 60")
 			tgt.Fault(lab.Fault{Kind: fault, Target: "pve2", Value: "100"})
 			tgt.Must("pve2", "sleep 60 && vzdump 100 && sleep 60")
-			order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
-			require.NoError(t, err)
-			require.Equal(t, want, order, fault)
+			require.Equal(t, want, causeOfStop(t, tgt), fault)
 		})
 	}
 }
@@ -71,21 +72,22 @@ func TestTheBackupOfAVMThatWentDownWithItsNodeIsNoOrder(t *testing.T) {
 		tgt.Lab.Machine("pve2").PowerOn()
 		require.NoError(t, tgt.Sleep(t.Context(), 5*time.Minute))
 		tgt.Eventually("pve2", "vzdump 100 --mode stop && sleep 60")
-		order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
-		require.NoError(t, err)
-		require.Equal(t, orderStart, order)
+		require.Equal(t, asfound.NodeDown, causeOfStop(t, tgt))
 	})
 }
 
 func TestTheShutdownOfABackupIsNoOrder(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ fault, command, want string }{
-		{fault: "guest-oom", want: orderStart},
-		{fault: "guest-kill", want: orderStart},
-		{fault: "guest-poweroff", want: orderStop},
-		{command: "qm stop 100", want: orderStop},
-		{command: "qm shutdown 100", want: orderStop},
-		{command: "qm stop 100 && vzdump 100", want: orderStop},
+	for _, c := range []struct {
+		fault, command string
+		want           asfound.Cause
+	}{
+		{fault: "guest-oom", want: asfound.Crash},
+		{fault: "guest-kill", want: asfound.Crash},
+		{fault: "guest-poweroff", want: asfound.PowerOff},
+		{command: "qm stop 100", want: asfound.Person},
+		{command: "qm shutdown 100", want: asfound.Person},
+		{command: "qm stop 100 && vzdump 100", want: asfound.Person},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tgt := oneGuest(t, "", false)
@@ -94,9 +96,7 @@ func TestTheShutdownOfABackupIsNoOrder(t *testing.T) {
 				tgt.Fault(lab.Fault{Kind: c.fault, Target: "pve2", Value: "100"})
 			}
 			tgt.Must("pve2", c.command+"\nsleep 60")
-			order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
-			require.NoError(t, err)
-			require.Equal(t, c.want, order, c)
+			require.Equal(t, c.want, causeOfStop(t, tgt), c)
 		})
 	}
 }
@@ -108,15 +108,37 @@ printf 'UPID:pve2:000001AF:00117671:%08X:qmstart:100:root@pam: %08X OK\n' "${at:
 	synctest.Test(t, func(t *testing.T) {
 		tgt := oneGuest(t, "", false)
 		tgt.Fault(lab.Fault{Kind: "guest-poweroff", Target: "pve2", Value: "100"})
-		tgt.Must("pve2", logStart)
+		tgt.Must("pve2", "sleep 2; "+logStart)
 
-		order, err := readLastOrder(t.Context(), tgt, "pve2", 100, 0)
-		require.NoError(t, err)
-		require.Equal(t, orderStop, order)
+		require.Equal(t, asfound.PowerOff, causeOfStop(t, tgt))
 
 		tgt.Must("pve2", "qm start 100")
-		order, err = readLastOrder(t.Context(), tgt, "pve2", 100, 0)
-		require.NoError(t, err)
-		require.Equal(t, orderStart, order)
+		require.Empty(t, causeOfStop(t, tgt))
 	})
+}
+
+// causeOfStop says why guest 100, which has always been on pve2, does not run.
+func causeOfStop(t *testing.T, tgt *labkit.Target) asfound.Cause {
+	t.Helper()
+	site, err := moves.Again(t.Context(), tgt, "pve1", "pve2")
+	require.NoError(t, err)
+	g, _ := site.Guest(100)
+	return judgeSince(t.Context(), tgt, site, g, "pve2", site.Now.Add(-tgt.Lab.Clock().Elapsed()).Unix()+1).Cause
+}
+
+func TestOnlyTheBulkStopOfAShutdownIsNobodysOrder(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]asfound.Cause{
+		"pvesh create /nodes/localhost/stopall":                               asfound.Person,
+		"systemctl reboot":                                                    asfound.NodeDown,
+		"qm shutdown 100; systemctl reboot":                                   asfound.Person,
+		"pvesh create /nodes/localhost/stopall; sleep 1000; systemctl reboot": asfound.Person,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tgt := oneGuest(t, "", false)
+			tgt.Must("pve2", "sleep 5; systemd-run --quiet sh -c '"+script+"'")
+			require.NoError(t, tgt.Sleep(t.Context(), 30*time.Minute))
+			require.Equal(t, want, causeOfStop(t, tgt), script)
+		})
+	}
 }

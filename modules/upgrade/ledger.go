@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -95,7 +96,7 @@ func dropLedger(ctx context.Context, t module.Target, node string) error {
 	return runOn(ctx, t, node, "remove the drain record", transport.Command{Script: dropLedgerScript, Mutates: true, Timeout: 30 * time.Second})
 }
 
-// ranFile is the ledger of a node that is in service again, for the look at all guests when the run is through.
+// ranFile is the ledger of a node that is in service again.
 const ranFile = notesDir + "/ran.json"
 
 const closeLedgerScript = `if [ -e ` + ledgerFile + ` ]; then
@@ -111,7 +112,18 @@ const unclaimLedgerScript = claimedScript + `rm -f "` + claimFiles + `$1" || exi
 claimed && exit 0
 ` + closeLedgerScript
 
+// revertDrainRecordScript is the last undo of a drain of the node $2. It gives up the claim $1. If no other run has a claim,
+// it first hands the suspended guests back to HA. Before all this, it restores a kernel pin that the boot loader has lost.
+var revertDrainRecordScript = restoreKernelPinScript + haStateScript + haManagerScript + `
+others=$(ls ` + claimFiles + `* 2>/dev/null | grep -v -e "-$1\$")
+if [ -z "$others" ] && [ -e ` + ledgerFile + ` ]; then
+	for entry in $(sed -n 's/.*"ignored":{\([^}]*\)}.*/\1/p' ` + ledgerFile + ` | tr -d '"' | tr , ' '); do
+		[ "$(ha_state "${entry%:*}")" != ignored ] || ha_manager set "${entry%:*}" --state "${entry##*:}" || exit 1
+	done
+fi
+` + unclaimLedgerScript
+
 // stoppedNotes is where the time is noted at which a guest was stopped, one file for each.
-const stoppedNotes = notesDir + "/stopped-"
+const stoppedNotes = pve.StopNotes
 
 var errNoCluster = errors.New(`the runbook does not specify a cluster: add "cluster = cluster.<name>" to the runbook`)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
@@ -146,7 +147,7 @@ func (e emptying) guestsToKeepStopped(record *ledger) []guest.Guest {
 	}
 	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
 		_, wasRunning := record.Find(g.SID())
-		return e.bootWouldStart(g) && !wasRunning
+		return e.bootWouldStart(g) && !wasRunning || slices.ContainsFunc(e.keepStopped, func(other guest.Guest) bool { return other.ID == g.ID })
 	})
 }
 
@@ -185,27 +186,23 @@ func (e emptying) startsAfterServer(record *ledger, g guest.Guest) bool {
 
 // stoppedMeanwhile finds the guests of the node that somebody has stopped during the run, and that its boot would
 // start. The drain keeps the result in e.keepStopped.
-func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) ([]guest.Guest, error) {
-	var stopped []guest.Guest
-	histories := buildGuestHistories(t.Upgrade().Censuses())
-	for _, g := range e.w.Guests {
-		history := histories[g.ID]
-		stoppedDuringRun := history != nil && !history.running // only guests that were seen running have a history
-		if !e.bootWouldStart(g) || !stoppedDuringRun {
-			continue
-		}
-		if entry, _ := e.old.Find(g.SID()); entry.DownWithNode() { // e.old is the existing drain record
-			continue // stopped for this drain
-		}
-		onPurpose, err := stoppedOnPurpose(ctx, t, g, history.since, history.node)
-		if err != nil {
-			return nil, err
-		}
-		if onPurpose {
-			stopped = append(stopped, g)
+func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) (stopped []guest.Guest) {
+	c := newClosing(t)
+	c.selects = func(id int, _ asfound.Guest) bool {
+		g, _ := e.w.Guest(id)
+		runs, known := e.w.Runs(g)
+		return e.bootWouldStart(g) && known && !runs
+	}
+	if t.Cluster() == nil || !slices.ContainsFunc(e.w.Guests, func(g guest.Guest) bool { return c.selects(g.ID, asfound.Guest{}) }) {
+		return nil
+	}
+	record := readFound(ctx, t)
+	for _, v := range c.judge(ctx, e.w, record, c.selected(record)).down() {
+		if v.IsMeant() {
+			stopped = append(stopped, v.Guest)
 		}
 	}
-	return stopped, nil
+	return stopped
 }
 
 // whyNoAutostart returns the reason that the plan shows for a guest of guestsNotToAutostart. A guest that was running

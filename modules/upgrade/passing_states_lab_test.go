@@ -75,7 +75,6 @@ sleep() { mv $replaced.tmp.7 $replaced; }
 `+script)
 		}
 		require.Contains(t, whileReplacing("resources.cfg", haStateScript+"ha_state vm:100"), "started")
-		whileReplacing("manager_status", reviveFunc+"sid=vm:100; service_has state started")
 		whileReplacing("manager_status", "set -- pve2\n"+leaveScript)
 	})
 }

@@ -24,7 +24,7 @@ func TestARevertStartsAMemberButRestartsNone(t *testing.T) {
 		require.NoError(t, tgt.Apply(changes))
 		away := tgt.Lab.Guests().Where(101)
 		tgt.Must(tgt.Lab.Guests().Where(102)[0], "lxc-stop -n 102 --kill")
-		revertAll(t, tgt, changes)
+		require.NoError(t, revertWithEngine(tgt, changes))
 		require.Equal(t, away, tgt.Lab.Guests().Where(101))
 		require.Len(t, tgt.Lab.Guests().Where(102), 1)
 	})

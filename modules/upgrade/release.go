@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -99,7 +100,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 		return nil, err
 	}
 	w.addRecordedServers(l)
-	f := filling{node: node, args: args, w: w, l: *l, stopped: map[string]bool{}, going: map[string]bool{}}
+	f := filling{node: node, args: args, w: w, l: *l, going: map[string]bool{}}
 	f.failedByHA = map[string]bool{}
 	f.functions = &functionTest{done: make(chan struct{})}
 	f.doubts = &suspectMigrations{}
@@ -117,9 +118,7 @@ func planReturn(ctx context.Context, t module.Target, args releaseArgs, l *ledge
 	if refusals := w.refuseReserved(node, t.Run(), forecast.Of(t)); len(refusals) > 0 {
 		return nil, refusals
 	}
-	if err := f.readStops(ctx, t); err != nil {
-		return nil, err
-	}
+	f.readStops(ctx, t)
 	if refusal := cmp.Or(asError(f.unknown()), f.leaving(ctx, t), f.refuseOlderMajor(t), hazards); refusal != nil {
 		return f.planRefusal(t, refusal)
 	}
@@ -142,22 +141,21 @@ func (f filling) planRefusal(t module.Target, refusal error) ([]module.Change, e
 	})}, nil
 }
 
-// readStops fills f.stopped and f.going.
-func (f filling) readStops(ctx context.Context, t module.Target) (err error) {
+// readStops fills f.verdicts and f.going.
+func (f *filling) readStops(ctx context.Context, t module.Target) {
+	f.verdicts = f.judgeGuests(ctx, t)
 	for _, d := range f.l.Guests {
-		// The stop of a guest that the drain has shut down is pxrun's own.
-		if g, down := f.down(d); down && d.Fate != rolling.StopsIt {
-			if f.stopped[d.SID], err = stoppedOnPurpose(ctx, t, g, f.l.Since, f.node, d.To); err != nil {
-				return err
-			}
-		}
 		if g, ok := f.guest(d.SID); ok && d.Fate == rolling.StopsIt && !g.ByHA() {
 			if runs, _ := f.w.Runs(g); runs {
 				f.going[d.SID] = f.stoppedAt(ctx, t, d.SID) > 0
 			}
 		}
 	}
-	return nil
+}
+
+// staysStopped reports whether somebody has stopped a guest, which HA does not manage, since the node was drained.
+func (f filling) staysStopped(sid string) bool {
+	return f.verdicts[sid].IsMeant() && !f.verdicts[sid].Guest.ByHA()
 }
 
 // leaving refuses to take guests for back that have yet to arrive elsewhere: a run that was cut off has left their moves at work.
@@ -234,8 +232,8 @@ type filling struct {
 	args releaseArgs
 	w    *world
 	l    ledger
-	// stopped are guests that somebody has stopped since the node was drained.
-	stopped map[string]bool
+	// verdicts say why guests of the drain record do not run.
+	verdicts map[string]verdict.Verdict
 	// going are guests that still run although a run that was cut off has asked them to shut down.
 	going map[string]bool
 	// failedByHA are guests that the HA manager has failed to migrate back.
@@ -322,9 +320,12 @@ func (f filling) starts() (out []module.Change, away []string) {
 		if g, died := f.died(d); died {
 			out = append(out, module.Change{
 				ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: f.node + "/start", Slots: map[string]int{"start on " + g.Node: max(f.args.Parallel, 2)},
-				Summary: fmt.Sprintf("start %s on %s: it stopped after its migration", g, g.Node), Before: "stopped", After: "running",
+				Summary: fmt.Sprintf("start %s on %s: %s", g, g.Node, f.verdicts[d.SID].Why()), Before: "stopped", After: "running",
 				Apply: queue.Add(g, func(ctx context.Context, t module.Target, onLocked func()) error {
-					return f.startOrRescue(ctx, t, g, onLocked)
+					if g.Lock == "backup" {
+						onLocked()
+					}
+					return f.prove(ctx, t, g)
 				}).Run,
 			})
 			continue
@@ -342,14 +343,13 @@ func (f filling) starts() (out []module.Change, away []string) {
 		switch {
 		case known && runs && resumed && !f.going[d.SID]:
 			continue
-		case f.stopped[d.SID]:
+		case f.staysStopped(d.SID):
 			away = append(away, g.String()+" was stopped outside this run, so pxrun does not start it")
 			continue
 		case g.ByHA() && f.l.Ignored[d.SID] != "":
 			continue // it is back under HA, in the state that was last asked for
 		case g.Node != f.node && !g.ByHA():
-			away = append(away, fmt.Sprintf("%s was migrated to %s outside this run, so pxrun does not start it", g, g.Node))
-			continue
+			continue // The closing step starts it where somebody has moved it.
 		}
 		out = append(out, module.Change{
 			ID: f.node + "/start/" + d.SID, Host: f.node, Action: module.Update, Group: startupGroup(f.node+"/start", g),
@@ -367,10 +367,8 @@ func (f filling) starts() (out []module.Change, away []string) {
 // died finds a guest that was moved off the node and does not run where it is now, although nothing holds it and nobody else would start it.
 func (f filling) died(d ledgerGuest) (guest.Guest, bool) {
 	g, down := f.down(d)
-	wanted := f.stopped[d.SID] || slices.Contains(f.args.MayStop, strconv.Itoa(g.ID))
-	lockedOnReturn := g.Lock == "migrate" && g.Node == f.node
-	startable := d.MovesWithoutHA() && (g.Lock == "" || lockedOnReturn)
-	return g, down && !wanted && startable
+	v := f.verdicts[d.SID]
+	return g, down && d.MovesWithoutHA() && v.Starts && (g.Lock == "" || v.OwnLock)
 }
 
 // down finds a guest of the ledger that is not under HA and does not run.

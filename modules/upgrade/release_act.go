@@ -305,7 +305,7 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	}
 	own.failed = true
 	f.doubts.register(own)
-	return f.rescue(ctx, t, g, g.Node, err)
+	return f.rescue(ctx, t, g, err)
 }
 
 // returnLockWait is short, because the guest runs, and the next nodes are waiting.

@@ -108,7 +108,7 @@ func (f filling) startStoppedGuests(ctx context.Context, t module.Target) {
 	queue := &moves.StartQueue{Servers: f.w.servers}
 	for _, entry := range f.inStartOrder() {
 		g, stillStopped := f.down(entry)
-		stoppedByUser := f.stopped[entry.SID]
+		stoppedByUser := f.staysStopped(entry.SID)
 		if !stillStopped || !entry.DownWithNode() || stoppedByUser || g.Node != f.node {
 			continue
 		}

@@ -75,7 +75,7 @@ func (f filling) awaitedMemory() (sum int64) {
 	for _, d := range f.l.Guests {
 		g, _ := f.guest(d.SID)
 		runs, _ := f.w.Runs(g)
-		starts := g.Node == f.node && !runs && !f.stopped[d.SID]
+		starts := g.Node == f.node && !runs && !f.staysStopped(d.SID)
 		if starts || f.returnsByHA(g) {
 			sum += g.Memory
 		}

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/internal/testkit/labkit"
 	"github.com/pxrun/pxrun/lab"
@@ -90,32 +89,6 @@ func TestAGuestSurvivesItsWayBack(t *testing.T) {
 	}
 }
 
-func TestAGuestThatMayStillRunIsNotRescued(t *testing.T) {
-	g := guest.Guest{ID: 100, Kind: guest.VM, Node: "pve2"}
-	stopped := func(last *guest.Node) bool {
-		return isStoppedOn(&guest.Site{Nodes: map[string]*guest.Node{"pve1": last, "pve2": {}}}, g, "pve1", "pve2")
-	}
-	require.True(t, stopped(&guest.Node{}))
-	require.False(t, stopped(nil))
-	require.False(t, stopped(&guest.Node{Err: errors.New("no answer")}))
-	require.False(t, stopped(&guest.Node{Running: map[int]guest.Kind{100: guest.VM}}))
-}
-
-func TestAGuestWithARunningTaskIsNotRescued(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		tgt := drainLab(t, nil)
-		addGuest(t, tgt, "pve1", onSAN(100))
-		tgt.Must("pve1", "qm stop 100")
-		tgt.Fault(lab.Fault{Kind: "hang", Target: "pve1", Phase: "guest:start"})
-		tgt.Must("pve1", "systemd-run qm start 100; sleep 5")
-		for released, last := range map[string]string{"pve1": "pve2", "pve2": "pve1"} {
-			f := filling{node: released}
-			require.Error(t, f.refuseBusyGuest(t.Context(), tgt, guest.Guest{ID: 100, Lock: "migrate"}, last))
-			require.NoError(t, f.refuseBusyGuest(t.Context(), tgt, guest.Guest{ID: 101, Lock: "migrate"}, last))
-		}
-	})
-}
-
 // withoutProbe is a target on which the test of a node's functions cannot run.
 type withoutProbe struct{ module.Target }
 
@@ -146,4 +119,35 @@ func TestStoppedGuestsStartIfTheNodeCannotBeTested(t *testing.T) {
 		require.ErrorIs(t, changes[0].Apply(t.Context(), withoutProbe{tgt}), errNoProbe)
 		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
 	})
+}
+
+func TestALockedGuestStartsOnlyIfItCanRunNowhereElse(t *testing.T) {
+	t.Parallel()
+	silence := func(tgt *labkit.Target) { tgt.Lab.Machine("pve2").PowerOff() }
+	for name, c := range map[string]struct {
+		args  string
+		event guestEvent
+		runs  bool
+	}{
+		"pxrun's migration has failed": {args: restartAndReturn, runs: true},
+		"its source does not answer":   {args: restartAndReturn, event: silence},
+		"pxrun has not migrated it":    {args: `containers = "leave"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				tgt := oneGuest(t, "lxc", false)
+				tgt.Converge(drainModule(), c.args)
+				node := tgt.Lab.Guests().Where(100)[0]
+				tgt.Must(node, "sleep 30; sed -i '1i lock: migrate' /etc/pve/lxc/100.conf")
+				crashesOn(node)(tgt)
+				if c.event != nil {
+					c.event(tgt)
+				}
+				differences := closeRun(t, tgt, true)
+				require.Equal(t, c.runs, len(tgt.Lab.Guests().Where(100)) == 1)
+				require.Equal(t, c.runs, len(differences) == 0)
+			})
+		})
+	}
 }

@@ -56,6 +56,7 @@ func (w *waiting) startServers(ctx context.Context) error {
 	recordWithoutHA.Ignored = nil
 	timeouts := releaseArgs{Start: startLimit, Move: w.args.Within}
 	returnToService := filling{node: w.host, w: cluster, l: recordWithoutHA, args: timeouts}
+	returnToService.verdicts = returnToService.judgeGuests(ctx, w.t)
 	for _, entry := range returnToService.inStartOrder() {
 		if err := returnToService.startServer(ctx, w.t, entry); err != nil {
 			return err
@@ -68,15 +69,8 @@ func (w *waiting) startServers(ctx context.Context) error {
 func (f filling) startServer(ctx context.Context, t module.Target, entry ledgerGuest) error {
 	g, stillStopped := f.down(entry)
 	isServer := len(entry.Serves) > 0
-	if !stillStopped || !isServer || !entry.DownWithNode() || g.Node != f.node {
+	if !stillStopped || f.staysStopped(entry.SID) || !isServer || !entry.DownWithNode() || g.Node != f.node {
 		return nil
-	}
-	// If the drain has left the guest running, a user may have stopped it on purpose. It then stays stopped.
-	if entry.StaysOnDrainedNode() {
-		drainedAt := f.l.Since
-		if onPurpose, err := stoppedOnPurpose(ctx, t, g, drainedAt); onPurpose || err != nil {
-			return err
-		}
 	}
 	t.Output().Tell(f.node, fmt.Sprintf("starting %s, which provides %s", g, f.w.servers.Provides(g.ID)))
 	return f.start(ctx, t, g, entry, nil)
@@ -110,7 +104,7 @@ func (f filling) awaitServers(ctx context.Context, t module.Target) error {
 	for _, entry := range f.l.Servers() { // f.l is the drain record
 		g, exists := f.guest(entry.SID)
 		restarted := entry.DownWithNode() || g.Kind == guest.CT // a container restarts when it migrates
-		stoppedByUser := f.stopped[entry.SID]
+		stoppedByUser := f.staysStopped(entry.SID)
 		if exists && restarted && !stoppedByUser {
 			if err := f.w.awaitServer(ctx, t, f.node, g.ID); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/gueststart"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/infra"
@@ -67,11 +69,12 @@ func revertWithEngine(tgt *labkit.Target, changes []module.Change) error {
 	}
 	e := engine.New(engine.Config{
 		Bus:  event.NewBus(event.BusConfig{Sinks: []event.Sink{downtimeSink{tgt}}}),
-		Dial: labkit.SSH(tgt.TB, tgt.Lab).Dial,
+		Dial: labkit.SSH(tgt.TB, tgt.Lab).Dial, CloseGuests: CloseGuests,
 	})
 	defer e.Close()
 	_, err := e.Undo(tgt.TB.Context(), tgt.Site(), pending)
-	return err
+	_, down := e.CloseGuests(tgt.TB.Context(), tgt.Site(), []string{"pve2"})
+	return errors.Join(err, down)
 }
 
 // startAsClusterStart starts all guests, each as a startup order of its own.
@@ -90,19 +93,7 @@ func TestAStartWaitsForABackupThatHasJustBegun(t *testing.T) {
 		"release":       func(tgt *labkit.Target, _ []module.Change) error { return planAndApply(tgt, release(), "") },
 		"undo":          revertWithEngine,
 		"cluster start": startAsClusterStart,
-		"undo of the drain record": func(tgt *labkit.Target, drain []module.Change) error {
-			tgt.Must("pve2", `sed -i 's/"since":/&9/' `+ledgerFile) // the shutdowns then do not count as a person's
-			return revertWithEngine(tgt, drain[:1])
-		},
-		"rescue": func(tgt *labkit.Target, _ []module.Change) error {
-			tgt.Must("pve2", "pct start 101")
-			f := filling{node: "pve2", l: ledger{Since: 9999999999}, args: releaseArgs{Start: startLimit}}
-			return f.migrateAndStart(tgt.TB.Context(), tgt, guest.Guest{ID: 100, Kind: guest.CT}, "pve2", "pve2")
-		},
-		"after a crash": func(tgt *labkit.Target, _ []module.Change) error {
-			startOther := func() { tgt.Must("pve2", "pct start 101") }
-			return startAgain(tgt.TB.Context(), tgt, guest.Guest{ID: 100, Kind: guest.CT, Node: "pve2"}, startLimit, startOther)
-		},
+		"closing step":  func(tgt *labkit.Target, _ []module.Change) error { return revertWithEngine(tgt, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -178,13 +169,8 @@ func TestAClusterStartKeepsTheLockOfARunningBackup(t *testing.T) {
 func TestAFailedStartByHAIsReportedWhileHARetries(t *testing.T) {
 	t.Parallel()
 	t.Run("cluster start", func(t *testing.T) { testFailedHAStart(t, startAsClusterStart) })
-	t.Run("undo", func(t *testing.T) {
-		undo := &module.Undo{Host: "pve2"}
-		undo.Command.Script = reviveFunc + "ha-manager set vm:100 --state started && revive vm:100 pve2"
-		undo.Command.Timeout = time.Hour
-		testFailedHAStart(t, func(tgt *labkit.Target, _ []module.Change) error {
-			return revertWithEngine(tgt, []module.Change{{ID: "revive", Undo: undo}})
-		})
+	t.Run("closing step", func(t *testing.T) {
+		testFailedHAStart(t, func(tgt *labkit.Target, _ []module.Change) error { return closeAfterHAStart(tgt, 100) })
 	})
 }
 
@@ -312,7 +298,7 @@ func TestHAIsAskedToStartAContainerOnlyAfterItsBackup(t *testing.T) {
 	})
 }
 
-func TestAnUndoReportsALaterHAGuestWhileItWaitsForTheFirst(t *testing.T) {
+func TestTheClosingStepReportsALaterHAGuestWhileItWaitsForTheFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tgt := drainLab(t, nil)
@@ -329,11 +315,19 @@ func TestAnUndoReportsALaterHAGuestWhileItWaitsForTheFirst(t *testing.T) {
 			assert.Equal(t, []string{"down"}, tgt.StartReports(101))
 			tgt.Must("pve2", forBoth+"sed -i /^net5/d /etc/pve/qemu-server/$id.conf; done")
 		})
-		undo := &module.Undo{Host: "pve2"}
-		undo.Command.Script = reviveAllFunc + "\n" + forBoth + "ha-manager set vm:$id --state started; done\n" +
-			`echo '{"sid":"vm:100","fate":"stops"},{"sid":"vm:101","fate":"stops"}' | revive_all pve2 stops`
-		undo.Command.Timeout = time.Hour
-		require.NoError(t, revertWithEngine(tgt, []module.Change{{ID: "revive", Undo: undo}}))
+		require.NoError(t, closeAfterHAStart(tgt, 100, 101))
 		require.Equal(t, []string{"down", "running"}, tgt.StartReports(101))
 	})
+}
+
+// closeAfterHAStart asks HA to start some VMs of pve2, which pxrun has recorded as running, and runs the closing step.
+func closeAfterHAStart(tgt *labkit.Target, ids ...int) error {
+	ctx := tgt.TB.Context()
+	editFound(ctx, tgt, tgt.WallTime(), func(r *asfound.Record) {
+		for _, id := range ids {
+			tgt.Must("pve2", fmt.Sprintf("ha-manager set vm:%d --state started", id))
+			r.Guests[id] = asfound.Guest{Kind: "vm", Node: "pve2", Found: tgt.WallTime().Unix(), Counted: true}
+		}
+	})
+	return revertWithEngine(tgt, nil)
 }

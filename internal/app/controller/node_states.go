@@ -104,3 +104,12 @@ func (m *Monitor) lastKnownStates(fromNodes nodestate.Nodes, pendingUndos []even
 	}
 	return known
 }
+
+func startsGuestOn(node string) func(event.Pending) bool {
+	return func(p event.Pending) bool { return startsGuest(p) && p.Subject() == node }
+}
+
+// startsGuest reports whether an undo starts a guest. An undo whose From and To nodes differ migrates the guest instead.
+func startsGuest(p event.Pending) bool {
+	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
+}

@@ -189,7 +189,8 @@ func (s *session) revertChosen(
 	if err != nil {
 		return nil, err
 	}
-	if len(scope.undos)+len(scope.drained) == 0 {
+	scope.withGuestsDown = s.findGuestsDown(ctx, store, selection, scope)
+	if len(scope.undos)+len(scope.drained)+len(scope.withGuestsDown) == 0 {
 		return nil, s.releaseOnlyJobs(ctx, store, selection)
 	}
 	addedRuns := except(runsOf(scope.undos), runsOf(chosen))
@@ -286,14 +287,13 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, selecti
 	if err != nil {
 		return nil, err
 	}
-	scope.undos = s.addMissingGuestStarts(ctx, scope, unfit)
 	permitted, withheld := unfit.split(scope)
 	// A node must not return to service if its next boot would use a kernel that is known to be bad.
 	ofFitNodes := lists.Filter(permitted, func(p event.Pending) bool { return !unfit.has(p.Subject()) })
 	if err := s.secureNextBoots(ctx, ofFitNodes); err != nil {
 		return nil, err
 	}
-	if len(permitted) > 0 {
+	if len(permitted) > 0 || len(scope.withGuestsDown) > 0 {
 		return s.runUndos(ctx, selection, scope, unfit)
 	}
 	// No undo can run, so no run is recorded. Only report what remains on the nodes.
@@ -310,7 +310,7 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, selecti
 func (s *session) runUndos(ctx context.Context, selection Selection, scope releaseScope, unfit unfitNodes) ([]orphanedDrain, error) {
 	c, site := s.c, s.doc.Site
 	meta := journal.Meta{
-		Command: "release", Runbook: "release", Cluster: clusterOfPending(site, scope.undos),
+		Command: "release", Runbook: "release", Cluster: clusterOfHosts(site, slices.Concat(subjectsOf(scope.undos), scope.withGuestsDown)),
 		Version: c.Version, Controller: c.Owner, Lab: s.req.Lab,
 	}
 	if _, err := s.begin(ctx, meta, &Interrupts{}); err != nil {
@@ -328,28 +328,38 @@ func (s *session) runUndos(ctx context.Context, selection Selection, scope relea
 		err = fmt.Errorf("%w\nFix the cause and repeat this command. Or revert the change manually, and then run: pxrun release --forget %s%s",
 			err, strings.Join(subjectsOf(failedUndos), " "), c.Hint(s.req))
 	}
+	var down []module.GuestDown
+	var guestsErr error
+	nodes := lists.AppendNew(lists.Map(scope.drained, func(f drainrecord.Facts) string { return f.Node }), scope.withGuestsDown...)
+	if _, locked := errors.AsType[*engine.LockedError](err); len(nodes) > 0 && !locked && ctx.Err() == nil {
+		down, guestsErr = s.engine.CloseGuests(ctx, site, nodes)
+	}
 	found, verifyErr := s.verifyRelease(ctx, scope, slices.Concat(withheld, failedUndos), unfit)
-	err = errors.Join(unfit.err(), err, verifyErr)
+	err = errors.Join(unfit.err(), err, verifyErr, guestsErr)
 
 	// The engine has run no runbook, so the controller ends the run itself.
-	summary := event.Summary{Left: found.left, Refused: unfit.refusals()}
+	summary := event.Summary{Left: found.left, Refused: unfit.refusals(), Down: down}
 	done := event.RunDone{Status: event.Changed, Duration: c.Now().Sub(began), Summary: summary}
 	if err != nil {
 		done.Status, done.Reason = event.Failed, err.Error()
 	}
 	err = errors.Join(err, s.bus.Emit(ctx, "", "", done))
 	revertedSome := len(failedUndos) < len(permitted)
-	if err != nil && revertedSome && ctx.Err() == nil {
+	switch {
+	case err == nil, ctx.Err() != nil:
+	case revertedSome, len(unfit) == 0 && guestsErr != nil:
 		err = Fail(engine.ExitPartly, err)
+	case len(permitted) == 0 && len(unfit) > 0:
+		err = Fail(engine.ExitRefused, err)
 	}
 	return found.orphans, err
 }
 
-// clusterOfPending is the cluster that temporary changes are in; "" unless there is exactly one.
-func clusterOfPending(site *inventory.Site, pending []event.Pending) string {
+// clusterOfHosts is the cluster that some hosts are in; "" unless there is exactly one.
+func clusterOfHosts(site *inventory.Site, hosts []string) string {
 	cluster := ""
-	for i, p := range pending {
-		h, _ := site.Host(p.Subject())
+	for i, name := range hosts {
+		h, _ := site.Host(name)
 		if i > 0 && h.Cluster != cluster {
 			return ""
 		}

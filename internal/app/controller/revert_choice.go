@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/upgrade"
 )
@@ -234,6 +235,8 @@ type releaseScope struct {
 	undos []event.Pending
 	// drained are the nodes that return to service, as they were before the release.
 	drained []drainrecord.Facts
+	// withGuestsDown are the nodes whose guests the closing step must start, even if no undo runs.
+	withGuestsDown []string
 }
 
 // readScope adds the drained nodes to the chosen undos, and the undos that other runs have pending for those nodes.
@@ -281,6 +284,35 @@ func (s *session) readSelectedDrains(
 		}
 	}
 	return drained, nil
+}
+
+// findGuestsDown returns the selected nodes that have a guest which a run has stopped, or has found down.
+func (s *session) findGuestsDown(ctx context.Context, store *journal.Store, selection Selection, scope releaseScope) (nodes []string) {
+	if selection.Forget {
+		return nil
+	}
+	for _, f := range scope.drained {
+		if f.Record != nil && slices.ContainsFunc(f.Record.Guests, func(g drainrecord.Guest) bool { return g.DownWithNode() && !slices.Contains(f.Running, g.SID) }) {
+			nodes = append(nodes, f.Node)
+		}
+	}
+	runs := selection.runs(store)
+	for _, cluster := range s.doc.Site.Clusters {
+		selected := lists.Filter(cluster.Nodes, func(node string) bool {
+			return selection.All || slices.Contains(selection.RunsAndHosts, node) || s.isInClusterOfRuns(store, node, runs)
+		})
+		if len(selected) == 0 {
+			continue
+		}
+		policy := s.c.AcceptedProblems(s.doc, Request{Cluster: cluster.Name, Accept: s.req.Accept})
+		down, _ := verdict.Read(ctx, cluster.Nodes, s.net.Conn, policy) // status reports a record that cannot be read
+		for _, v := range down {
+			if v.Starts && slices.Contains(selected, v.Guest.Node) {
+				nodes = lists.AppendNew(nodes, v.Guest.Node)
+			}
+		}
+	}
+	return nodes
 }
 
 func (s *session) isInClusterOfRuns(store *journal.Store, node string, runs []string) bool {

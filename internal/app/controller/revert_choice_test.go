@@ -44,16 +44,3 @@ func TestAnUnfitNodeOnlyStartsItsGuests(t *testing.T) {
 	require.Equal(t, []event.Pending{start, healthy}, permitted)
 	require.Equal(t, scope.undos[:3], withheld)
 }
-
-func TestStartsOfJournalsAndDrainRecordsShareOneOrder(t *testing.T) {
-	start := func(run, guest string) event.Pending {
-		p := undoOf(run, "pve1", guest)
-		p.Undo.Guest = &module.Moved{Guest: guest, From: "pve1", To: "pve1"}
-		return p
-	}
-	type undos = []event.Pending
-	drain, hook := undoOf("A", "pve1", "ledger"), undoOf("A", "pve1", "hook")
-	derived := undos{start("", "web"), start("", "db"), start("", "nas")}
-	merged := mergeStarts(undos{drain, start("A", "db"), hook}, derived, "pve1", []string{"nas", "db", "web"})
-	require.Equal(t, undos{drain, start("", "web"), start("A", "db"), start("", "nas"), hook}, merged)
-}

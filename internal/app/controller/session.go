@@ -27,6 +27,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/cluster"
+	"github.com/pxrun/pxrun/modules/upgrade"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -219,6 +220,7 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.PlanKey = s.planKey   // the secret key of that digest
 	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates
+	cfg.CloseGuests = upgrade.CloseGuests
 	cfg.Declaring = s.loadUndoRunbook // finds the runbook that declares another run's undo
 	cfg.RecordedHere = s.c.recordedHere
 	cfg.OutputsOfRun = s.c.outputsOfRun

@@ -40,6 +40,7 @@ var upgradeChecks = []Entry{
 		FailsRunAnyway: []string{"migration_network:NODE"},
 	},
 	{Name: "cannot_start", Forms: []string{"cannot_start:GUEST"}, Accept: ByPattern, OutageRisk: everyProblem},
+	{Name: "guest_down", Forms: []string{"guest_down:GUEST"}, Accept: ByPattern, OutageRisk: everyProblem},
 	{Name: "network", Forms: []string{"network:NODE:INTERFACE"}, Accept: ByPattern, OutageRisk: everyProblem},
 	{
 		Name: "next_boot", Forms: []string{"next_boot:NODE:FINDING"}, Accept: ByPattern, Levels: []string{"fatal"}, FatalLevel: 2,

@@ -39,7 +39,8 @@ type Record struct {
 	OnbootOff []string `json:"onboot_off,omitempty"`
 	// Runs are the runs that have drained the node since it was last in service, oldest first.
 	Runs []string `json:"runs,omitempty"`
-	// Elsewhere are the guests that ran on other nodes, by their ids in the HA manager.
+	// Elsewhere are the guests that ran on other nodes, by their ids in the HA manager. Only a release without
+	// the record of package asfound has written them.
 	Elsewhere []string `json:"elsewhere,omitempty"`
 	// QuorumLoss is the drain's allow_quorum_loss, for the later tasks of the same run.
 	QuorumLoss bool `json:"quorum_loss,omitempty"`

@@ -75,24 +75,6 @@ func (s search) undismissed(all []candidate) []candidate {
 	return lists.Filter(all, func(c candidate) bool { return s.ruleFor(c, rules) == "" })
 }
 
-// Crashed reports whether a guest, such as "vm100", has crashed since a time.
-func (r Reading) Crashed(guest string, since time.Time) bool {
-	return slices.ContainsFunc(r.Recent(), func(i Incident) bool {
-		return i.Kind == Crash && i.subject == guest && !i.At.Before(since)
-	})
-}
-
-// StillDown are the guests that have crashed recently, and run on none of the nodes.
-func (r Reading) StillDown() (guests []string) {
-	for _, i := range r.Recent() {
-		runs := slices.ContainsFunc(r.nodes, func(n node) bool { return slices.Contains(n.running, i.subject) })
-		if i.Kind == Crash && !runs {
-			guests = append(guests, i.subject)
-		}
-	}
-	return guests
-}
-
 // Follow adds the nodes that answer for the first time, and notes whose agent answers now. An agent that cannot be
 // asked stays as it was. The mark's times are kept.
 func (m Baseline) Follow(r Reading) Baseline {

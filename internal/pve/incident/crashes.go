@@ -36,6 +36,10 @@ type end struct {
 	how string
 	// quiet says that the traces do not tell how a container ended, and early that it had only just started.
 	quiet, early bool
+	// unclear says that the traces do not tell how a VM ended.
+	unclear bool
+	// again says that a container has ended once more after a suspect end (see Run.EndedAgain).
+	again bool
 	// requested says that a task has ended the guest, and rebooted that a container has started again by itself.
 	requested, rebooted bool
 	// count numbers the quiet ends of a container that nothing explains. It is 0 for other ends.
@@ -136,6 +140,7 @@ func (s search) guestEnds(n node) (all []candidate) {
 		if s.counts(c) {
 			counts[e.guest]++
 			c.end.count = counts[e.guest]
+			c.end.again = s.run.EndedAgain[e.guest].Equal(e.at)
 		}
 		c.Incident = Incident{
 			Kind: Crash, Node: n.host, At: e.at, subject: e.guest, trouble: "crash:" + e.guest,

@@ -25,6 +25,8 @@ type Run struct {
 	OfUpdate func(Incident) bool
 	// Abandoned says that the update was left unfinished too long ago to be the likely cause.
 	Abandoned bool
+	// EndedAgain has the times at which containers, such as "ct200", have ended soon after a second start on an upgraded node.
+	EndedAgain map[string]time.Time
 	// Policy has the accepted problems, which explain their effects.
 	Policy checks.Policy
 }

@@ -114,13 +114,6 @@ func TestEndsOfGuests(t *testing.T) {
 	})
 }
 
-func TestOnlyACrashedGuestThatRunsNowhereIsStillDown(t *testing.T) {
-	w := newWorld()
-	w.pve1.cleanup(100, 101)
-	w.pve1.cleanup(200, 103)
-	require.Equal(t, []string{"vm103"}, w.read(3600).StillDown())
-}
-
 func TestOnlyTheGuestsOfARestartedNodeAreLeftDown(t *testing.T) {
 	w := newWorld()
 	mark := w.read(0).Baseline()

@@ -72,14 +72,15 @@ func (s search) startCauses(start task) []checks.Problem {
 	return []checks.Problem{pve.CannotStartProblem(start.guest())}
 }
 
-// arrives reports whether a start is part of a live migration. The clocks of two nodes may differ a little.
-func (s search) arrives(start task) bool {
+// arrives reports whether a start is part of a live migration.
+func (s search) arrives(start task) bool { return s.anyTask(start.isDuringLive) }
+
+// isDuringLive reports whether a task begins during a live migration of its guest. The clocks of two nodes may differ a little.
+func (t task) isDuringLive(migration task) bool {
 	const skew = 5 * time.Second
-	return s.anyTask(func(t task) bool {
-		begun := !t.Start.After(start.Start.Add(skew))
-		over := !t.End.IsZero() && t.End.Before(start.Start.Add(-skew))
-		return t.Kind == "qmigrate" && t.ID == start.ID && begun && !over
-	})
+	begun := !migration.Start.After(t.Start.Add(skew))
+	over := !migration.End.IsZero() && migration.End.Before(t.Start.Add(-skew))
+	return migration.Kind == "qmigrate" && migration.ID == t.ID && begun && !over
 }
 
 // failingStarts are the guests that do not run, and whose last start has failed.

@@ -67,8 +67,8 @@ func parseEntries(text []byte) (all []entry) {
 }
 
 // readJournal puts the selections together, oldest first.
-func (n *node) readJournal(answers frame.Answers) {
-	for _, s := range selections() {
+func (n *node) readJournal(answers frame.Answers, parts []selection) {
+	for _, s := range parts {
 		a := answers.Get(s.name)
 		if a.RC != 0 && !noMatch(a) {
 			n.cannotRead("the journal", a)

@@ -49,9 +49,9 @@ var selections = sync.OnceValue(func() []selection {
 	}
 })
 
-// journalReads returns the reads of the journal from a time on, which is a shell word for --since.
-func journalReads(from string) []frame.Read {
-	return lists.Map(selections(), func(s selection) frame.Read {
+// journalReads returns the reads of some parts of the journal from a time on, which is a shell word for --since.
+func journalReads(parts []selection, from string) []frame.Read {
+	return lists.Map(parts, func(s selection) frame.Read {
 		script := fmt.Sprintf("exec journalctl -q --no-pager -r -n %d --since %s -o json ", journalLines, from) +
 			"--output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,SYSLOG_IDENTIFIER,UNIT,UNIT_RESULT "
 		if s.pattern != nil {

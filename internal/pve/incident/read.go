@@ -108,9 +108,9 @@ func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 		early, from = fmt.Sprint("@", tasksFrom), fmt.Sprint("@", mark.Add(-endsWithin).Unix())
 		firstDay = earliestLocalDay(mark.Add(-lookBack))
 	}
-	journal := journalReads(from)
+	journal := journalReads(selections(), from)
 	if oldFaults {
-		journal = append(journalReads(early), bootErrorsRead(since.Boot))
+		journal = append(journalReads(selections(), early), bootErrorsRead(since.Boot))
 	}
 	if !mark.IsZero() {
 		journal = append(journal, shell("i_backup_jobs", backupJobsScript(tasksFrom)))
@@ -124,9 +124,11 @@ func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 		shell("i_agents", agentsScript),
 		shell("i_backups", backupsScript(oldFaults)),
 		shell("i_replication", replicationScript),
-		shell("i_uptime", `read -r seconds </proc/uptime && echo "$seconds"`),
+		shell("i_uptime", uptimeScript),
 	)
 }
+
+const uptimeScript = `read -r seconds </proc/uptime && echo "$seconds"`
 
 func shell(name, script string) frame.Read {
 	return frame.Read{Name: name, Seconds: 20, Command: "sh -c " + shellescape.Quote(script)}
@@ -142,15 +144,8 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 		n.silent = "cannot read its time and boot ID"
 		return n
 	}
-	text := func(name, what string) string {
-		a := answers.Get(name)
-		if a.RC != 0 {
-			n.cannotRead(what, a)
-			return ""
-		}
-		return string(a.Text)
-	}
-	n.readJournal(answers)
+	text := func(name, what string) string { return n.text(answers, name, what) }
+	n.readJournal(answers, selections())
 	n.tasks = parseTasks(text("i_tasks", "the task log"))
 	n.installed = parseInstallations(text("i_packages", "dpkg's log"))
 	n.waysBack = strings.Fields(string(answers.Text("i_wayback")))
@@ -161,15 +156,29 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.backupJobs = parseBackupJobs(string(answers.Text("i_backup_jobs"))) // without them, fewer failures are explained
 	n.kernel = state.Kernel
 	n.replication, n.replicated = parseReplication(text("i_replication", "the replication state"))
-	seconds, _, _ := strings.Cut(text("i_uptime", "the uptime"), " ")
-	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
-	n.booted = n.now.Add(-uptime)
+	n.readUptime(answers)
 	for _, u := range answers.NotUnderstood() {
 		if strings.HasPrefix(u.Read, "i_") && !u.Partial {
 			n.unknown = append(n.unknown, u.Problem(n.host))
 		}
 	}
 	return n
+}
+
+// text returns the answer to a read, and notes a failure.
+func (n *node) text(answers frame.Answers, name, what string) string {
+	a := answers.Get(name)
+	if a.RC != 0 {
+		n.cannotRead(what, a)
+		return ""
+	}
+	return string(a.Text)
+}
+
+func (n *node) readUptime(answers frame.Answers) {
+	seconds, _, _ := strings.Cut(n.text(answers, "i_uptime", "the uptime"), " ")
+	uptime, _ := time.ParseDuration(seconds + "s") // without it, a boot is dated now
+	n.booted = n.now.Add(-uptime)
 }
 
 func (n *node) cannotRead(what string, a frame.Answer) {

@@ -16,7 +16,7 @@ type task struct{ tasklog.Task }
 func tasksScript(from int64) string {
 	return fmt.Sprintf(`cd /var/log/pve/tasks 2>/dev/null || exit 0
 set --; for f in index.1 index active; do [ ! -r $f ] || set -- "$@" $f; done
-awk -F: '$6 ~ /^(qm|vz)/ && ("x" $5) >= "x%08X"' /dev/null "$@"`, from)
+awk -F: '$6 ~ /^(qm|vz|stopall)/ && ("x" $5) >= "x%08X"' /dev/null "$@"`, from)
 }
 
 func parseTasks(text string) []task {
@@ -24,6 +24,8 @@ func parseTasks(text string) []task {
 }
 
 func (t task) starts() bool { return t.Kind == "qmstart" || t.Kind == "vzstart" }
+
+func (t task) migrates() bool { return t.Kind == "qmigrate" || t.Kind == "vzmigrate" }
 
 // guest is "vm100" or "ct200". It does not hold for a backup, whose type is the same for both.
 func (t task) guest() string {

@@ -60,6 +60,11 @@ type Watch struct {
 	// polling is set during Poll. waited is how long the doubts have been waited for, in all calls.
 	polling bool
 	waited  time.Duration
+	// tend may be nil. ends counts the unexplained ends of containers that it knows, and endedAgain has its findings.
+	tend       Tend
+	ends       int
+	endedAgain map[string]time.Time
+
 	// announced are the incidents that the run has been alerted to, and announcedDoubts the doubts.
 	announced, announcedDoubts []incident.Incident
 }
@@ -130,7 +135,7 @@ func (w *Watch) BeforeHost(ctx context.Context, t module.Target) ([]string, erro
 	if len(w.halfDone(t)) > 0 { // its own turn waits until it is healthy
 		return w.finish, w.conclude(ctx, t, nil)
 	}
-	return nil, w.settle(ctx, t)
+	return nil, w.settleAndTend(ctx, t)
 }
 
 // BeforeChange implements module.Watch. The record is on the cluster before the first change.
@@ -147,7 +152,7 @@ func (w *Watch) BeforeChange(ctx context.Context, t module.Target, host string) 
 	if err := w.look(ctx, t); err != nil {
 		return err
 	}
-	if err := w.settle(ctx, t); err != nil || w.stored {
+	if err := w.settleAndTend(ctx, t); err != nil || w.stored {
 		w.refused = err != nil
 		return err
 	}
@@ -168,7 +173,7 @@ func (w *Watch) End(ctx context.Context, t module.Target, how module.Ending) err
 	if how == module.BlockFailed { // the failure is not delayed by a wait
 		err = w.conclude(ctx, t, lists.Filter(w.doubts, func(i incident.Incident) bool { return i.Kind == incident.Redundancy }))
 	} else {
-		err = w.settle(ctx, t)
+		err = w.settleAndTend(ctx, t)
 	}
 	if err == nil && w.record.Update != nil && how == module.BlockComplete {
 		return w.endRollback(ctx, t)
@@ -282,7 +287,7 @@ func (w *Watch) lookElsewhere(ctx context.Context, t module.Target) {
 // judge brings the record up to the last reading.
 func (w *Watch) judge(t module.Target, lasted bool) {
 	own := lists.Filter(w.doubts, func(i incident.Incident) bool { return !slices.ContainsFunc(w.elsewhere, i.Repeats) })
-	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.excused(t), Doubts: own, Policy: accept.PolicyOf(t)})
+	found := w.find(w.record, incident.Run{Upgrading: true, Out: w.excused(t), Doubts: own, EndedAgain: w.endedAgain, Policy: accept.PolicyOf(t)})
 	found = slices.Concat(found, lists.Filter(w.doubts, w.reading.LeavesOpen), w.elsewhere)
 	policy := accept.PolicyOf(t)
 	w.closeRepaired(t)

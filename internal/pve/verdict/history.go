@@ -1,0 +1,228 @@
+package verdict
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+)
+
+// A container's power-off and its dead init leave the same traces. An end is suspect if the container had been running
+// for establishedAfter, and has not outlived suspectWithin after pxrun started it on an upgraded node.
+const (
+	establishedAfter = time.Hour
+	suspectWithin    = 10 * time.Minute
+	// watchMargin is how much longer than its last life a restarted container must run.
+	watchMargin = time.Minute
+)
+
+// Outage is a time in which a guest was down, although nobody had planned that.
+type Outage struct {
+	Cause  asfound.Cause
+	Node   string
+	Detail string
+	// From is zero if the traces do not tell. Until is zero while the guest is down.
+	From, Until time.Time
+}
+
+// history replays the events of one guest. The last event decides.
+type history struct {
+	found asfound.Guest
+	facts Facts
+
+	// cause is "" while the guest should be running. It has applied since the time since.
+	cause  asfound.Cause
+	since  time.Time
+	detail string
+	// node is where the guest last ran, and started is when it began there.
+	node, cameFrom string
+	started        time.Time
+	// noted says that pxrun has shut the guest down, and asked that somebody's shutdown has timed out.
+	noted, asked bool
+	// migration is the latest one since the guest's start.
+	migration *incident.Event
+	// failedOn is the node on which the guest's latest start has failed.
+	failedOn, failure string
+	stoppedIn         string // the backup that may have shut the guest down, and then starts it without a task
+
+	// young says that the guest was started shortly before it was found. probation says that pxrun has caused its present
+	// start, on an upgraded node.
+	young, probation, startedAtHome bool
+	// lived is the length of the life that has ended suspiciously; endedAgain is when its next life did.
+	lived      time.Duration
+	endedAgain time.Time
+
+	outages []Outage
+}
+
+func replay(found asfound.Guest, f Facts) *history {
+	h := &history{found: found, facts: f, node: cmp.Or(found.Node, f.Guest.Node)}
+	if found.Cause == asfound.Unseen {
+		h.cause = asfound.Unseen
+	}
+	began, remembered := time.Unix(found.Found, 0), found.Judged == 0
+	for _, e := range f.Events {
+		if !remembered && e.At.Unix() >= found.Judged {
+			h.remember()
+			remembered = true
+		}
+		if e.Kind == incident.Started && e.ByTask && !e.At.After(began) {
+			h.young = h.young || began.Sub(e.At) < establishedAfter
+		} else if !e.Until.Before(began) {
+			h.apply(e)
+		}
+	}
+	if !remembered {
+		h.remember()
+	}
+	return h
+}
+
+// remember applies the stored cause, whose traces may be gone.
+func (h *history) remember() {
+	if h.cause != h.found.Cause {
+		h.cause, h.detail, h.since = h.found.Cause, h.found.Detail, time.Unix(h.found.Down, 0)
+	}
+}
+
+func (h *history) apply(e incident.Event) {
+	switch e.Kind {
+	case incident.Started:
+		h.start(e)
+	case incident.StartFailed:
+		h.failedOn, h.failure = e.Node, e.Detail
+	case incident.StopNoted:
+		if h.cause == "" {
+			h.end(asfound.Pxrun, e)
+			h.noted = true
+		}
+	case incident.Stopped:
+		if !h.noted {
+			h.end(asfound.Person, e)
+			h.stoppedIn = e.Backup
+		}
+	case incident.StopFailed:
+		h.asked = true
+	case incident.Restarting:
+		if h.cause == "" {
+			h.end(asfound.Restart, e)
+		}
+	case incident.Migrating:
+		h.migration = &e
+	case incident.NodeBooted:
+		if h.cause == "" && e.Node == h.node {
+			h.end(asfound.NodeDown, e)
+		}
+	default:
+		if e.Node == h.node || h.cause == asfound.Unseen { // Otherwise a failed migration has ended on its target.
+			h.processEnded(e)
+		}
+	}
+}
+
+func (h *history) start(e incident.Event) {
+	migrated := h.migration != nil || e.Arrives
+	switch {
+	case e.Arrives && e.Node != h.facts.Guest.Node && !h.arrived(e):
+		return
+	case h.cause != "" && !e.ByTask && e.Backup != "" && e.Backup != h.stoppedIn && h.facts.Guest.Kind == guest.VM: // the QEMU of a stopped VM's backup
+		return
+	case h.cause == "" && e.Node == h.node && !migrated && !e.ByTask: // a reboot from inside
+		return
+	case h.cause == "" && e.Node != h.node && !migrated && h.facts.Guest.ByHA(): // HA has recovered it from a failed node
+		h.outages = append(h.outages, Outage{Cause: asfound.NodeDown, Node: h.node})
+	}
+	upgraded := h.facts.Upgraded(e.Node, e.At)
+	firstAtHome := upgraded && h.found.Stops && e.Node == h.found.Home && !h.startedAtHome
+	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
+	h.probation = restarted || upgraded && (firstAtHome || migrated && h.found.Moves)
+	h.startedAtHome = h.startedAtHome || firstAtHome
+	if !restarted {
+		h.lived = 0
+	}
+	if last := len(h.outages) - 1; last >= 0 && h.outages[last].Until.IsZero() {
+		h.outages = append(h.outages[:last:last], h.outages[last])
+		h.outages[last].Until = e.Until
+	}
+	if e.Node != h.node {
+		h.cameFrom = h.node
+	}
+	h.cause, h.detail, h.node, h.started = "", "", e.Node, e.At
+	h.noted, h.asked, h.migration, h.failedOn, h.failure = false, false, nil, "", ""
+}
+
+// arrived reports whether the live migration of a start has succeeded, or a later one has left from its node.
+func (h *history) arrived(start incident.Event) bool {
+	return slices.ContainsFunc(h.facts.Events, func(e incident.Event) bool {
+		const skew = 5 * time.Second
+		covers := e.At.Sub(start.At) <= skew && start.At.Sub(e.Until) <= skew
+		return e.Kind == incident.Migrating && e.Done && covers
+	})
+}
+
+func (h *history) processEnded(e incident.Event) {
+	switch {
+	case e.Kind == incident.Crashed && (h.cause == "" || e.Backup == ""):
+		h.node = e.Node
+		h.end(asfound.Crash, e)
+	case h.cause != "": // pxrun's note or a task explains it
+	case h.asked:
+		h.end(asfound.Person, e)
+	case e.Kind == incident.Vanished:
+		h.end(asfound.Unknown, e)
+	case e.Kind == incident.Ended && h.probation && !h.young && e.Backup == "" && e.At.Sub(h.started) < suspectWithin+watchMargin:
+		h.endedOnProbation(e)
+	case e.Kind == incident.Ended && e.Backup != "" && h.facts.StoppedForBackup:
+		h.end(asfound.Restart, e)
+	default:
+		h.end(asfound.PowerOff, e)
+	}
+}
+
+func (h *history) endedOnProbation(e incident.Event) {
+	switch lived := e.At.Sub(h.started); {
+	case h.lived > 0:
+		h.endedAgain, e.Detail = e.At, "it stopped again soon after its restart"
+		h.end(asfound.Crash, e)
+	case lived < suspectWithin:
+		h.lived = lived
+		h.end(asfound.EarlyEnd, e)
+	default:
+		h.end(asfound.PowerOff, e)
+	}
+}
+
+func (h *history) end(cause asfound.Cause, e incident.Event) {
+	wasRunning := h.cause == "" || h.cause == asfound.Unseen
+	h.cause, h.detail, h.since = cause, e.Detail, e.At
+	planned := cause == asfound.NodeDown && h.found.Stops && e.Node == h.found.Home
+	if wasRunning && !planned && slices.Contains([]asfound.Cause{asfound.Crash, asfound.NodeDown, asfound.EarlyEnd}, cause) {
+		outage := Outage{Cause: cause, Node: e.Node, Detail: e.Detail, From: e.At}
+		if cause == asfound.NodeDown { // The event is the next boot.
+			outage.From = time.Time{}
+		}
+		h.outages = append(slices.Clip(h.outages), outage)
+	}
+}
+
+// nodes are those on which the guest may have a process.
+func (h *history) nodes() []string {
+	nodes := []string{h.facts.Guest.Node}
+	if h.migration == nil && h.facts.Guest.Lock != "migrate" {
+		return nodes
+	}
+	nodes = lists.AppendNew(nodes, h.node)
+	if h.facts.Guest.Lock == "migrate" && h.cameFrom != "" {
+		nodes = lists.AppendNew(nodes, h.cameFrom)
+	}
+	for _, e := range h.facts.Events {
+		if e.Arrives && !e.At.Before(h.started) {
+			nodes = lists.AppendNew(nodes, e.Node)
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,63 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// unlock removes the lock of a failed migration, in the first possible way:
+//
+//  1. With qm or pct on the guest's node. These tools may be what the update has broken.
+//  2. With the tools of the node reassignTo, to which it moves the configuration. "" omits this way.
+//  3. By deleting the lock's line from the configuration.
+func unlock(ctx context.Context, t module.Target, g guest.Guest, reassignTo string) error {
+	switch {
+	case g.Lock != "migrate", unlockGuest(ctx, t, g) == nil:
+		return nil
+	case reassignTo != "":
+		return reassignGuest(ctx, t, g, reassignTo)
+	}
+	return deleteMigrationLock(ctx, t, g)
+}
+
+func unlockGuest(ctx context.Context, t module.Target, g guest.Guest) error {
+	return runOn(ctx, t, g.Node, "unlock "+g.String(), transport.Command{
+		Argv: []string{g.Kind.Tool(), "unlock", strconv.Itoa(g.ID)}, Mutates: true, Timeout: askTimeout,
+	})
+}
+
+// reassignScript moves the configuration $1 to $2, as a migration does. The lock keeps the guest from starting meanwhile.
+const reassignScript = `grep -q '^lock: migrate' "$1" && mv "$1" "$2"`
+
+// reassignGuest gives a locked, stopped guest to another node, without using the tools of its present node.
+func reassignGuest(ctx context.Context, t module.Target, g guest.Guest, to string) error {
+	err := runOn(ctx, t, to, "move the configuration of "+g.String(), transport.Command{
+		Script: reassignScript, Argv: []string{guest.ConfigFile(g.Node, g), guest.ConfigFile(to, g)}, Mutates: true, Timeout: askTimeout,
+	})
+	if err != nil {
+		return err
+	}
+	g.Node = to
+	return unlockGuest(ctx, t, g)
+}
+
+// deleteLockScript deletes a migration's lock from the configuration $1, under the lock file $2, as remove_lock of
+// PVE::AbstractConfig does. The API cannot unlock a container: PUT config refuses a locked one, and has no skiplock.
+const deleteLockScript = `mkdir -p "${2%/*}" && flock -w 10 "$2" sh -c '
+sed "/^lock: migrate\$/d" "$1" >"$1.tmp.$$" && mv "$1.tmp.$$" "$1" || { rm -f "$1.tmp.$$"; exit 1; }' sh "$1"`
+
+// deleteMigrationLock unlocks a guest without using the tools of its node.
+func deleteMigrationLock(ctx context.Context, t module.Target, g guest.Guest) error {
+	lockFile := fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", g.ID)
+	if g.Kind == guest.CT {
+		lockFile = fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", g.ID)
+	}
+	return runOn(ctx, t, g.Node, "delete the lock of "+g.String(), transport.Command{
+		Script: deleteLockScript, Argv: []string{guest.ConfigFile(g.Node, g), lockFile}, Mutates: true, Timeout: askTimeout,
+	})
+}
