@@ -29,6 +29,8 @@ type BusConfig struct {
 	Sinks         []Sink
 	// LastWarnings, if set, is asked just before a RunDone is told.
 	LastWarnings func(context.Context, Status) []string
+	// CompleteEnd, if set, adds to a RunDone what only the events of all attempts tell.
+	CompleteEnd func(RunDone) RunDone
 }
 
 // Bus numbers, redacts and hands out events. It is safe for concurrent use; every sink sees the same order.
@@ -56,6 +58,9 @@ func (b *Bus) Emit(ctx context.Context, step, host string, body Body) error {
 		for _, text := range b.cfg.LastWarnings(ctx, done.Status) {
 			_ = b.Emit(ctx, "", "", Warning{Text: text}) // a sink that fails does so for the end too
 		}
+	}
+	if done, ok := body.(RunDone); ok && b.cfg.CompleteEnd != nil {
+		body = b.cfg.CompleteEnd(done)
 	}
 	if b.cfg.Redact != nil {
 		body = b.cfg.redacted(body)

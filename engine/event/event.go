@@ -383,6 +383,10 @@ type Summary struct {
 	Nodes nodestate.Nodes `json:"node_states,omitempty"`
 	// Down are the guests that ran before the run's work, and do not run at its end.
 	Down []module.GuestDown `json:"guests_down,omitempty"`
+	// Judged says that the closing step has finished, so that Down is complete.
+	Judged bool `json:"guests_judged,omitempty"`
+	// Interrupted are the guests that have stopped, crashed or restarted in any attempt, or that HA has not returned.
+	Interrupted []Interruption `json:"guests_interrupted,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Undeclared is the access beyond the site, as the plan of the run has it.

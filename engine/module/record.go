@@ -22,14 +22,14 @@ type (
 	// Downtime is how long a guest did not run, or did not answer.
 	Downtime struct {
 		Guest string `json:"guest"`
-		// How is live (the freeze at the end of a live migration, from the migration's log), restarted or stopped.
+		// How is live (the freeze at the end of a live migration, from the migration's log), restarted, stopped or crashed.
 		How  string        `json:"how"`
 		Took time.Duration `json:"took_ns"`
 		// Least says that it is still down: Took is how long it has been so far.
 		Least bool `json:"least,omitempty"`
 		// Ago is how long before this record it ran again, where that was found out later.
 		Ago time.Duration `json:"ago_ns,omitempty"`
-		// Error is set, with Least, if the guest has failed to start. Such a guest is notified during the run.
+		// Error is set, with Least, if the outage is unplanned, as after a crash or a failed start. It is notified during the run.
 		Error string `json:"error,omitempty"`
 	}
 	// Votes is a reading of the quorum.
@@ -73,6 +73,9 @@ type (
 	// NodeDown is a host that the run has given up waiting for: it does not answer.
 	NodeDown struct {
 		Saw string `json:"saw"`
+		// Look says where to find the cause, and Next what brings the host back.
+		Look string `json:"look,omitempty"`
+		Next string `json:"next,omitempty"`
 	}
 	// RebootCheck is a reading of whether a host needs a reboot: it does if there are reasons. The latest one counts.
 	RebootCheck struct {

@@ -188,6 +188,7 @@ type watch struct {
 	down    bool
 	last    string // how the last question ended
 	counted bool   // the votes without it were told
+	misread int    // how often they could not be read
 }
 
 // waitForStart waits until the node answers with another boot id. It gives the time since the command, by the node's own clock.
@@ -211,7 +212,7 @@ func waitForStart(
 					t.Log(host, "the node is down for its reboot")
 				}
 				w.down, w.last = true, firstOf(err.Error())
-				w.counted = w.counted || countWithout(ctx, t, host)
+				w.countVotes(ctx, t, host)
 				if failure, ok := errors.AsType[*transport.UnreachableError](err); ok && failure.Phase == "authenticate" {
 					return notYetError("the node refuses the login, as it does until /etc/pve is mounted (check: systemctl status pve-cluster)")
 				}
@@ -243,30 +244,29 @@ func waitForStart(
 	return waitForStart(ctx, t, host, before, limit, nil)
 }
 
-// countWithout records the votes that are there while a node is away, as another one counts them, and reports whether nothing more is to
-// be learnt: the others may not have noticed yet. It is for the report only.
-func countWithout(ctx context.Context, t module.Target, host string) bool {
+// countVotes records the votes that are present while a node is away, as another node counts them. It is for the report only.
+// The others notice the absence only after some seconds, and may answer slowly meanwhile.
+func (w *watch) countVotes(ctx context.Context, t module.Target, host string) {
+	const mostMisreads = 3
 	other := neighbour(t, host)
-	if other == host {
-		return true
+	if w.counted || w.misread >= mostMisreads || other == host {
+		return
 	}
 	ctx, done := context.WithTimeout(ctx, 5*time.Second)
 	defer done()
 	r, err := members.Try(ctx, t, other, transport.Command{Argv: []string{"corosync-quorumtool", "-siH"}, Timeout: askTimeout})
-	if err != nil {
-		return true
+	q, parseErr := pve.ParseQuorum(r.Stdout)
+	if err != nil || parseErr != nil {
+		w.misread++
+		return
 	}
-	q, err := pve.ParseQuorum(r.Stdout)
-	if err != nil {
-		return true
-	}
-	if h, _ := t.Site().Host(host); h.Node != nil && slices.ContainsFunc(h.Node.Links, func(l inventory.Link) bool {
+	h, _ := t.Site().Host(host)
+	isMember := h.Node != nil && slices.ContainsFunc(h.Node.Links, func(l inventory.Link) bool {
 		return slices.ContainsFunc(q.Members, func(m pve.QuorumMember) bool { return m.Name == l.Address.String() })
-	}) {
-		return false
+	})
+	if w.counted = !isMember && q.Total < q.Expected; w.counted {
+		t.Record(host, *gates.VotesOf(q))
 	}
-	t.Record(host, *gates.VotesOf(q))
-	return true
 }
 
 // notYetError is what a wait has not seen. An error of a wait that is no such one says that it was cut off.
@@ -311,7 +311,6 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 		b.WriteString("\n  next: stop the guest or job that blocks the shutdown; the reboot then continues")
 		return errors.New(b.String())
 	}
-	t.Record(host, module.NodeDown{Saw: w.last})
 	seen, online := powercycle.SeenByOthers(ctx, t, host)
 	what := "has not come back"
 	look := "the node's console or BMC (fence_device reports the power state)"
@@ -323,6 +322,7 @@ func lostNode(ctx context.Context, t module.Target, host string, w watch, limit 
 			"ip -br addr; ifquery -c -a; systemctl status networking ssh; pve-firewall status"
 		next = "the node is running, so do not power it off. Repair its management network, firewall or SSH server"
 	}
+	t.Record(host, module.NodeDown{Saw: w.last, Look: look, Next: next})
 	fmt.Fprintf(&b, "%s %s within %s (return_within)", host, what, humanize.Span(limit))
 	fmt.Fprintf(&b, "\n  saw: SSH from the controller: %s", w.last)
 	for _, line := range seen {

@@ -114,7 +114,7 @@ var examples = []example{
 var withoutExample = map[string]string{
 	"an upgrade does not make this check":                             "essential public_secret join_guests mtu ports shutdown major_upgrade unreplicated_data sole_replica patching",
 	"only a script or a restore causes it":                            "old_snapshot missing_data",
-	"it reports on pxrun's own runs and records":                      "jobs run out_of_service records question outbox schedule rejected recovery ceph_upgrade",
+	"it reports on pxrun's own runs and records":                      "jobs run out_of_service records question outbox guest_down schedule rejected recovery ceph_upgrade",
 	"it needs days or years of the lab's time":                        "subscription support held_back",
 	"it stands for a failed read, not for a fault":                    "read unread unverified",
 	"it shows as another check: reachable, quorum, services or guest": "pmxcfs stale statistics memory drain",

@@ -57,7 +57,7 @@ func (c *Controller) Read(ctx context.Context, r Request, secrets bool) (*runboo
 	opts := runbooks.Options{
 		VarFiles: r.VarFiles, Runbook: r.Runbook, Cluster: r.Cluster, Unsaved: r.Unsaved, ResolveSecrets: secrets, SecretsOf: r.SecretsOf, Scripted: scripts.Scripted, Facts: pve.FactsType(),
 		Environ: c.Environ, Home: c.Home, Modules: c.Modules, Version: c.Release, Prompt: c.AskSecret, Redactor: c.Secrets,
-		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify,
+		CommandLine: !r.ArgumentsInFile && r.Schedule == "", CheckUnused: r.CheckUnused, OptionalNotify: r.optionalNotify || r.isWayBack(),
 		WithoutGates: r.withoutGates, Compile: scripts.CompileRunbook, InLibrary: scripts.InLibrary,
 		TaggedGuests: r.guests, Kept: r.keptSecrets, Now: func() time.Time { return c.timestampOf(r) },
 	}

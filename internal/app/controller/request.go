@@ -16,6 +16,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
 	"github.com/pxrun/pxrun/internal/plan/resume"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -123,6 +124,7 @@ type Request struct {
 
 	// What the controller sets while it works on the request.
 
+	resumes              bool                  // The request continues a recorded run.
 	optionalNotify       bool                  // A notify block whose secret cannot be read is no error.
 	withoutGates         bool                  // The site's gates must not block the shutdown of a cluster.
 	guests               taggedGuests          // These guests were selected by their tags, after which the site is loaded again.
@@ -153,6 +155,12 @@ func (r Request) selectsAllTasks() bool { return len(r.Tags)+len(r.SkipTags)+len
 
 // hasClaim reports whether the scheduler runs the request under a claim on the board. Only the scheduler sets Superseded.
 func (r Request) hasClaim() bool { return r.Superseded != nil }
+
+// isWayBack reports whether the request finishes or reverts earlier work. Whoever has to do that may be unable to read
+// the secret of a notify block, which is then only a warning.
+func (r Request) isWayBack() bool {
+	return r.resumes || r.Runbook == rollbacks.RunbookName || r.Runbook == releaseRunbook
+}
 
 // NoRunbooks is the SecretsOf for a load that needs only the secrets outside runbooks, such as those of the inventory.
 func NoRunbooks() []string { return []string{} }

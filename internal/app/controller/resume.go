@@ -76,7 +76,9 @@ func (c *Controller) resume(ctx context.Context, store *journal.Store, id string
 	if r, err = c.askForWithheldValues(ctx, r, info.Meta); err != nil {
 		return err
 	}
-	s, err := c.prepare(ctx, r.withRecordedRun(info.Meta))
+	resumed := r.withRecordedRun(info.Meta)
+	resumed.resumes = true
+	s, err := c.prepare(ctx, resumed)
 	if err != nil {
 		return err
 	}

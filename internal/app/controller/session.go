@@ -27,7 +27,6 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/cluster"
-	"github.com/pxrun/pxrun/modules/upgrade"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -220,7 +219,6 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 	cfg.PlanKey = s.planKey   // the secret key of that digest
 	cfg.DueHooks = sync.OnceValue(s.pendingAfterHooks)
 	cfg.NodeStates = s.readNodeStates
-	cfg.CloseGuests = upgrade.CloseGuests
 	cfg.Declaring = s.loadUndoRunbook // finds the runbook that declares another run's undo
 	cfg.RecordedHere = s.c.recordedHere
 	cfg.OutputsOfRun = s.c.outputsOfRun
@@ -330,12 +328,14 @@ func (s *session) startRecordedEngine(ctx context.Context, run *journal.Run, pas
 	s.hasJournal, s.run = true, run
 	s.past = past
 	s.mirror = s.mirrorTo(run)
-	sinks := s.openRunSinks(run, past)
+	guests := s.newGuestResult(run.ID(), past != nil)
+	sinks := append(s.openRunSinks(run, past), guests)
 	bus := event.NewBus(event.BusConfig{
 		Run: run.ID(), Now: c.Now, Redact: c.Secrets.Redact, RedactCommand: c.Secrets.RedactCommand,
-		Sinks: sinks, LastWarnings: s.lastWarnings,
+		Sinks: sinks, LastWarnings: s.lastWarnings, CompleteEnd: guests.completeEnd,
 	})
 	cfg.RunID = run.ID()
+	cfg.CloseGuests = guests.closeGuests
 	cfg.Keep, cfg.Outputs = run.Keep, run  // where the engine stores data beside the events
 	cfg.Consent = s.newApprovalWaiter(run) // waits for approvals during the run
 	cfg.Review = s.reviewLatePlan          // approves the plans that are made during the run

@@ -48,6 +48,7 @@ type ClusterStatus struct {
 func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *inventory.Cluster, connect engine.Connect) ClusterStatus {
 	// The lookout adds the reads of pxrun's records to the first command on each node, and keeps the answers. That saves round trips.
 	var lookout records.Lookout
+	guestRecord := addGuestRecordRead(&lookout)
 	snapshot, maintenance := m.readNodesWithLookout(ctx, s, cluster, connect, &lookout)
 	wanted := pve.WantedCluster(cluster, s.doc.Site)
 	report := health.Judge(snapshot, wanted)
@@ -63,7 +64,8 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 	if len(snapshot.Reserved)+len(snapshot.LastKnown) > 0 {
 		report = health.Judge(snapshot, wanted)
 	}
-	report.Findings = slices.Concat(report.Findings, findingsOfRecords)
+	guestsDown := m.findGuestsDown(ctx, guestRecord, report, cluster.Nodes, connect, m.acceptedProblems(s, cluster.Name))
+	report.Findings = slices.Concat(guestsDown, report.Findings, findingsOfRecords)
 	report.Unfinished = status.Report.Unfinished
 	m.keepResumeLimits(report)
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.

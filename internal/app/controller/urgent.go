@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"time"
@@ -47,6 +48,11 @@ func (c *Controller) loadToRun(ctx context.Context, r Request) (*runbooks.Docume
 	}
 	if err := c.showProblems(problems); err != nil {
 		return nil, err
+	}
+	for _, n := range doc.Notifies {
+		if n.Unreadable != "" && r.isWayBack() {
+			c.View.Warn(fmt.Sprintf("%s. This machine cannot send to notify %q.", n.Unreadable, n.Name))
+		}
 	}
 	return doc, nil
 }

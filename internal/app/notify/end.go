@@ -43,14 +43,27 @@ func (t *tracker) ended(b event.RunDone) Message {
 	subject := t.name() + " " + end.subject
 	if len(run.Down) > 0 {
 		subject = run.Down.Headline() + ": " + subject
-		end.result = slices.Insert(end.result, 0, run.Down.Text()+".")
+		end.result = slices.Concat([]string{run.Down.Text() + "."}, remedies(run.Down), end.result)
 	}
 	separator := " " // the first advice shares the first line, which a phone shows
 	for _, start := range run.Startable(b.Summary).Starts(t.SharedFlags) {
 		end.result[0] += separator + strings.TrimSpace(start.String())
 		separator = "\n"
 	}
+	if !summary.Succeeded(b.Status) { // no command works until then
+		end.next = slices.Concat(capped(t.rescue), end.next)
+	}
 	return t.compose("", subject, slices.Concat(end.result, t.standing(b, run), end.next, []string{t.footer()}))
+}
+
+// remedies has the cause and the remedy of each guest that a verdict has judged.
+func remedies(down summary.Outages) (lines []string) {
+	for _, o := range down {
+		if o.Why != "" {
+			lines = append(lines, strings.TrimSpace(o.Guest+": "+o.Why+". "+o.Remedy.String()))
+		}
+	}
+	return lines
 }
 
 // standing describes the hosts after the run.
@@ -67,7 +80,7 @@ func (t *tracker) standing(b event.RunDone, run summary.Run) []string {
 	left := lists.Map(summary.Leftovers(s, false), func(l summary.Leftover) string { return "Left on " + l.Host + ": " + l.Text + "." })
 	chores := lists.Map(t.chores(b), func(c chore) string { return c.text })
 	accepted := lists.Map(s.Accepted, report.AcceptedText)
-	return slices.Concat(lines, capped(run.Installed.Lines()), run.Patched, capped(left), capped(t.results), capped(chores), capped(accepted))
+	return slices.Concat(lines, capped(run.Installed.Lines()), run.Patched, run.GuestLines(), capped(left), capped(t.results), capped(chores), capped(accepted))
 }
 
 // finished describes a run that has succeeded.
@@ -85,6 +98,8 @@ func (t *tracker) finished(b event.RunDone, run summary.Run) ending {
 		return ending{subject: "needs attention: " + strings.Join(topics, "; "), result: []string{"The run succeeded, but needs attention. " + work}}
 	case len(run.Down) > 0:
 		return ending{subject: "succeeded", result: []string{"The run succeeded. " + work}}
+	case !run.GuestsAreFine():
+		return ending{subject: "succeeded" + effect, result: []string{"The run succeeded, but check the guests below. " + work}}
 	case t.recovered():
 		return ending{subject: "works again" + effect, result: []string{"The run succeeded after an earlier failure. No action needed. " + work}}
 	}

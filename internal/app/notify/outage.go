@@ -15,10 +15,16 @@ import (
 // outageDelay gives the run time to start a failed guest elsewhere, and lets guests that fail together share a message.
 const outageDelay = 20 * time.Second
 
-// outageChanges compares the guests that have failed to start with those that were notified.
+// unplanned returns the guests that are down for another reason than a planned shutdown.
+func (t *tracker) unplanned() summary.Outages {
+	down, _ := t.soFar.summary.NotRunning()
+	return down.Unplanned()
+}
+
+// outageChanges compares the unplanned outages with those that were notified.
 func (t *tracker) outageChanges() (failed, recovered summary.Outages) {
-	now := t.soFar.summary.Down().Failed()
-	return without(now, t.notifiedDown), without(t.notifiedDown, now)
+	down, mentioned := t.soFar.summary.NotRunning()
+	return without(down.Unplanned(), t.notifiedDown), without(t.notifiedDown, slices.Concat(down, mentioned))
 }
 
 func without(all, others summary.Outages) summary.Outages {
@@ -33,13 +39,16 @@ func (t *tracker) takeOutageNews() (all []Message) {
 	if len(failed)+len(recovered) == 0 {
 		return nil
 	}
-	down := t.soFar.summary.Down().Failed()
+	down := t.unplanned()
 	t.notifiedDown = down
 	t.outageMessages++
 	var lines []string
 	effect := down.Headline()
 	if len(down) > 0 {
 		lines = []string{down.Text() + ".", "Cause: " + down[0].Error}
+		if slices.ContainsFunc(down, func(o summary.Outage) bool { return o.Error != down[0].Error }) {
+			lines = append(lines[:1], capped(lists.Map(down, func(o summary.Outage) string { return "Cause for " + o.Guest + ": " + o.Error }))...)
+		}
 	}
 	if len(recovered) > 0 {
 		names := humanize.Few(lists.Map(recovered, func(o summary.Outage) string { return o.Guest }), maxItems)
@@ -57,7 +66,7 @@ func (t *tracker) takeOutageNews() (all []Message) {
 	return all
 }
 
-// watchOutages schedules a message if a guest has failed to start, or runs again. The caller holds s.mu.
+// watchOutages schedules a message if an unplanned outage has begun or ended. The caller holds s.mu.
 func (s *Sink) watchOutages() {
 	if s.outageDue {
 		return

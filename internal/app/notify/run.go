@@ -50,6 +50,7 @@ type tracker struct {
 	earlier, current work
 	made             []event.TaskHost             // one for each change of both, in their order
 	down             []string                     // hosts, in this attempt
+	rescue           []string                     // how to bring them back
 	kept             map[module.KeptFile][]string // hosts
 	rebootDue        map[string]string            // reason by host
 	rejected         string                       // by whom, in this attempt
@@ -93,7 +94,7 @@ func newTracker(r Run) *tracker {
 		}
 		if done, ok := e.Body.(event.RunDone); ok {
 			t.failed = Failure(done.Status)
-			t.notifiedDown = t.soFar.summary.Down().Failed()
+			t.notifiedDown = t.unplanned()
 		}
 	}
 	return t
@@ -158,7 +159,7 @@ func (t *tracker) observe(e event.Event) {
 		}
 		t.earlier = work{changes: t.earlier.changes + t.current.changes, took: t.earlier.took + t.current.took}
 		t.current = work{since: e.Time}
-		t.attempts, t.down, t.rejected = t.attempts+1, nil, ""
+		t.attempts, t.down, t.rescue, t.rejected = t.attempts+1, nil, nil, ""
 	case event.Paused:
 		if b.Answer != "" {
 			t.ask(b.Block+"/"+e.Host, b)
@@ -192,6 +193,9 @@ func (t *tracker) observe(e event.Event) {
 		}
 	case module.NodeDown:
 		t.down = lists.AppendNew(t.down, e.Host)
+		if b.Next != "" {
+			t.rescue = lists.AppendNew(t.rescue, fmt.Sprintf("First bring %s back: %s. Check: %s", e.Host, b.Next, b.Look))
+		}
 	case module.PackageSet:
 		t.packages = t.packages.With(b)
 		for _, g := range b.Groups {

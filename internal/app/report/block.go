@@ -78,7 +78,7 @@ func (t transcript) turn(e event.Event) []string {
 		return t.remark(e, caution, "rejected by "+b.By)
 	case event.HandedOver:
 		if b.Restart != "" {
-			return t.remark(e, caution, "Handed over for the reboot of "+b.Restart+", where pxrun runs. The run continues automatically.")
+			return t.remark(e, caution, "Handed over for the reboot of "+b.Restart+", which runs pxrun itself. The run continues automatically.")
 		}
 		return t.remark(e, caution, "Handed over; nothing was reverted. To continue: pxrun resume "+e.Run)
 	case module.Moved:

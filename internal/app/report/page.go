@@ -81,6 +81,8 @@ type Page struct {
 	Versions      []PageVersion  `json:"versions,omitempty"`
 	Kept          []PageKept     `json:"kept_files,omitempty"`
 
+	// Down are the guests that were running before, and do not run now. The differences come first.
+	Down []module.GuestDown `json:"guests_down,omitempty"`
 	// Nodes are the states at the run's end, corrected by later releases and by Rollbacks.
 	Nodes     nodestate.Nodes `json:"node_states,omitempty"`
 	Rollbacks rollbacks.Fate  `json:"rollbacks,omitempty"`
@@ -217,27 +219,9 @@ type (
 		Parts map[string]time.Duration `json:"parts_ns"`
 	}
 	// PageMove is a guest that moved, or did not.
-	PageMove struct {
-		At time.Time `json:"at"`
-		module.Moved
-		// Inferred says that no process saw it end: the guest was found on the other node, at At.
-		Inferred bool `json:"inferred,omitempty"`
-	}
-	// PageGuest is what a guest's users felt.
-	PageGuest struct {
-		Guest     string        `json:"guest"`
-		Frozen    time.Duration `json:"frozen_ns,omitempty"` // while it moved live, altogether
-		Moves     int           `json:"live_moves,omitempty"`
-		Restarted time.Duration `json:"restarted_ns,omitempty"`
-		Stopped   time.Duration `json:"stopped_ns,omitempty"`
-		Restarts  int           `json:"restarts,omitempty"`
-		Stops     int           `json:"stops,omitempty"`
-		// Unmeasured are those of Restarts whose time is not known, and not in Restarted.
-		Unmeasured int `json:"unmeasured_restarts,omitempty"`
-		// Down says that it was not seen running again; Since when it is down.
-		Down  bool      `json:"down,omitempty"`
-		Since time.Time `json:"since,omitzero"`
-	}
+	PageMove summary.Move
+	// PageGuest is what a guest's users have noticed.
+	PageGuest event.Interruption
 	// PageVotes is what the quorum was from At to Until, as far as somebody looked.
 	PageVotes struct {
 		At    time.Time `json:"at"`
@@ -275,6 +259,9 @@ func NewPage(of PageOf, events []event.Event) *Page {
 	}
 	return m.page()
 }
+
+// Summary is what the terminal and the notifications show of the run.
+func (p *Page) Summary() summary.Run { return p.overall }
 
 // where is where times are shown in.
 func (p *Page) where() *time.Location {

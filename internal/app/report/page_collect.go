@@ -24,8 +24,6 @@ type pageMaker struct {
 	summary event.Summary
 	open    map[[2]string]time.Time   // changes under way: since when, by step and host
 	broken  map[[2]string]event.Event // changes that failed in tasks that have not ended
-	guests  map[string]int
-	where   whereabouts
 	gates   map[gateKey]int
 	pkgs    map[[2]string]int // host and package to changes
 	changes []pageChange
@@ -55,8 +53,8 @@ func newPageMaker(of PageOf) *pageMaker {
 			Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location,
 			flags: of.Flags, site: of.Site, limit: of.Limit, arguments: of.Arguments, resumeFlags: of.Place.Flags(true),
 		},
-		where: newWhereabouts(), activities: map[string][]*PageSpan{}, running: map[[3]string]*PageSpan{},
-		of: of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{}, guests: map[string]int{},
+		activities: map[string][]*PageSpan{}, running: map[[3]string]*PageSpan{},
+		of: of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{},
 		gates: map[gateKey]int{}, broken: map[[2]string]event.Event{}, pkgs: map[[2]string]int{}, kept: map[[2]string]int{}, seen: map[string]int{},
 	}
 }
@@ -92,7 +90,6 @@ func (m *pageMaker) add(e event.Event) {
 	}
 	now := m.attempt()
 	now.Ended = e.Time
-	m.follow(e)
 	m.trackActivities(e)
 	switch b := e.Body.(type) {
 	case event.Interrupted:
@@ -117,8 +114,6 @@ func (m *pageMaker) add(e event.Event) {
 		if b.Error != "" {
 			e.Host = cmp.Or(b.About, e.Host)
 			m.failure(e, "could not be reverted: "+cmp.Or(b.Summary, b.ID)+": "+b.Error)
-		} else if b.Guest != nil {
-			m.guestBack(e.Time, *b.Guest)
 		}
 	default:
 		m.step(e)

@@ -87,21 +87,29 @@ func pageKnown(d time.Duration) string {
 
 func (p *Page) downtimeSection() pageSection {
 	s := pageSection{ID: "downtime", Title: "Guest downtime"}
-	t := pageTable{Columns: pageColumns("guest", "live migration pause>", "restarted>", "stopped>", "now"), Fold: len(p.Guests) > pageLong}
+	t := pageTable{Columns: pageColumns("guest", "live migration pause>", "restarted>", "stopped>", "crashed>", "now"), Fold: len(p.Guests) > pageLong}
 	broken := 0
 	for _, g := range p.Guests {
 		now := pageMarked("runs", "ok")
-		if g.Down {
+		switch {
+		case g.Down && g.Since.IsZero():
+			now = pageMarked("not running", "warn")
+		case g.Down:
 			now = pageMarked(fmt.Sprintf("down since %s, at least %s", p.clock(g.Since), pageSeconds(p.Ended.Sub(g.Since))), "bad")
+		case g.AwayFrom != "":
+			now = pageMarked("runs on "+g.Node+" instead of "+g.AwayFrom, "warn")
 		}
-		if g.Restarts+g.Stops > 0 || g.Down {
+		if g.Restarts+g.Stops+g.Crashes > 0 || g.Down {
 			broken++
 		}
-		t.add(g.Guest, pageFrozen(g), pageRestarts(g), pageTimes(g.Stopped, g.Stops), now)
+		t.add(g.Guest, pageFrozen(g), pageRestarts(g), pageTimes(g.Stopped, g.Stops), pageTimes(g.Crashed, g.Crashes), now)
 	}
 	s.Tables = []pageTable{t}
 	live := Count(len(p.Guests)-broken, "guest")
 	s.Lead = []string{live + " kept running, " + Count(broken, "guest") + " restarted or stopped."}
+	if n := len(lists.Filter(p.Guests, func(g PageGuest) bool { return g.Crashes > 0 })); n > 0 {
+		s.Lead = append(s.Lead, Count(n, "guest")+" crashed, and ran again.")
+	}
 	if broken == 0 {
 		s.Lead = []string{live + " migrated live; pxrun stopped or restarted no guest."}
 	}

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -19,10 +17,6 @@ import (
 // record takes in what modules measured and did.
 func (m *pageMaker) record(e event.Event) {
 	switch b := e.Body.(type) {
-	case module.Moved:
-		m.move(e.Time, b)
-	case module.Downtime:
-		m.downtime(e.Time, b)
 	case module.Votes:
 		if n := len(m.p.Votes); n > 0 && m.p.Votes[n-1].Votes == b {
 			m.p.Votes[n-1].Until = e.Time
@@ -42,90 +36,6 @@ func (m *pageMaker) record(e event.Event) {
 	case module.KeptFile:
 		kept := entryOf(m.kept, &m.p.Kept, [2]string{b.Path, b.New}, PageKept{Path: b.Path, New: b.New})
 		kept.Hosts = lists.AppendNew(kept.Hosts, e.Host)
-	}
-}
-
-// pageGuestKey is a guest without its name, which not everybody knows.
-func pageGuestKey(guest string) string {
-	words := strings.Fields(guest)
-	if len(words) >= 2 {
-		if _, err := strconv.Atoi(words[1]); err == nil {
-			return words[0] + " " + words[1]
-		}
-	}
-	return guest
-}
-
-// guest is the account of a guest.
-func (m *pageMaker) guest(name string) *PageGuest {
-	g := entryOf(m.guests, &m.p.Guests, pageGuestKey(name), PageGuest{Guest: name})
-	if len(name) > len(g.Guest) {
-		g.Guest = name
-	}
-	return g
-}
-
-// downtime adds to a guest's account. A guest that is down is told with "at least"; the next account of it says how long it was.
-func (m *pageMaker) downtime(at time.Time, d module.Downtime) {
-	g := m.guest(d.Guest)
-	took := max(d.Took, 0)
-	if g.Down && took == 0 {
-		took = max(at.Sub(g.Since), 0)
-	}
-	if g.Down && d.Ago > 0 {
-		// The node's clock says which share of the time since the stop it was down; the journal's how long that time was.
-		took = min(took, time.Duration(float64(at.Sub(g.Since))*float64(took)/float64(took+d.Ago)))
-	}
-	if d.Least {
-		m.endIfSeen(g)
-	}
-	id := guestID(d.Guest)
-	delete(m.where.seen, id)
-	switch {
-	case d.Least:
-		if !g.Down {
-			g.Down, g.Since = true, at.Add(-took)
-		}
-		return
-	case d.How == "live":
-		g.Frozen += took
-		g.Moves++
-	case d.How == "restarted":
-		if before := m.where.duringStop[id]; before.Since.After(at.Add(-took - d.Ago)) {
-			*g = before // The stop was a failed start within this restart.
-		}
-		g.Restarted += took
-		g.Restarts++
-	default:
-		m.where.duringStop[id] = *g
-		g.Stopped += took
-		g.Stops++
-	}
-	g.Down, g.Since = false, time.Time{}
-}
-
-// guestBack takes in a guest that was put back: it runs again if it was down, and has moved home if it was away.
-func (m *pageMaker) guestBack(at time.Time, back module.Moved) {
-	key := pageGuestKey(back.Guest)
-	if i, known := m.guests[key]; known && m.p.Guests[i].Down {
-		g := &m.p.Guests[i]
-		if m.endIfSeen(g); g.Down {
-			m.downtime(at, module.Downtime{Guest: back.Guest, How: "stopped"})
-		}
-		return
-	}
-	where := ""
-	for _, move := range m.p.Moves {
-		if pageGuestKey(move.Guest) == key && move.Error == "" {
-			where = move.To
-		}
-	}
-	if where != back.From {
-		return
-	}
-	m.move(at, back)
-	if back.Way == "restart" {
-		m.downtime(at, module.Downtime{Guest: back.Guest, How: "restarted", Took: back.Took})
 	}
 }
 
@@ -158,7 +68,9 @@ func (m *pageMaker) page() *Page {
 	}
 	p.overall = m.overall.Run()
 	m.foldVersions()
-	m.foldGuests()
+	p.Moves = lists.Map(p.overall.Moves, func(m summary.Move) PageMove { return PageMove(m) })
+	p.Guests = lists.Map(p.overall.Guests, func(g event.Interruption) PageGuest { return PageGuest(g) })
+	p.Down = lists.Map(slices.Concat(p.overall.Down, p.overall.Mentioned), func(o summary.Outage) module.GuestDown { return o.GuestDown })
 	m.foldTimes()
 	m.left()
 	m.notDone()
@@ -279,7 +191,7 @@ func (p *Page) verdict() string {
 		text = "The run was interrupted: " + done + ", and the rest was not done"
 	case summary.Succeeded(p.Status):
 		text = "The run succeeded: " + done
-		if p.Changes > 0 {
+		if p.Changes > 0 && len(p.overall.Down) == 0 {
 			text += p.raw.proof(p.Changes)
 		}
 	case p.Status == event.Deferred:
@@ -388,7 +300,7 @@ func (p *Page) moved() int {
 	guests := map[string]bool{}
 	for _, m := range p.Moves {
 		if m.Error == "" {
-			guests[pageGuestKey(m.Guest)] = true
+			guests[summary.GuestKey(m.Guest)] = true
 		}
 	}
 	return len(guests)

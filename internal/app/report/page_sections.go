@@ -86,7 +86,7 @@ func (p *Page) pageFacts() [][2]string {
 	}
 	var frozen, down time.Duration
 	for _, g := range p.Guests {
-		frozen, down = max(frozen, g.Frozen), max(down, g.Restarted+g.Stopped)
+		frozen, down = max(frozen, g.Frozen), max(down, g.Restarted+g.Stopped+g.Crashed)
 	}
 	if frozen > 0 {
 		add("longest total pause of a guest", Duration(frozen))
@@ -129,9 +129,9 @@ func (p *Page) lowest() PageVotes {
 // urgent are the chapters that stand above the picture, sections those below it. Chapters without content are left out.
 func (p *Page) urgent() []pageSection {
 	if p.well() {
-		return pageFilled(p.recoverySection(), p.leftSection())
+		return pageFilled(p.downSection(), p.recoverySection(), p.leftSection())
 	}
-	return pageFilled(p.recoverySection(), p.errorsSection(), p.leftSection())
+	return pageFilled(p.downSection(), p.recoverySection(), p.errorsSection(), p.leftSection())
 }
 
 // well reports whether the run ended well, so that errors on the way are history.

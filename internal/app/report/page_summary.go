@@ -1,8 +1,10 @@
 package report
 
 import (
+	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -10,7 +12,7 @@ import (
 func (p *Page) outageText() string {
 	down := p.overall.Down
 	if p.Running { // a planned shutdown is no cause for alarm
-		down = down.Failed()
+		down = down.Unplanned()
 	}
 	if len(down) == 0 || p.superseded || p.Rollbacks.ByOthers(p.Run) {
 		return ""
@@ -33,5 +35,24 @@ func (p *Page) summaryLines() (lines []string) {
 	if text := p.overall.HostsText(); text != "" && p.overall.Began && !listed && !outdated {
 		lines = append(lines, text)
 	}
-	return lists.Map(append(lines, p.overall.Installed.Lines()...), pageClean)
+	return lists.Map(slices.Concat(lines, p.overall.Installed.Lines(), p.overall.GuestLines()), pageClean)
+}
+
+// downSection has the cause and the remedy of each difference that a verdict has found.
+func (p *Page) downSection() pageSection {
+	s := pageSection{ID: "guests-down", Title: "Guests that are down"}
+	if p.Running || p.outageText() == "" {
+		return s
+	}
+	t := pageTable{Columns: pageColumns("guest", "node", "why", "remedy")}
+	for _, o := range p.overall.Down {
+		if p.Command == rehearsal {
+			o.Remedy = summary.Remedy{}
+		}
+		if o.Why != "" {
+			t.add(o.Guest, o.Node, pageMarked(o.Why, "bad"), o.Remedy)
+		}
+	}
+	s.Tables = []pageTable{t}
+	return s
 }

@@ -46,15 +46,50 @@ func (t transcript) summary(e event.Event, b event.RunDone) []string {
 		if lines[0] == "" {
 			lines = lines[1:]
 		}
-		down = t.beside(t.statusSymbol(event.Failed)+" ", bad, run.Down.Text()+".")
+		down = t.differences(run.Down)
 		lines = slices.Concat([]string{""}, down, lines)
 	}
 	if len(b.Summary.Nodes) > 0 && t.Level < Verbose && t.overflows(lines) {
 		compact := t.result(e, b, run, t.compactStanding(run, b.Summary.Nodes))
 		lines = slices.Concat([]string{""}, down, withoutEmpty(compact))
 	}
-	if t.overflows(lines) {
-		lines = append(lines, down...) // the first line may have left the screen
+	if len(down) > 0 && t.overflows(lines) { // the first line may have left the screen
+		lines = append(lines, t.downLines(run.Down.Text()+".")...)
+	}
+	return lines
+}
+
+func (t transcript) downLines(text string) []string {
+	return t.beside(t.statusSymbol(event.Failed)+" ", bad, text)
+}
+
+// differences names every guest that is down, with its cause and its remedy if a verdict has judged it.
+func (t transcript) differences(down summary.Outages) (lines []string) {
+	var unjudged summary.Outages
+	for _, o := range down {
+		if o.Why == "" {
+			unjudged = append(unjudged, o)
+			continue
+		}
+		lines = append(lines, t.downLines(summary.Outages{o}.Text()+". Cause: "+o.Why+".")...)
+		switch {
+		case o.Remedy.Lead == "", t.start.Command == rehearsal: // The real guest is not down.
+		case o.Remedy.Command == "":
+			lines = append(lines, t.beside("  ", plain, o.Remedy.Lead)...)
+		default:
+			lines = append(lines, t.suggest("  "+Clean(o.Remedy.Lead), Clean(o.Remedy.Command))...)
+		}
+	}
+	if len(unjudged) > 0 {
+		lines = append(lines, t.downLines(unjudged.Text()+".")...)
+	}
+	return lines
+}
+
+// guestLines say which other guests were interrupted, or do not run.
+func (t transcript) guestLines(run summary.Run) (lines []string) {
+	for _, line := range run.GuestLines() {
+		lines = append(lines, t.beside("", plain, line)...)
 	}
 	return lines
 }
@@ -136,18 +171,19 @@ func (t transcript) result(e event.Event, b event.RunDone, run summary.Run, stan
 	b.Duration = b.Elapsed(cmp.Or(t.Started, t.first), e.Time)
 	tallies := tally(t.withoutEmptySlots(b.Summary.Steps), t.hosts)
 	if t.start.Command == "" && b.Status == event.Changed { // release: a run without tasks
-		return []string{"", t.paint(good, "Done.") + " " + t.revertedText() + "." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))}
+		done := t.paint(good, "Done.") + " " + t.revertedText() + "." + t.paint(dim, fmt.Sprintf("  %s, run %s", Duration(b.Duration), e.Run))
+		return append([]string{"", done}, t.guestLines(run)...)
 	}
 	if b.Status == event.Deferred {
-		return slices.Concat(t.hang("", t.verdict(b, tallies)), wrap(Clean(b.Reason), t.Width),
+		return slices.Concat(t.hang("", t.verdict(b, run, tallies)), wrap(Clean(b.Reason), t.Width),
 			standing, t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && isDone(b.Status) {
-		return slices.Concat(t.hang(t.verdict(b, tallies)), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
+		return slices.Concat(t.hang(t.verdict(b, run, tallies)), t.guestLines(run), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
 			t.undeclaredAfter(b.Summary.Undeclared), t.notInEffect(b.Summary.Findings, ""),
 			t.recovery(b.Summary.Recovery), t.acceptedLines(b.Summary.Accepted), t.handledFailures(b.Summary))
 	}
-	lines := append(t.hang("", t.verdict(b, tallies)), t.causes(run)...)
+	lines := append(t.hang("", t.verdict(b, run, tallies)), t.causes(run)...)
 	if !t.acted && t.start.Command != "" && !slices.ContainsFunc(tallies, func(h hostTally) bool { return len(h.counts) != 1 || h.counts[event.NotRun] == 0 }) {
 		return lines // nothing was begun: why follows, with what to do
 	}
@@ -179,7 +215,7 @@ func (t transcript) result(e event.Event, b event.RunDone, run summary.Run, stan
 	return append(lines, t.next(b)...)
 }
 
-func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
+func (t transcript) verdict(b event.RunDone, run summary.Run, tallies []hostTally) string {
 	done, on := 0, 0
 	for _, h := range tallies {
 		done += h.done
@@ -229,7 +265,11 @@ func (t transcript) verdict(b event.RunDone, tallies []hostTally) string {
 		if done == 0 {
 			return t.paint(good, "No changes.") + " " + unchanged(b.Summary.Findings, b.Summary.Undeclared, b.Summary.Partial) + tail
 		}
-		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + t.raw.proof(done) + "." + tail
+		proof := t.raw.proof(done)
+		if len(run.Down) > 0 {
+			proof = ""
+		}
+		return t.paint(good, "Done.") + " " + Count(done, "change") + " on " + Count(on, "host") + proof + "." + tail
 	default:
 		word := cmp.Or(statusWord(b.Status), "ended")
 		if b.Status == event.NotRun && done > 0 {
@@ -321,7 +361,7 @@ func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []st
 			lines = append(lines, t.hang("  "+Clean(line))...)
 		}
 	}
-	for _, line := range slices.Concat(run.Installed.Lines(), run.Patched) {
+	for _, line := range slices.Concat(run.Installed.Lines(), run.Patched, run.GuestLines()) {
 		lines = append(lines, t.beside("", plain, line)...)
 	}
 	if len(lines) == 0 {
@@ -334,7 +374,7 @@ func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []st
 func (t transcript) compactStanding(run summary.Run, nodes nodestate.Nodes) []string {
 	states := strings.Join(run.Hosts.Lines(), "; ") + "."
 	lines := t.beside("Nodes: ", plain, strings.Join(append([]string{states}, nodes.Cautions()...), " "))
-	return append(lines, t.beside("", plain, strings.Join(run.Installed.Lines(), "\n"))...)
+	return slices.Concat(lines, t.beside("", plain, strings.Join(run.Installed.Lines(), "\n")), t.guestLines(run))
 }
 
 // causes repeats why the run has stopped, since the error itself may have left the screen.

@@ -134,13 +134,14 @@ func (t transcript) foldedRemarks(notes folded[string], r role) (lines []string)
 	return lines
 }
 
-// announceOutages shows each guest that has failed to start, once for each outage. Its task may wait for minutes before it fails.
+// announceOutages shows each unplanned outage once. Its task may wait for minutes before it fails.
 func (t transcript) announceOutages(d module.Downtime) (lines []string) {
 	if d.Error == "" && len(t.shownDown) == 0 {
 		return nil
 	}
 	var down []int
-	for _, o := range t.overall.Down().Failed() {
+	now, _ := t.overall.NotRunning()
+	for _, o := range now.Unplanned() {
 		down = append(down, o.ID)
 		if !slices.Contains(t.shownDown, o.ID) {
 			lines = append(lines, t.beside(t.statusSymbol(event.Failed)+" ", bad, summary.Outages{o}.Text()+": "+o.Error)...)

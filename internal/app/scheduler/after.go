@@ -21,7 +21,7 @@ import (
 // after the test cluster. Before each run of production, this file checks that:
 //
 //  1. the test cluster's last run has succeeded;
-//  2. the test cluster has had no incident, such as a crashed guest;
+//  2. the test cluster has had no incident, such as a crashed guest, and no guest there is down;
 //  3. the waiting period of three days has passed; and
 //  4. if the block demands the same package versions, these versions are known.
 //
@@ -61,6 +61,11 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	}
 	if w.afterHold.Exists() {
 		return w.afterHold.Reason, event.MomentAttention
+	}
+	if waitsForSoakOf(w.sch, sch) {
+		if down := w.controller.DescribeGuestsDown(ctx, w.net, w.doc, w.Request(sch), false); down != "" {
+			return "schedule " + state.Name + ": " + down, event.MomentAttention
+		}
 	}
 
 	// 3. The waiting period.

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/runbooks"
 )
 
@@ -57,7 +58,7 @@ func (w *worker) updateAndNotify(ctx context.Context, change boardChange) error 
 		w.controller.View.Info(m.Subject + "\n" + m.Body)
 	}
 	if outcome := news.newOutcome; outcome != nil {
-		w.ping(ctx, w.pingSignal(*outcome, news.posted, news.stallCheck), Status{Schedule: w.sch}.Describe(*outcome))
+		w.pingOutcome(ctx, *outcome, news)
 	} else if news.stallCheck.notified {
 		w.ping(ctx, notify.PingFailure, news.stallCheck.problem)
 	}
@@ -148,16 +149,31 @@ func Flush(ctx context.Context, c *controller.Controller, site controller.Reques
 // ping signals the schedule's monitoring service, if it has one. A failed ping is not queued: a late ping would be
 // wrong, and the service raises an alarm for a missing ping.
 func (w *worker) ping(ctx context.Context, signal, text string) {
-	declared := lists.First(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name })
-	if declared.Ping == nil {
+	url := w.pingURL()
+	if url == nil {
 		return
 	}
 	if w.siteRequest.Lab {
 		text = "[lab] " + text
 	}
-	if err := w.controller.Ping(ctx, *declared.Ping, signal, text); err != nil {
+	if err := w.controller.Ping(ctx, *url, signal, text); err != nil {
 		w.controller.View.Warn(fmt.Sprintf("schedule %s: its monitoring service was not notified of the %s: %v", w.sch.Name, signal, err))
 	}
+}
+
+// pingOutcome withholds a success while a guest is down. A run that has drained no node does not check that itself.
+func (w *worker) pingOutcome(ctx context.Context, outcome schedule.Outcome, news boardNews) {
+	signal, text := w.pingSignal(outcome, news.posted, news.stallCheck), Status{Schedule: w.sch}.Describe(outcome)
+	if signal == notify.PingSuccess && w.pingURL() != nil {
+		if down := w.controller.DescribeGuestsDown(ctx, w.net, w.doc, w.Request(w.sch), !outcome.Succeeded()); down != "" {
+			signal, text = notify.PingFailure, down+"; "+text
+		}
+	}
+	w.ping(ctx, signal, text)
+}
+
+func (w *worker) pingURL() *secret.String {
+	return lists.First(w.doc.Schedules, func(d runbooks.Schedule) bool { return d.Name == w.sch.Name }).Ping
 }
 
 // pingSignal returns the ping for an outcome. A skipped run counts as a success if nothing needs the user's attention.

@@ -31,9 +31,9 @@ func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*re
 
 func isHalfInstalled(n nodestate.Node) bool { return n.State == nodestate.HalfInstalled }
 
-// Startable are the nodes whose guests the advice offers to start. If a start has failed since the upgrade, the rollback starts them.
+// Startable are the nodes whose guests the advice offers to start. If the update keeps a guest down, the rollback starts them.
 func (r Run) Startable(s event.Summary) nodestate.Nodes {
-	if len(r.Down.Failed()) > 0 && r.RollbackFirst(s) {
+	if len(r.Down.Unplanned()) > 0 && r.RollbackFirst(s) {
 		return nil
 	}
 	return s.Nodes
@@ -46,7 +46,7 @@ func (r Run) RollbackFirst(s event.Summary) bool {
 		return false
 	}
 	stuck := func(o Outage) bool { return o.Returning && slices.Contains(s.Rollback.Ahead, o.Node) }
-	return slices.ContainsFunc(s.Refused, isIncident) || slices.ContainsFunc(r.Down.Failed(), stuck)
+	return slices.ContainsFunc(s.Refused, isIncident) || slices.ContainsFunc(r.Down.Unplanned(), stuck)
 }
 
 // BesideRollback removes the general rollback command from a remedy if the run has its own.

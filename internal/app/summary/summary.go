@@ -4,6 +4,7 @@ package summary
 
 import (
 	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
@@ -12,7 +13,13 @@ import (
 
 // Run is the summary of a run, over all of its attempts.
 type Run struct {
+	// Down are the guests that should run and do not: the differences of the verdict, or what the events say if there is none.
 	Down Outages
+	// Mentioned are the other guests that have stopped running, such as those that their owners have switched off.
+	Mentioned Outages
+	// Guests says how often and for how long each guest was interrupted.
+	Guests Interruptions
+	Moves  []Move
 	// Status is "" until the run has ended.
 	Status    event.Status
 	Causes    []Cause
@@ -63,8 +70,20 @@ func (b *Builder) Add(e event.Event) {
 	b.packages.add(e)
 }
 
-// Down returns the guests that are down now.
-func (b *Builder) Down() Outages { return b.guests.down() }
+// NotRunning returns Run.Down and Run.Mentioned, without the cost of the rest.
+func (b *Builder) NotRunning() (down, mentioned Outages) {
+	return b.guests.notRunning(b.end.Summary.Nodes)
+}
+
+// Complete takes the end of an attempt before it is stored, and returns it with the guests of all attempts.
+func (b *Builder) Complete(at time.Time, end event.RunDone) event.RunDone {
+	b.Add(event.Event{Time: at, Body: end})
+	end.Summary.Interrupted = b.guests.interruptions(true).Noticeable()
+	if end.Summary.Judged {
+		end.Summary.Nodes = correctNodes(end.Summary.Nodes, end.Summary.Down)
+	}
+	return end
+}
 
 // Run returns the summary of the events so far.
 func (b *Builder) Run() Run { return b.EndedBy(b.end) }
@@ -72,8 +91,12 @@ func (b *Builder) Run() Run { return b.EndedBy(b.end) }
 // EndedBy returns the summary of a run with the given end.
 func (b *Builder) EndedBy(end event.RunDone) Run {
 	hasDrain := slices.ContainsFunc(end.Summary.Steps, func(s event.StepSummary) bool { return s.Module == "drain" })
+	down, mentioned := b.guests.notRunning(end.Summary.Nodes)
 	return Run{
-		Down:      b.Down(),
+		Down:      down,
+		Mentioned: mentioned,
+		Guests:    b.guests.interruptions(end.Status != ""),
+		Moves:     slices.Clone(b.guests.moves.all),
 		Status:    end.Status,
 		Causes:    causesOf(end, b.runbook),
 		Hosts:     b.hosts.list(end),

@@ -50,7 +50,7 @@ func TestWhichGuestsAreDown(t *testing.T) {
 	} {
 		down := summarize(c.events...).Down
 		assert.Len(t, down, c.down, name)
-		assert.Len(t, down.Failed(), c.failed, name)
+		assert.Len(t, down.Unplanned(), c.failed, name)
 	}
 }
 

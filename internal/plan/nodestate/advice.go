@@ -95,7 +95,7 @@ func (all Nodes) Starts(flags string) (ways []rollbacks.Way) {
 			continue
 		}
 		way := rollbacks.Way{Lead: "To start " + n.Down + " again:", Command: "pxrun release " + n.Name + flags}
-		if why := n.obstacleToStart(); why != "" {
+		if why := n.ObstacleToStart(); why != "" {
 			way = rollbacks.Way{Lead: "It is not safe to start " + n.Down + " yet: " + n.Name + " " + why + "."}
 		}
 		ways = append(ways, way)
@@ -103,7 +103,8 @@ func (all Nodes) Starts(flags string) (ways []rollbacks.Way) {
 	return ways
 }
 
-func (n Node) obstacleToStart() string {
+// ObstacleToStart says why no guest may start on the node, in words that follow its name; "" if guests may start.
+func (n Node) ObstacleToStart() string {
 	switch {
 	case n.Silent:
 		return "is not responding"

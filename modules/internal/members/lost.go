@@ -81,7 +81,10 @@ func while(ctx context.Context, t module.Target, do func(context.Context) error,
 	err := do(within)
 	if why := context.Cause(within); err != nil && ctx.Err() == nil && why != nil {
 		if lost, ok := errors.AsType[*LostError](why); ok {
-			t.Record(lost.Node, module.NodeDown{Saw: "the cluster has not seen the node for " + humanize.Span(lostAfter)})
+			t.Record(lost.Node, module.NodeDown{
+				Saw:  "the cluster has not seen the node for " + humanize.Span(lostAfter),
+				Look: "the node's console or BMC", Next: "if the node is off or hangs, power it on again. Otherwise repair its network",
+			})
 		}
 		return why
 	}
