@@ -54,6 +54,8 @@ type guestStates struct {
 	verdicts []verdict.Verdict
 	// attempts are by guest ID.
 	attempts map[int]attempt
+	// unlocked says that the step has unlocked a guest that runs.
+	unlocked bool
 }
 
 func (f guestStates) of(id int) verdict.Verdict {
@@ -91,6 +93,7 @@ func (c closing) run(ctx context.Context) (guestStates, error) {
 		return f, nil
 	}
 	c.notify(f, false)
+	unlocked := c.unlockRunning(ctx, f)
 	if starting := lists.Filter(f.verdicts, c.starts); len(starting) > 0 {
 		attempts := c.startAll(ctx, f, starting)
 		if f = c.read(ctx); ctx.Err() != nil {
@@ -105,6 +108,7 @@ func (c closing) run(ctx context.Context) (guestStates, error) {
 		}
 	}
 	c.notify(f, !c.hurried)
+	f.unlocked = unlocked
 	return f, nil
 }
 
@@ -141,7 +145,10 @@ func (c closing) judge(ctx context.Context, w *world, record *asfound.Record, id
 	if len(ids) == 0 {
 		return f
 	}
-	nodes := lists.Filter(presentNodes(c.t), func(node string) bool { return w.Members == nil || !w.Quorate || w.Online(node) })
+	nodes := presentNodes(c.t)
+	if w.Members != nil && w.Quorate { // A node that is being worked on has the traces of the guests that have left it.
+		nodes = lists.Filter(c.t.Cluster().Nodes, w.Online)
+	}
 	f.cluster.ReadTraces(ctx, nodes, c.t.Conn, ids)
 	f.verdicts = f.cluster.Judge(ids)
 	drains := map[string]*ledger{}

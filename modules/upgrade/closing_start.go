@@ -53,21 +53,27 @@ type starter struct {
 	nodeFacts map[string]func() drainrecord.Facts
 }
 
+func (c closing) newStarter(ctx context.Context, f guestStates) (starter, error) {
+	w, err := readClusterWithRecords(ctx, c.t, "", lists.Without(c.t.Cluster().Nodes, presentNodes(c.t)...))
+	s := starter{closing: c, world: w, cluster: f.cluster, nodeFacts: map[string]func() drainrecord.Facts{}}
+	for _, node := range c.t.Cluster().Nodes {
+		s.nodeFacts[node] = sync.OnceValue(func() drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, c.t.Conn) })
+	}
+	return s, err
+}
+
 // startAll starts guests in their startup order, while it follows the starts of HA. The failure of one guest delays only
 // those that need it as their server.
 func (c closing) startAll(ctx context.Context, f guestStates, starting []verdict.Verdict) map[int]attempt {
 	attempts := map[int]attempt{}
-	w, err := readClusterWithRecords(ctx, c.t, "", lists.Without(c.t.Cluster().Nodes, presentNodes(c.t)...))
+	s, err := c.newStarter(ctx, f)
 	if err != nil {
 		for _, v := range starting {
 			attempts[v.Guest.ID] = attempt{err: errors.New("no reachable node is quorate")}
 		}
 		return attempts
 	}
-	s := starter{closing: c, world: w, cluster: f.cluster, nodeFacts: map[string]func() drainrecord.Facts{}}
-	for _, node := range c.t.Cluster().Nodes {
-		s.nodeFacts[node] = sync.OnceValue(func() drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, c.t.Conn) })
-	}
+	w := s.world
 	var mu sync.Mutex
 	attemptOf := func(id int) attempt {
 		mu.Lock()
@@ -139,8 +145,8 @@ func (s starter) startOne(ctx context.Context, v verdict.Verdict, onLocked func(
 	return a
 }
 
-// refuseStart says why a start could do harm now. Above all, no guest may ever run twice.
-func (s starter) refuseStart(ctx context.Context, v verdict.Verdict) error {
+// mayRunElsewhere says why a guest may have a process on another node than its own. No guest may ever run twice.
+func (s starter) mayRunElsewhere(v verdict.Verdict) error {
 	g := v.Guest
 	for name, n := range s.answers {
 		if n.Running[g.ID] != "" && name != g.Node {
@@ -151,6 +157,15 @@ func (s starter) refuseStart(ctx context.Context, v verdict.Verdict) error {
 		if n := s.answers[name]; n == nil || n.Err != nil || g.Lock == "migrate" && s.cluster.Lives.Unread(name) != "" {
 			return fmt.Errorf("it may still run on %s, which does not answer", name)
 		}
+	}
+	return nil
+}
+
+// refuseStart says why a start could do harm now.
+func (s starter) refuseStart(ctx context.Context, v verdict.Verdict) error {
+	g := v.Guest
+	if err := s.mayRunElsewhere(v); err != nil {
+		return err
 	}
 	switch {
 	case !v.Found.Moves && !s.t.Upgrade().InRun(g.Node):
@@ -191,15 +206,15 @@ func (s starter) refuseNode(node string) error {
 // refuge returns another node on which the guest has just run, and can run now; "" if there is none.
 func (s starter) refuge(v verdict.Verdict) string {
 	return lists.First(v.Refuges(), func(node string) bool {
-		inService := (s.ledgers[node] == nil || s.ledgers[node].InPlace || node == s.returning) && !(v.Guest.ByHA() && s.isInHAMaintenance(node))
+		inService := (s.ledgers[node] == nil || s.ledgers[node].InPlace || node == s.returning || s.failed) && !(v.Guest.ByHA() && s.isInHAMaintenance(node))
 		safe := node != s.leaves && !s.cluster.Update.Endangers(node, node == s.returning && s.t.Upgrade().RollsBack())
-		return inService && safe && s.refuseNode(node) == nil && (v.Guest.ByHA() || moveWhileStopped(s.Site, v.Guest, node).Can())
+		return inService && safe && s.refuseNode(node) == nil && (v.Guest.ByHA() || s.moveWhileStopped(v.Guest, node).Can())
 	})
 }
 
 func (s starter) noRefuge(v verdict.Verdict) string {
 	for _, node := range v.Refuges() {
-		if move := moveWhileStopped(s.Site, v.Guest, node); !move.Can() {
+		if move := s.moveWhileStopped(v.Guest, node); !move.Can() {
 			return move.Reasons[0].Saw
 		}
 	}
@@ -213,7 +228,7 @@ func (s starter) prefers(refuge string, v verdict.Verdict) bool {
 	if refuge == "" || g.Lock == "backup" || g.Node == s.returning || s.t.Upgrade().RollsBack() {
 		return false
 	}
-	isQuick := len(moveWhileStopped(s.Site, g, refuge).Copied) == 0
+	isQuick := len(s.moveWhileStopped(g, refuge).Copied) == 0
 	returnsHome := s.reverts && refuge == s.returning && !s.cluster.Upgraded(refuge, v.Now)
 	avoidsUpdate := v.Cause == asfound.Crash && s.cluster.Upgraded(g.Node, v.Now) && !s.cluster.Upgraded(refuge, v.Now)
 	return returnsHome || isQuick && avoidsUpdate
@@ -235,15 +250,16 @@ func (s starter) startOn(ctx context.Context, g guest.Guest, node string, onLock
 
 // moveWhileStopped computes whether and how a stopped guest could migrate once it is unlocked. It changes nothing.
 // The guest has just run on the target, so options that bind it to a node (Returning) and low memory (Overcommit) are no obstacles.
-func moveWhileStopped(site *guest.Site, g guest.Guest, to string) guest.Move {
+// Nor is the maintenance mode of pxrun's own drain (Released).
+func (s starter) moveWhileStopped(g guest.Guest, to string) guest.Move {
 	g.Lock = ""
-	return guest.CanMove(site, g, to, guest.Options{LocalDisks: true, Returning: true, Overcommit: true})
+	return guest.CanMove(s.Site, g, to, guest.Options{LocalDisks: true, Returning: true, Overcommit: true, Released: s.ledgers[to] != nil})
 }
 
 // moveStopped unlocks a stopped guest, and migrates it. The tool qm or pct may be what the update has broken, so the API is
 // the fallback. The migration runs in a unit, so that it outlives the connection.
 func (s starter) moveStopped(ctx context.Context, g guest.Guest, to string) error {
-	move, from, id := moveWhileStopped(s.Site, g, to), g.Node, strconv.Itoa(g.ID)
+	move, from, id := s.moveWhileStopped(g, to), g.Node, strconv.Itoa(g.ID)
 	reassignTo := ""
 	if len(move.Copied) == 0 {
 		reassignTo = to

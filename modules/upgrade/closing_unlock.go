@@ -6,9 +6,42 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
+
+// unlockRunning removes the locks that failed migrations of pxrun have left on guests that still run. Such a lock prevents
+// backups and the next drain.
+func (c closing) unlockRunning(ctx context.Context, f guestStates) (unlocked bool) {
+	locked := lists.Filter(f.verdicts, func(v verdict.Verdict) bool { return v.Cause == "" && v.OwnLock })
+	if len(locked) == 0 {
+		return false
+	}
+	s, err := c.newStarter(ctx, f)
+	if err != nil { // The drain of the guest's node tries again.
+		return false
+	}
+	for _, v := range locked {
+		g, _ := s.Guest(v.Guest.ID)
+		if g.Lock == "migrate" && g.Node == v.Guest.Node && s.mayRunElsewhere(v) == nil && !mayHaveRunningTask(ctx, c.t, g) && unlock(ctx, c.t, g, "") == nil {
+			c.t.Warn(g.Node, g.String()+" was still locked by its failed migration. It runs only on "+g.Node+", so pxrun has removed the lock")
+			unlocked = true
+		}
+	}
+	return unlocked
+}
+
+// unlockOwn is the closing step for a running guest whose lock holds up a drain.
+func unlockOwn(ctx context.Context, t module.Target, g guest.Guest) bool {
+	c := newClosing(t)
+	c.hurried, c.mayStart = true, func(verdict.Verdict) bool { return false }
+	c.selects = func(id int, _ asfound.Guest) bool { return id == g.ID }
+	f, err := c.run(ctx)
+	return err == nil && f.unlocked
+}
 
 // unlock removes the lock of a failed migration, in the first possible way:
 //

@@ -50,8 +50,8 @@ func (a drainArgs) backupWait(t module.Target) time.Duration {
 	return a.lockWait(t)
 }
 
-// awaitUnlocked waits until the guest is no longer locked, for example by a backup or a snapshot. It never removes the
-// lock.
+// awaitUnlocked waits until the guest is no longer locked, for example by a backup or a snapshot. It removes only the
+// lock of pxrun's own failed migration.
 func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which guest.Guest) error {
 	checksWithoutTask := 0
 	checkUnlocked := func(ctx context.Context) error {
@@ -79,7 +79,7 @@ func (e emptying) awaitUnlocked(ctx context.Context, t module.Target, which gues
 		} else {
 			checksWithoutTask = 0
 		}
-		if checksWithoutTask == orphanedLockChecks {
+		if checksWithoutTask == orphanedLockChecks && !unlockOwn(ctx, t, g) {
 			return module.Fatal(orphanedLockError(ctx, t, g))
 		}
 		return fmt.Errorf("%s is locked (%s); check: %s config %d; pvenode task list --source active", g, g.Lock, g.Kind.Tool(), g.ID)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -111,12 +110,6 @@ func (c Cluster) Judge(ids []int) []Verdict {
 		f.Task, f.StoppedForBackup = c.Lives.RunningTask(key(g), g.Lock == "backup"), g.Kind == guest.CT && c.Lives.StoppedForBackup(g.Node, id)
 		f.Upgraded, f.Worked, f.Named = c.Upgraded, c.Record.Worked[g.Node] > 0, c.Update.Names(key(g), g.Node) || f.Silent
 		v := Judge(found, f)
-		if os.Getenv("VDEBUG") != "" { //DEBUG
-			fmt.Printf("VERDICT %s now=%d %s cause=%s starts=%v diff=%v task=%q unread=%q found=%+v\n", g, f.Now.Unix()%100000, g.Node, v.Cause, v.Starts, v.Difference, f.Task, f.Unread, found) //DEBUG
-			for _, e := range f.Events {                                                                                                                                                          //DEBUG
-				fmt.Printf("   %d-%d %s kind=%d task=%v done=%v arrives=%v backup=%v %s\n", e.At.Unix()%100000, e.Until.Unix()%100000, e.Node, e.Kind, e.ByTask, e.Done, e.Arrives, e.Backup != "", e.Detail) //DEBUG
-			} //DEBUG
-		} //DEBUG
 		if f.Excuse = c.excuse(v); f.Excuse != "" {
 			return Judge(found, f)
 		}

@@ -139,7 +139,7 @@ func (h *history) start(e incident.Event) {
 	upgraded := h.facts.Upgraded(e.Node, e.At)
 	firstAtHome := upgraded && h.found.Stops && e.Node == h.found.Home && !h.startedAtHome
 	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
-	h.probation = restarted || upgraded && (firstAtHome || migrated && h.found.Moves)
+	h.probation = restarted || upgraded && (firstAtHome || h.found.Moves && (migrated || e.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
 	if !restarted {
 		h.lived = 0

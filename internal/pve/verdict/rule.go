@@ -83,6 +83,7 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 		Guest: f.Guest, Found: found, Now: f.Now, Excuse: f.Excuse, Outages: h.outages, EndedAgain: h.endedAgain,
 		LastRan: h.node, CameFrom: h.cameFrom, Started: h.started, Nodes: h.nodes(), FailedOn: h.failedOn, Failure: h.failure,
 		Counted: found.Counted || found.Home != "" || f.Worked || f.Named,
+		OwnLock: f.Guest.Lock == "migrate" && found.Moves && f.Task == "",
 	}
 	if v.Cause, v.Detail = h.decide(); v.Cause == "" {
 		if h.cause == "" && h.lived > 0 {
@@ -114,7 +115,6 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 		v.Difference = found.Moves && h.migration != nil && h.migration.Node == found.Home
 	default: // pxrun only mentions the guest
 	}
-	v.OwnLock = f.Guest.Lock == "migrate" && found.Moves && f.Task == "" && !f.Runs
 	unjudged := found.Judged == 0 || h.started.Unix() > found.Judged
 	lastKnown := max(v.Since.Unix(), 0)
 	if v.Since.IsZero() {

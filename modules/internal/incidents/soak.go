@@ -32,6 +32,9 @@ func (w *Watch) Poll(ctx context.Context, t module.Target) error {
 	if len(w.halfDone(t)) > 0 { // such a node explains doubts, as in BeforeHost
 		return w.conclude(ctx, t, nil)
 	}
+	if w.reading.UnexplainedEnds(w.record.Baseline) > w.ends { // The container need not be down for the rest of the soak.
+		return w.settleAndTend(ctx, t)
+	}
 	return w.settle(ctx, t)
 }
 

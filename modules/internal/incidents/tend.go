@@ -26,8 +26,11 @@ func (w *Watch) settleAndTend(ctx context.Context, t module.Target) error {
 	}
 	ends := w.reading.UnexplainedEnds(w.record.Baseline)
 	endedAgain, acted, err := w.tend(ctx, t, w.reading, ends > w.ends)
-	if w.ends = ends; err != nil || !acted {
+	if err != nil { // The end of a soak cancels its poll, and the next call begins again.
 		return err
+	}
+	if w.ends = ends; !acted {
+		return nil
 	}
 	w.endedAgain = endedAgain
 	if err := w.look(ctx, t); err != nil {

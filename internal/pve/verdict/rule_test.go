@@ -1,0 +1,122 @@
+package verdict_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pxrun/pxrun/internal/plan/asfound"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/incident"
+	"github.com/pxrun/pxrun/internal/pve/verdict"
+	"github.com/stretchr/testify/require"
+)
+
+var found = time.Unix(1_700_000_000, 0)
+
+// sample is a guest that ran on a, which the drain of a has dealt with. Only b has the update.
+type sample struct {
+	asfound.Guest
+	verdict.Facts
+}
+
+func newSample(kind guest.Kind) *sample {
+	return &sample{
+		Guest: asfound.Guest{Kind: string(kind), Node: "a", Home: "a", Found: found.Unix()},
+		Facts: verdict.Facts{
+			Guest: guest.Guest{ID: 100, Kind: kind, Node: "a"}, Now: found.Add(time.Hour), Written: found,
+			Upgraded: func(node string, _ time.Time) bool { return node == "b" },
+		},
+	}
+}
+
+// at adds an event on the guest's present node, some minutes after the guest was found.
+func (s *sample) at(minute int, kinds ...incident.EventKind) *sample {
+	when := found.Add(time.Duration(minute) * time.Minute)
+	for _, kind := range kinds {
+		s.Events = append(s.Events, incident.Event{Kind: kind, Node: s.Facts.Guest.Node, At: when, Until: when, ByTask: true, Done: true})
+	}
+	return s
+}
+
+// moved is a restart on b in the first minute.
+func (s *sample) moved() *sample {
+	s.at(1, incident.Migrating)
+	s.Moves, s.Facts.Guest.Node = true, "b"
+	return s.at(1, incident.Started)
+}
+
+func (s *sample) with(change func(*sample)) *sample {
+	change(s)
+	return s
+}
+
+func (s *sample) judge() verdict.Verdict { return verdict.Judge(s.Guest, s.Facts) }
+
+func TestRule(t *testing.T) {
+	type answer struct {
+		cause              asfound.Cause
+		starts, difference bool
+	}
+	left := func(cause asfound.Cause) answer { return answer{cause: cause} }
+	started := func(cause asfound.Cause) answer { return answer{cause, true, true} }
+	named := func(cause asfound.Cause) answer { return answer{cause: cause, difference: true} }
+	vm, ct := func() *sample { return newSample(guest.VM) }, func() *sample { return newSample(guest.CT) }
+	nextDay := func(s *sample) { s.Now = found.Add(25 * time.Hour) }
+	for name, c := range map[string]struct {
+		*sample
+		want answer
+	}{
+		"it runs":                        {vm().at(1, incident.Crashed).with(func(s *sample) { s.Runs = true }), answer{}},
+		"a person has stopped it":        {vm().at(1, incident.Stopped, incident.Vanished), left(asfound.Person)},
+		"it obeys a late shutdown":       {vm().at(1, incident.StopFailed).at(9, incident.Vanished), left(asfound.Person)},
+		"a person was before pxrun":      {vm().at(1, incident.Stopped).at(2, incident.StopNoted), left(asfound.Person)},
+		"a person stops it again":        {vm().at(1, incident.StopNoted, incident.Stopped).at(5, incident.Started).at(6, incident.Stopped), left(asfound.Person)},
+		"a person stops it after crash":  {vm().at(1, incident.Crashed).at(2, incident.Stopped), left(asfound.Person)},
+		"it was removed":                 {vm().with(func(s *sample) { s.Gone = true }), left(asfound.Removed)},
+		"it has powered itself off":      {vm().moved().at(2, incident.PoweredOff), left(asfound.PowerOff)},
+		"a backup will restart it":       {vm().at(1, incident.Stopped).with(func(s *sample) { s.Task, s.Facts.Guest.Lock = "vzdump", "backup" }), left(asfound.Backup)},
+		"the site lets it stop":          {vm().at(1, incident.Crashed).with(func(s *sample) { s.Excuse = "may_stop" }), left(asfound.Crash)},
+		"the run has not touched it":     {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home = "" }), left(asfound.Crash)},
+		"an incident names it":           {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home, s.Named = "", true }), started(asfound.Crash)},
+		"pxrun has stopped it":           {vm().at(1, incident.StopNoted, incident.Stopped), started(asfound.Pxrun)},
+		"pxrun stopped it yesterday":     {vm().at(1, incident.StopNoted, incident.Stopped).with(nextDay), started(asfound.Pxrun)},
+		"it went down with its node":     {vm().at(1, incident.NodeBooted), started(asfound.NodeDown)},
+		"it has crashed":                 {vm().at(1, incident.Crashed), started(asfound.Crash)},
+		"it crashed yesterday":           {vm().at(1, incident.Crashed).with(nextDay), named(asfound.Crash)},
+		"pxrun's migration has failed":   {ct().at(1, incident.Migrating).with(func(s *sample) { s.Moves = true }), started(asfound.Migration)},
+		"a person's migration failed":    {ct().at(1, incident.Migrating), named(asfound.Migration)},
+		"a container ends early":         {ct().moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
+		"it ends early, source unread":   {ct().moved().at(2, incident.Ended).with(func(s *sample) { s.Events = s.Events[1:] }), started(asfound.EarlyEnd)},
+		"a container ends later":         {ct().moved().at(12, incident.Ended), left(asfound.PowerOff)},
+		"a young container ends":         {ct().at(-30, incident.Started).moved().at(2, incident.Ended), left(asfound.PowerOff)},
+		"an unmoved container ends":      {ct().at(2, incident.Ended), left(asfound.PowerOff)},
+		"a restarted container ends":     {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), named(asfound.Crash)},
+		"an error has paused it":         {vm().with(func(s *sample) { s.Runs, s.Facts.Guest.Status = true, "io-error" }), named(asfound.Paused)},
+		"its node is offline":            {vm().with(func(s *sample) { s.Silent = true }), named(asfound.Offline)},
+		"the cause is unknown":           {vm().at(1, incident.Vanished), named(asfound.Unknown)},
+		"that has already failed a run":  {vm().at(1, incident.Vanished).with(func(s *sample) { s.Reported = true }), left(asfound.Unknown)},
+		"only the record has the cause":  {vm().with(func(s *sample) { s.Cause, s.Down, s.Judged = asfound.Crash, found.Unix()+60, found.Unix()+90 }), started(asfound.Crash)},
+		"an event is newer than a cause": {vm().at(5, incident.Stopped).with(func(s *sample) { s.Cause, s.Judged = asfound.Crash, found.Unix()+90 }), left(asfound.Person)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := c.judge()
+			require.Equal(t, c.want, answer{v.Cause, v.Starts, v.Difference})
+		})
+	}
+}
+
+func TestRestartedContainerIsWatchedForItsLifeAndAMinute(t *testing.T) {
+	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started)
+	s.Retried, s.Runs = 1, true
+	require.Equal(t, found.Add(9*time.Minute), s.judge().WatchUntil)
+}
+
+func TestOnlyTheLockOfPxrunsEndedMigrationIsItsOwn(t *testing.T) {
+	s := newSample(guest.VM)
+	s.Facts.Guest.Lock = "migrate"
+	require.False(t, s.judge().OwnLock)
+	s.Moves = true
+	require.True(t, s.judge().OwnLock)
+	s.Task = "qmigrate on a"
+	require.False(t, s.judge().OwnLock)
+}
