@@ -60,7 +60,7 @@ type symptom struct {
 func (s symptom) pauses() bool { return s.latency > 0 }
 
 func (s symptom) kills() bool {
-	return slices.Contains([]string{"guest-crash", "guest-kill", "guest-oom"}, s.kind)
+	return slices.Contains([]string{"guest-crash", "guest-kill", "guest-oom", dyingInit.kind}, s.kind)
 }
 
 func (s symptom) costsVote() bool {
@@ -70,7 +70,9 @@ func (s symptom) costsVote() bool {
 func (s symptom) failsStarts() bool { return strings.HasPrefix(s.phase, "guest:start") }
 
 // persists reports whether the symptom strikes at once, each time that its phase comes.
-func (s symptom) persists() bool { return s.kind == "fail" || s.kind == silentAgent }
+func (s symptom) persists() bool {
+	return s.kind == "fail" || s.kind == silentAgent || s.kind == dyingInit.kind
+}
 
 const statusRound = 10 * time.Second // of pvestatd
 
@@ -109,7 +111,12 @@ func (n *night) drawUpdate(r *rand.Rand) symptom {
 		return s
 	}
 	if r.IntN(3) == 0 {
-		return symptom{}
+		if n.owners == nil || n.owners.IntN(4) > 0 {
+			return symptom{}
+		}
+		after := time.Duration(15+n.owners.IntN(120)) * time.Second
+		n.fault(lab.Fault{Kind: dyingInit.kind, Phase: dyingInit.phase, Package: oneOf(n.owners, n.suspects()...), Every: true, After: after})
+		return dyingInit
 	}
 	s := oneOf(r, lists.Filter(symptoms, func(s symptom) bool { return s.fits == nil || s.fits(n.shape) })...)
 	f := lab.Fault{

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-
-	"github.com/pxrun/pxrun/lab/guest"
 )
 
 // exception suspends one check of a night, for one guest or for one occurrence of the symptom. No exception covers
@@ -21,11 +19,9 @@ type exception struct {
 	restarts     func(d deed) bool                      // the deed's guest may be down for a while
 	leavesDown   func(d deed) bool                      // the deed's guest may stay down
 	stopsRun     func(s shape, d deed, out string) bool // the deed's guest may stop a good update
-	hidesGuests  func(s symptom, out string) bool       // the failure need not name a guest that is down
 	refuses      func(n *night, out string) bool        // the setting may stop a good update
 	needsAdvice  func(n *night, out string) bool        // the admin may have to follow the advice of this output too
 	needsRelease func(n *night, out string) bool        // the admin may have to release the run of this output
-	staysDown    func(n *night, g guest.State) bool     // the guest may be down in the end
 	staysMuted   func(n *night, node string) bool       // a hook's change for the node may stay
 	keepsUpdate  func(n *night) bool                    // the rollback's own drain may fail
 	installs     func(n *night) bool                    // the node may begin to install after the symptom
@@ -82,11 +78,8 @@ var exceptions = []*exception{
 	}},
 
 	{name: "user-restarts-guest", restarts: func(d deed) bool { return d.interrupts() && !slices.Contains(stops, d.text) }},
-	{name: "user-stops-guest", leavesDown: func(d deed) bool { return slices.Contains(stops, d.text) }},
-	{name: "backup-blocks-ha-start", leavesDown: func(d deed) bool { return d.ha && d.wasDown && d.has("vzdump") }},
-	{name: "user-moves-stopped-guest", leavesDown: func(d deed) bool { return !d.ha && d.wasDown && d.has("migrate") }},
-	{name: "users-container-migration-fails", leavesDown: func(d deed) bool {
-		return d.Type == "lxc" && !d.ha && d.has("migrate") && d.failedDown
+	{name: "user-stops-guest", leavesDown: func(d deed) bool {
+		return slices.Contains(stops, d.text) && (!d.wasDown || !strings.HasPrefix(d.text, "guest-"))
 	}},
 
 	{name: "vm-started-on-only-upgraded-node", stopsRun: func(_ shape, d deed, out string) bool {
@@ -107,10 +100,6 @@ var exceptions = []*exception{
 		return d.has("guest-poweroff") && strings.Contains(out, "but is not running there")
 	}},
 
-	{name: "no-quorum-to-list-guests", hidesGuests: func(s symptom, out string) bool {
-		return s.costsVote() && strings.Contains(out, "no reachable node is quorate")
-	}},
-
 	{name: "replica-of-disabled-job-ages", refuses: refusesDisabledJob, needsAdvice: refusesDisabledJob},
 	{name: "failed-node-has-left-the-cluster", needsAdvice: func(n *night, out string) bool {
 		return slices.Contains([]string{"corosync", "pve-cluster"}, n.oracle.symptom.value) && rejoins.MatchString(out)
@@ -121,11 +110,6 @@ var exceptions = []*exception{
 		return n.oracle.symptom.pauses() && restartsVM.MatchString(out)
 	}},
 	{name: "paused-vm-closes-its-gate", needsAdvice: func(n *night, out string) bool { return n.pausedMember(out) != 0 }},
-	{name: "crashed-guest-closes-its-gate", needsAdvice: func(n *night, out string) bool {
-		member := downMember.FindStringSubmatch(out)
-		isStarted := func(fix []string) bool { return fix[3] == member[1] }
-		return member != nil && n.badFault().Hits > 0 && slices.ContainsFunc(startsLost.FindAllStringSubmatch(out, -1), isStarted)
-	}},
 	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
 	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
 		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")
@@ -136,9 +120,6 @@ var exceptions = []*exception{
 	{name: "second-node-fails-during-rollback", needsAdvice: func(n *night, out string) bool {
 		return n.rollback.wasHitSince() && strings.Contains(out, "stays open, because not all nodes were rolled back")
 	}},
-	{name: "target-crash-leaves-locks", needsAdvice: func(n *night, out string) bool {
-		return n.oracle.symptom.costsVote() && (unlocks.MatchString(out) || unlocksOn.MatchString(out))
-	}},
 	{name: "update-breaks-replication", keepsUpdate: func(n *night) bool {
 		return slices.ContainsFunc(n.outputs, n.cannotSyncForRollback)
 	}},
@@ -147,9 +128,6 @@ var exceptions = []*exception{
 	}},
 	{name: "parallel-node-finishes-its-work", installs: func(n *night) bool {
 		return n.shape.out > 1 && n.setting.failure.kind != ""
-	}},
-	{name: "update-has-paused-vm", staysDown: func(n *night, g guest.State) bool {
-		return n.oracle.symptom.pauses() && n.oracle.isPaused(g.Node, g.ID)
 	}},
 	{name: "matching-hook-waits-after-revert", staysMuted: func(n *night, node string) bool {
 		return !n.setting.undo && !n.oracle.hasBegun(node)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
@@ -67,7 +68,6 @@ func (n *night) followFirstAdvice(last failureReport) failureReport {
 		n.countAbsence()
 		n.w.pass(n.setting.away)
 	}
-	defer n.startNamedGuests()
 	advice := admin.FirstAdvice(n.t, last.out)
 	for _, c := range advice.OnNodes {
 		n.command(c.Node, c.Line)
@@ -108,10 +108,6 @@ func (n *night) followFirstAdvice(last failureReport) failureReport {
 var (
 	enablesJob = regexp.MustCompile(`fix: enable the job: (pvesr enable \S+)`)
 	restartsVM = regexp.MustCompile(`restart the VM: (qm stop (\d+) && qm start \d+)`)
-	unlocks    = regexp.MustCompile(`remove the lock \((?:qm|pct) unlock \d+\)`)
-	lockedHere = regexp.MustCompile(`(vm|ct) (\d+) \S+ is (?:not running|in state error) on (\w+), and is locked \(migrate\)`)
-	unlocksOn  = regexp.MustCompile(`then, on (\w+): ((?:qm|pct) unlock \d+)`)
-	startsLost = regexp.MustCompile(`(?:To start it|start with the node), run on (\w+): ((?:qm|pct) start (\d+))`)
 	rejoins    = regexp.MustCompile(`refused: drain (\w+)\n(?:.*\n){1,4}? *fix: run on the node: (systemctl start [\w -]+)`)
 )
 
@@ -133,24 +129,7 @@ func (n *night) restartedOnNewerQEMU(out string) (ids []int) {
 	return ids
 }
 
-// startNamedGuests runs the commands that pxrun has printed for guests that went down with their node.
-func (n *night) startNamedGuests() {
-	for _, fix := range startsLost.FindAllStringSubmatch(strings.Join(n.outputs, "\n"), -1) {
-		if id, _ := strconv.Atoi(fix[3]); len(n.w.lab.Guests().Where(id)) == 0 { // digits
-			n.command(fix[1], fix[2])
-		}
-	}
-}
-
 func (n *night) applyFixes(last failureReport) {
-	if unlocks.MatchString(last.out) {
-		for _, locked := range lockedHere.FindAllStringSubmatch(last.out, -1) {
-			n.command(locked[3], map[string]string{"vm": "qm", "ct": "pct"}[locked[1]]+" unlock "+locked[2])
-		}
-	}
-	for _, fix := range unlocksOn.FindAllStringSubmatch(last.out, -1) {
-		n.command(fix[1], fix[2])
-	}
 	if fix := enablesJob.FindStringSubmatch(last.out); fix != nil {
 		n.command("pve1", fix[1])
 	}
@@ -278,7 +257,8 @@ func (n *night) guest(id int) guest.State {
 	return lists.First(n.w.lab.Guests().List(), func(s guest.State) bool { return s.ID == id })
 }
 
-// guestsDown accepts none of the watch's excuses: a guest that the symptom has hit must run again too.
+// guestsDown accepts none of the watch's excuses: a guest that the symptom has hit must run again too. pxrun resumes no
+// paused VM, but its latest verdict must name that VM as a difference.
 func (n *night) guestsDown() (left []string) {
 	for _, g := range n.shape.guests {
 		state := n.guest(g.ID)
@@ -286,7 +266,7 @@ func (n *night) guestsDown() (left []string) {
 		if !g.Running || runs || n.oracle.wasStopped(g.ID) {
 			continue
 		}
-		if !n.except(g.ID, func(e *exception) bool { return e.staysDown != nil && e.staysDown(n, state) }) {
+		if d, named := n.reported(g.ID); !named || !d.Difference || d.Cause != asfound.Paused || !n.oracle.isPaused(state.Node, g.ID) {
 			left = append(left, fmt.Sprintf("guest %d does not run", g.ID))
 		}
 	}

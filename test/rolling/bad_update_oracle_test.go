@@ -38,13 +38,14 @@ type oracle struct {
 	deeds   []deed
 	begun   map[string]bool
 	stopped map[int]bool          // guests that people or they themselves have stopped
+	off     map[int]switchedOff   // those of them that must stay off
 	ran     map[int]time.Duration // when each guest was last seen running
 }
 
 func newOracle(n *night) *oracle {
 	return &oracle{
 		n: n, begun: map[string]bool{}, stopped: map[int]bool{}, ran: map[int]time.Duration{},
-		home: map[int]string{},
+		home: map[int]string{}, off: map[int]switchedOff{},
 	}
 }
 
@@ -245,9 +246,10 @@ func (o *oracle) beforeDeed(d deed) {
 }
 
 func (o *oracle) afterDeed(d deed) {
-	if d.failedDown {
-		o.excuseStoppedGuest(d)
+	if d.failedDown { // pxrun starts it, or names it
+		o.n.w.watch.allowStop(d.ID)
 	}
+	o.noteSwitchOff(d, o.n.guest(d.ID).Lock != "")
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.deeds = append(o.deeds, d)
@@ -288,9 +290,8 @@ var firstError = regexp.MustCompile(`(?ms)(^(Error|Failed|Stopped|Refused|Blocke
 
 // requireRunningOrNamed wants each guest that was down when the run failed to run by now, or to be named by the failure.
 func (o *oracle) requireRunningOrNamed(down []int, out string) {
-	hides := func(e *exception) bool { return e.hidesGuests != nil && e.hidesGuests(o.symptom, out) }
 	for _, id := range o.down() {
-		if slices.Contains(down, id) && !failureNames(out, id) && !o.n.except(id, hides) {
+		if slices.Contains(down, id) && !failureNames(out, id) {
 			o.n.fail("guest %d ran, is down after the revert, and the run does not name it", id)
 		}
 	}

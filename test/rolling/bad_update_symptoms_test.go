@@ -14,7 +14,7 @@ import (
 )
 
 func playEachSymptom(t *testing.T) {
-	for _, s := range symptoms {
+	for _, s := range append(symptoms, dyingInit) {
 		t.Run(strings.TrimSpace(s.kind+" "+cmp.Or(s.phase, s.value)), func(t *testing.T) {
 			t.Parallel()
 			playNight(t, s.smallestCluster(), 1, func(n *night) { n.playSymptom(s) })
@@ -48,7 +48,7 @@ func (n *night) playSymptom(s symptom) {
 	pages := n.w.addPager()
 	n.next.send = pages.send
 	f := lab.Fault{Kind: s.kind, Value: s.value, Package: "qemu-server", Phase: cmp.Or(s.phase, "guest:arrived"), Every: s.persists()}
-	if !f.Every {
+	if !f.Every || s.kind == dyingInit.kind {
 		f.After = 20 * time.Second
 	}
 	n.fault(f)

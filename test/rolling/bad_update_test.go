@@ -27,14 +27,14 @@ func TestScenarioBadUpdates(t *testing.T) {
 	}
 	counts := &tally{with: map[string]int{}}
 	t.Cleanup(func() { counts.print(os.Stdout) })
-	eachSeed(t, 8, func(t *testing.T, seed uint64) { counts.add(playDrawnNight(t, seed)) })
+	eachSeed(t, 8, func(t *testing.T, seed uint64) { counts.add(playDrawnNight(t, seed, keptNights[seed] == nil)) })
 	if *seedFlag > 0 {
 		return
 	}
 	for seed, wanted := range keptNights {
 		t.Run(fmt.Sprint("kept ", seed), func(t *testing.T) {
 			t.Parallel()
-			require.Subset(t, playDrawnNight(t, seed), wanted, "the draws have changed: keep another seed that has these features")
+			require.Subset(t, playDrawnNight(t, seed, false), wanted, "the draws have changed: keep another seed that has these features")
 		})
 	}
 }
@@ -91,14 +91,17 @@ var keptNights = map[uint64][]string{
 	20578:  {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
-// playDrawnNight returns the features of the night.
-func playDrawnNight(t *testing.T, seed uint64) (had []string) {
+// playDrawnNight returns the features of the night. The kept nights were drawn without the acts of owners.
+func playDrawnNight(t *testing.T, seed uint64, withOwners bool) (had []string) {
 	r := rand.New(rand.NewPCG(seed, 3))
 	forSetting := rand.New(rand.NewPCG(seed, 4))
 	s := drawBusy(r)
 	e := drawSetting(forSetting, &s)
 	playNight(t, s, seed, func(n *night) {
 		n.setting = e
+		if withOwners {
+			n.owners = rand.New(rand.NewPCG(seed, 5))
+		}
 		n.oldSoftware = n.software("pve1")
 		n.oldBoots = map[int]int{}
 		for _, g := range n.w.lab.Guests().List() {
@@ -121,6 +124,7 @@ type night struct {
 	strict bool     // no exception may be used
 
 	setting     setting
+	owners      *rand.Rand // draws a dying init and what resembles it; may be nil
 	features    sync.Map
 	oldSoftware map[string]string
 	oldBoots    map[int]int
@@ -134,6 +138,7 @@ func playNight(t *testing.T, s shape, seed uint64, play func(*night)) {
 		n.rollback.hits = func() int { return n.badFault().Hits }
 		n.w.tap = &n.rollback
 		play(n)
+		n.oracle.requireOff()
 		n.oracle.close()
 		n.w.watch.end()
 		for _, id := range n.w.watch.doubled {
@@ -163,6 +168,9 @@ func (n *night) play(r *rand.Rand) {
 	n.drawPast(r)
 	n.oracle.watch(n.drawUpdate(r))
 	n.drawLife(r)
+	if n.owners != nil {
+		n.drawOwners(n.owners)
+	}
 
 	code, out := n.upgradeWithCut(r)
 	shown, down := n.oracle.shownBy(n.now()), n.oracle.down()

@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/lab"
 )
@@ -52,11 +54,20 @@ type watch struct {
 	drained bool           // whether any node was ever out
 	reboots map[string]int // that pxrun asked for
 	must    map[int]placed // guests that ran in the beginning
+
+	// The rest is for the comparison with pxrun's verdict. Times are the lab's, and guests are by ID.
+	verdict                []module.GuestDown // the latest
+	firstDrain             time.Duration
+	ranAt, missedAt, offAt map[int]time.Duration
+	moved, orderedOff      map[int]bool
+	worked                 map[string]bool
 }
 
 func newWatch(w *world) *watch {
 	v := &watch{
 		w: w, stop: make(chan struct{}), said: map[string]bool{}, boot: map[string]string{}, up: map[string]bool{}, sent: map[string]bool{},
+		ranAt: map[int]time.Duration{}, missedAt: map[int]time.Duration{}, offAt: map[int]time.Duration{},
+		moved: map[int]bool{}, orderedOff: map[int]bool{}, worked: map[string]bool{},
 		reboots: map[string]int{}, paused: map[int]bool{},
 		hits: map[int]int{}, runs: map[int][]string{}, since: map[string]time.Duration{}, excused: map[int]string{}, missing: map[int]string{}, must: map[int]placed{},
 	}
@@ -136,6 +147,9 @@ func (v *watch) look() {
 	v.faults()
 	out := v.nodes()
 	v.drained = v.drained || len(out) > 0
+	for _, node := range out {
+		v.worked[node], v.firstDrain = true, cmp.Or(v.firstDrain, v.w.lab.Clock().Elapsed())
+	}
 	if len(out) > max(1, v.w.shape.out) {
 		v.breach("%d nodes are out: %s", len(out), strings.Join(out, ", "))
 	}
@@ -215,6 +229,7 @@ func (v *watch) guests() {
 		} else if len(where) > 1 {
 			v.breach("guest %d runs on %s at once", g.ID, strings.Join(where, " and "))
 		}
+		v.noteGuest(g.ID, where)
 		was, must := v.must[g.ID]
 		away := v.lasting(fmt.Sprint("guest ", g.ID), must && len(where) == 0, guestHolds)
 		v.paused[g.ID] = len(where) == 0 && (v.paused[g.ID] || v.hangsUnder(g))

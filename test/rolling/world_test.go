@@ -80,6 +80,9 @@ func (w *world) on(host, script string) (string, int) {
 	if stopsGuest.MatchString(script) {
 		admin.Excuse(w.lab)
 	}
+	if w.watch != nil {
+		w.watch.noteOwner(script)
+	}
 	var both bytes.Buffer
 	within, done := context.WithTimeout(w.t.Context(), 5*time.Minute)
 	defer done()
@@ -104,8 +107,9 @@ type controller struct {
 	tap   io.Writer // also gets the standard output
 	send  notify.Sender
 
-	mu    sync.Mutex
-	ahead time.Duration // how far its clock is
+	mu     sync.Mutex
+	ahead  time.Duration // how far its clock is
+	wasCut bool
 }
 
 func (w *world) controller() *controller {
@@ -118,6 +122,9 @@ func (w *world) controller() *controller {
 // setCut takes the controller off the network, or puts it back.
 func (c *controller) setCut(on bool) {
 	if on {
+		c.mu.Lock()
+		c.wasCut = true
+		c.mu.Unlock()
 		c.Cut("")
 	} else {
 		c.Reconnect()
@@ -132,11 +139,13 @@ func (c *controller) asked(answer string, args ...string) (int, string) {
 	var both bytes.Buffer
 	all := io.MultiWriter(&both, c.w.tap)
 	flags := slices.Index(append(slices.Clone(args), "--"), "--")
+	began := c.now()
 	code := judged.Main(c.w.t, slices.Concat(args[:flags], []string{"--state-dir", c.state}, args[flags:]), cli.Streams{
 		In: strings.NewReader(answer), InTerminal: answer != "", Out: io.MultiWriter(all, c.tap), Err: all, Now: c.now, Dial: c.Dial,
 		Modules: builtIn, Send: c.send, Signals: c.Listen, PollPause: c.w.shape.pollPause(),
 	}, c.w.lab)
 	c.Processes.Wait()
+	c.requireTrueVerdict(began, code)
 	return code, both.String()
 }
 
