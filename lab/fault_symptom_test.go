@@ -20,6 +20,7 @@ func TestScenarioTraces(t *testing.T) {
 	const traces = `sleep 120; journalctl -o cat; cat /etc/pve/.rrd /var/log/pve/tasks/index; ls /run/qemu-server
 systemctl --failed
 echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100.qga,shut-none`
+	const cleanups = "sleep 5; journalctl -t qmeventd -o json --output-fields=_CMDLINE"
 	for _, c := range []struct{ kind, value, script, has, lacks string }{
 		{kind: "guest-crash", value: "vm", has: `segfault.*unregistering.*Finished cleanup for 100`, lacks: `100\.pid`},
 		{kind: "guest-kill", value: "100", has: `100.scope: Deactivated.*cleanup`, lacks: `segfault|reset by peer`},
@@ -35,6 +36,11 @@ echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100
 		{kind: "daemon-crash", value: "pve-cluster", has: `11/SEGV.*counter is at 1.*guest100:running`, lacks: `Stopping`},
 		{kind: "reboot", has: `System is rebooting.*Journal stopped.*qmshutdown:100`, lacks: `Failed`},
 		{kind: "reset", has: `Journal started.*Journal started`, lacks: `Journal stopped|Failed|cleanup`},
+		{kind: "guest-poweroff", value: "vm", script: cleanups, has: `qm cleanup 100 1 1"`, lacks: `100 . 0"`},
+		{kind: "guest-kill", value: "vm", script: cleanups, has: `qm cleanup 100 0 0"`, lacks: `100 1 ."`},
+		{script: "qm shutdown 100; " + cleanups, has: `qm cleanup 100 1 1"`, lacks: `100 . 0"`},
+		{script: "qm stop 100; " + cleanups, has: `qm cleanup 100 1 0"`, lacks: `100 . 1"`},
+		{script: "kill $(cat /run/qemu-server/100.pid); " + cleanups, has: `qm cleanup 100 1 0"`, lacks: `100 . 1"`},
 		{script: "vzdump 100 200 --mode stop", has: `qmshutdown:100.*guest200:running`, lacks: `start:[12]00`},
 		{script: "vzdump 100 & sleep 3; qm stop 100", has: `VM is locked \(backup\)`, lacks: `cleanup`},
 		{script: "qm stop 100; vzdump 100 & sleep 3; qm start 100; wait; qm status 100", has: `status: running`, lacks: `already`},
@@ -56,6 +62,17 @@ echo '{"execute":"guest-ping"}' | socat -t 1 - UNIX-CONNECT:/run/qemu-server/100
 			})
 		})
 	}
+}
+
+func TestARebootEndsAVMThatMayNotReboot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, run := upgradable(t, "9.1.8", withTwoGuests)
+		run("qm shutdown 100; sleep 5; echo 'reboot: 0' >>/etc/pve/qemu-server/100.conf; qm start 100")
+		addFault(t, l, lab.Fault{Kind: "guest-reboot", Target: "pve1", Value: "vm"})
+		require.NoError(t, l.Clock().Sleep(t.Context(), 5*time.Minute))
+		out, _ := run("qm status 100; journalctl -t qmeventd -n 1 --since -6min -o json")
+		require.Regexp(t, `(?s)^status: stopped.*qm cleanup 100 1 1"`, out)
+	})
 }
 
 func TestTheTaskLogRotatesAndKeepsWhatAResetCutOff(t *testing.T) {

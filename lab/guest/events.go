@@ -62,7 +62,7 @@ func (h *Host) Befall(which string, event Event) (int, error) {
 		h.m.Kill(pid, machine.SIGKILL)
 		h.m.LogOutOfMemory("/qemu.slice/"+i.unit(), "kvm", pid, vm.memoryOf(i.conf))
 		h.logTapsGone(i, false)
-		h.cleanUpAfter(i)
+		h.cleanUpAfter(i, false, false)
 	case IOError:
 		h.w.setHalted(i, ioError)
 	case InternalError:
@@ -121,8 +121,12 @@ func (i *instance) admits(event Event) bool {
 	return i.k == vm || event < OutOfMemory
 }
 
-// rebootInside leaves a VM's QEMU alone. A container ends, and its unit is restarted without a task.
+// rebootInside leaves a VM's QEMU alone, unless the VM has "reboot: 0". A container ends, and its unit is restarted without a task.
 func (h *Host) rebootInside(i *instance) {
+	if i.k == vm && i.conf.Values["reboot"] == "0" {
+		h.goneDown(i)
+		return
+	}
 	if i.k == vm {
 		now := h.m.Clock().Elapsed()
 		h.w.under(func() { i.booted, i.mute = now, false })

@@ -121,12 +121,15 @@ func (h *Host) enter(i *instance) error {
 	return h.m.FS.WriteFile(pidFile(i.id), []byte(strconv.Itoa(daemon.PID())+"\n"), 0o644)
 }
 
-// leave ends a guest's process in order.
-func (h *Host) leave(i *instance) {
+// leave ends a guest's process in order, at the host's request.
+func (h *Host) leave(i *instance) { h.quit(i, false) }
+
+// quit ends a guest's process in order, if it still runs. byGuest says that the system inside has powered off.
+func (h *Host) quit(i *instance, byGuest bool) {
 	if !h.forget(i) {
 		return
 	}
-	h.logEnd(i, 0)
+	h.logEnd(i, 0, byGuest)
 	_ = h.m.FS.Remove(i.group())
 	if i.k == vm {
 		h.removeRunFiles(i.id)
@@ -157,7 +160,7 @@ func (h *Host) forget(i *instance) bool {
 // a killed container its cgroup.
 func (h *Host) ended(i *instance, sig machine.Signal) {
 	if sig != 0 && h.forget(i) {
-		h.logEnd(i, sig)
+		h.logEnd(i, sig, false)
 	}
 }
 
@@ -555,6 +558,7 @@ func (a *actor) halt(ctx context.Context, k *kind, id int, timeout time.Duration
 	a.w.mu.Lock()
 	deaf := a.w.deaf[id] || i.halted != ""
 	a.w.mu.Unlock()
+	obeys := !deaf && timeout >= shutdownTime
 	switch {
 	case timeout == 0:
 		timeout = 300 * time.Millisecond
@@ -576,11 +580,11 @@ func (a *actor) halt(ctx context.Context, k *kind, id int, timeout time.Duration
 	}
 	if err := a.node.Phase(ctx, "guest:stop", timeout); err != nil {
 		if ctx.Err() != nil { // it was asked to, and goes down whether anybody waits for that or not
-			a.m.Clock().AfterFunc(timeout, func() { a.goneDown(i) })
+			a.m.Clock().AfterFunc(timeout, func() { a.quit(i, obeys) })
 		}
 		return err
 	}
-	a.goneDown(i)
+	a.quit(i, obeys)
 	return nil
 }
 
@@ -598,11 +602,7 @@ func (a *actor) awaitEnd(ctx context.Context, i *instance, timeout time.Duration
 }
 
 // goneDown ends a guest that has shut down, if it is still the one that was asked to.
-func (h *Host) goneDown(i *instance) {
-	if h.instanceOf(i.id) == i {
-		h.leave(i)
-	}
-}
+func (h *Host) goneDown(i *instance) { h.quit(i, true) }
 
 func haltFailed(k *kind) error {
 	if k == vm {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/internal/pvecfg"
@@ -43,8 +44,8 @@ func (h *Host) logFailedStart(i *instance) {
 }
 
 // logEnd writes the end of a guest's process, by a signal or in order. A scope has no main process, so systemd does
-// not learn how QEMU ended.
-func (h *Host) logEnd(i *instance, by machine.Signal) {
+// not learn how QEMU ended. byGuest says that the system inside has powered off.
+func (h *Host) logEnd(i *instance, by machine.Signal, byGuest bool) {
 	if !h.m.Up() {
 		return
 	}
@@ -64,10 +65,10 @@ func (h *Host) logEnd(i *instance, by machine.Signal) {
 	quit := by == 0 || handled
 	h.logTapsGone(i, quit)
 	if quit && i.daemon.PID()%4 != 0 { // a race, which real nodes lose about that often
-		h.logEventDaemon(eventDaemonPID, "read: Connection reset by peer")
+		h.logEventDaemon(eventDaemonPID, "/usr/sbin/qmeventd /var/run/qmeventd.sock", "read: Connection reset by peer")
 	}
 	h.m.LogResult(i.unit(), "success")
-	h.cleanUpAfter(i)
+	h.cleanUpAfter(i, quit, byGuest)
 }
 
 const eventDaemonPID = 396
@@ -90,29 +91,32 @@ func (h *Host) logQEMU(i *instance, text string) {
 	h.m.Log(machine.Entry{Unit: i.unit(), Ident: "QEMU", PID: i.daemon.PID(), Priority: 3, Text: text})
 }
 
-func (h *Host) logEventDaemon(pid int, text string) {
-	h.m.Log(machine.Entry{Unit: "qmeventd.service", Ident: "qmeventd", PID: pid, Priority: 6, Text: text})
+func (h *Host) logEventDaemon(pid int, command, text string) {
+	h.m.Log(machine.Entry{Unit: "qmeventd.service", Ident: "qmeventd", PID: pid, Priority: 6, Text: text, Command: command})
 }
 
 // cleanupDelay is how long qm takes to load.
 const cleanupDelay = 700 * time.Millisecond
 
 // cleanUpAfter is the qm cleanup that qmeventd runs whenever a QEMU has gone. It is silent if the VM has migrated.
-func (h *Host) cleanUpAfter(i *instance) {
+func (h *Host) cleanUpAfter(i *instance, quit, byGuest bool) {
 	id := strconv.Itoa(i.id)
-	h.m.Work([]string{"/usr/sbin/qm", "cleanup", id}, func(ctx context.Context) {
+	digit := map[bool]string{false: "0", true: "1"}
+	argv := []string{"/usr/sbin/qm", "cleanup", id, digit[quit], digit[byGuest]}
+	h.m.Work(argv, func(ctx context.Context) {
+		log := func(text string) { h.logEventDaemon(machine.PID(ctx), "/usr/bin/perl "+strings.Join(argv, " "), text) }
 		if h.m.Sleep(ctx, cleanupDelay) != nil {
 			return
 		}
 		if _, err := h.byDaemon(ctx).load(vm, i.id); err != nil {
 			return
 		}
-		h.logEventDaemon(machine.PID(ctx), "Starting cleanup for "+id)
+		log("Starting cleanup for " + id)
 		if !h.runs(i.id) {
 			h.removeRunFiles(i.id)
-			h.logEventDaemon(machine.PID(ctx), "Finished cleanup for "+id)
+			log("Finished cleanup for " + id)
 		} else if h.m.Sleep(ctx, 30*time.Second) == nil {
-			h.logEventDaemon(machine.PID(ctx), "aborting cleanup, VM is still running after 30 seconds")
+			log("aborting cleanup, VM is still running after 30 seconds")
 		}
 	})
 }

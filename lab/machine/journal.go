@@ -18,6 +18,8 @@ type Entry struct {
 	PID      int
 	Priority int // 0 to 7, as syslog's
 	Text     string
+	// Command is the sender's command line, where a model gives it.
+	Command string
 }
 
 // record is an entry with what journald and the sender add to it.
@@ -87,7 +89,7 @@ func (m *Machine) Journal() []Entry {
 }
 
 // commonFields are those that field knows beside a record's own.
-var commonFields = []string{"MESSAGE", "PRIORITY", "SYSLOG_IDENTIFIER", "UNIT", "_PID", "_SYSTEMD_UNIT", "_TRANSPORT"}
+var commonFields = []string{"MESSAGE", "PRIORITY", "SYSLOG_IDENTIFIER", "UNIT", "_CMDLINE", "_PID", "_SYSTEMD_UNIT", "_TRANSPORT"}
 
 // field is the value of a journal field, or "" if the record lacks it.
 func (r record) field(name string) string {
@@ -100,6 +102,8 @@ func (r record) field(name string) string {
 		return r.Ident
 	case "_BOOT_ID":
 		return r.boot
+	case "_CMDLINE":
+		return r.Command
 	case "_TRANSPORT":
 		return r.transport
 	case "_PID":

@@ -6,26 +6,24 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
-// Proxmox VE logs that a VM has ended, but not why. Two traces tell a QEMU that has quit from one that has died.
+// No message of Proxmox VE says why a VM has ended. See §6.8 in docs/internals/guests.md.
 const (
 	vmEnded = `^Starting cleanup for ([0-9]+)`
-	// A QEMU that quits leaves the end of qmeventd's last command unread. The line names no VM.
-	vmQuit = `^read: Connection reset by peer`
 	// A QEMU that quits takes its NICs off their bridges. After its death the kernel does, while it unregisters them.
-	tapLeft = `^tap([0-9]+)i[0-9]+( \(unregistering\))?: left (?:allmulticast|promiscuous) mode`
+	tapAbandoned = `^tap([0-9]+)i[0-9]+ \(unregistering\): left (?:allmulticast|promiscuous) mode`
 )
 
 // endsWithin is how long after a guest's end its cleanup may begin.
 const endsWithin = 30 * time.Second
 
 var (
-	vmEndedLine = lazy.Compile(vmEnded)
-	vmQuitLine  = lazy.Compile(vmQuit)
-	tapLeftLine = lazy.Compile(tapLeft)
-	vmScope     = lazy.Compile(`^([0-9]+)\.scope$`)
+	vmEndedLine      = lazy.Compile(vmEnded)
+	tapAbandonedLine = lazy.Compile(tapAbandoned)
+	// The arguments are the VM, whether QEMU has announced its end, and whether the guest has asked for it.
+	cleanupCommand = lazy.Compile(`\bqm cleanup ([0-9]+) ([01]) ([01])$`)
+	vmScope        = lazy.Compile(`^([0-9]+)\.scope$`)
 )
 
 // end is the end of a guest's process.
@@ -38,6 +36,8 @@ type end struct {
 	quiet, early bool
 	// unclear says that the traces do not tell how a VM ended.
 	unclear bool
+	// terminated says that QEMU has quit at the host's request: a signal such as SIGTERM, or its monitor's command "quit".
+	terminated bool
 	// again says that a container has ended once more after a suspect end (see Run.EndedAgain).
 	again bool
 	// requested says that a task has ended the guest, and rebooted that a container has started again by itself.
@@ -47,8 +47,8 @@ type end struct {
 	entry entry
 }
 
-// orderly reports whether a VM's QEMU has quit.
-func (e end) orderly() bool { return e.how == "" && !e.quiet }
+// poweredOff reports whether a VM has switched itself off.
+func (e end) poweredOff() bool { return e.how == "" && !e.quiet && !e.unclear && !e.terminated }
 
 func (e end) describe() string {
 	switch {
@@ -64,73 +64,52 @@ func (e end) describe() string {
 	return fmt.Sprintf("crashed: it has stopped unexpectedly %d times", e.count)
 }
 
-// witness is a trace of how a VM has ended.
-type witness struct {
+// death is a trace which shows that a QEMU has died.
+type death struct {
 	at  time.Time
 	how string
 }
 
 const died = "QEMU ended without a shutdown"
 
-// vmEnds pairs each end of a VM with the traces before it. A VM that has moved away quits, and gets no cleanup.
-func vmEnds(journal []entry, tasks []task) []end {
-	moves := lists.Filter(tasks, func(t task) bool { return t.Kind == "qmigrate" && !t.End.IsZero() && !t.Failed() })
+// vmEnds has an end for each cleanup. A VM that has moved to another node gets none.
+func vmEnds(journal []entry) []end {
 	var ends []end
-	var quits []time.Time
-	named := map[string]witness{}
+	deaths := map[string]death{}
 	for _, e := range journal {
-		if vmQuitLine.MatchString(e.Text) {
-			ending := func(t task) bool { return t.End.Sub(e.at()).Abs() <= oneEvent }
-			if i := slices.IndexFunc(moves, ending); i >= 0 {
-				moves = slices.Delete(moves, i, i+1)
-			} else {
-				quits = append(quits, e.at())
-			}
+		if m := vmScope.FindStringSubmatch(e.Unit); m != nil && e.Result == "oom-kill" {
+			deaths[m[1]] = death{at: e.at(), how: "the node ran out of memory and killed QEMU"}
+		} else if m := tapAbandonedLine.FindStringSubmatch(e.Text); m != nil && e.at().Sub(deaths[m[1]].at) > endsWithin {
+			deaths[m[1]] = death{at: e.at(), how: died}
+		} else if m := vmEndedLine.FindStringSubmatch(e.Text); m != nil {
+			ends = append(ends, e.vmEnd(m[1], deaths[m[1]]))
+			delete(deaths, m[1])
 		}
-		if id, how, tells := e.witness(); tells {
-			named[id] = witness{at: e.at(), how: how}
-		}
-		m := vmEndedLine.FindStringSubmatch(e.Text)
-		if m == nil {
-			continue
-		}
-		old := func(at time.Time) bool { return e.at().Sub(at) > endsWithin }
-		quits = slices.DeleteFunc(quits, old)
-		how := died
-		if own := named[m[1]]; !old(own.at) {
-			how = own.how
-		} else if len(quits) > 0 {
-			how = ""
-		}
-		if how == "" && len(quits) > 0 {
-			quits = quits[1:]
-		}
-		delete(named, m[1])
-		ends = append(ends, end{guest: "vm" + m[1], at: e.at(), how: how, entry: e})
 	}
 	return ends
 }
 
-// witness reads a line that names a VM and tells how it has ended.
-func (e entry) witness() (id, how string, tells bool) {
-	if m := vmScope.FindStringSubmatch(e.Unit); m != nil && e.Result == "oom-kill" {
-		return m[1], "the node ran out of memory and killed QEMU", true
+// vmEnd interprets the entry with which a VM's cleanup begins.
+func (e entry) vmEnd(id string, latest death) end {
+	ended := end{guest: "vm" + id, at: e.at(), entry: e}
+	switch args := cleanupCommand.FindStringSubmatch(e.Command); {
+	case e.at().Sub(latest.at) <= endsWithin:
+		ended.how = latest.how
+	case args == nil || args[1] != id:
+		ended.unclear = true
+	case args[2] == "0":
+		ended.how = died
+	case args[3] == "0":
+		ended.terminated = true
 	}
-	m := tapLeftLine.FindStringSubmatch(e.Text)
-	switch {
-	case m == nil:
-		return "", "", false
-	case m[2] == "":
-		return m[1], "", true
-	}
-	return m[1], died, true
+	return ended
 }
 
 // guestEnds are all ends of guests. A task explains one end.
 func (s search) guestEnds(n node) (all []candidate) {
 	tasks := slices.Clone(n.tasks)
 	counts := map[string]int{}
-	for _, e := range slices.Concat(vmEnds(n.journal, tasks), containerEnds(n.journal, tasks)) {
+	for _, e := range slices.Concat(vmEnds(n.journal), containerEnds(n.journal, tasks)) {
 		asked := slices.IndexFunc(tasks, func(t task) bool { return e.askedBy(t) && !e.ranAgainAfter(t, n.tasks) })
 		if asked >= 0 && !e.rebooted {
 			e.requested = true
@@ -164,7 +143,7 @@ func (s search) neverRan(guest string) bool {
 	return !s.mark.ran(guest) && !s.anyTask(func(t task) bool { return t.starts() && t.guest() == guest })
 }
 
-// endingTasks lacks qmigrate: a VM that has moved away leaves no end to explain.
+// endingTasks lacks qmigrate, which explains no crash.
 var endingTasks = []string{
 	"qmstop", "qmshutdown", "qmreboot", "qmsuspend", "qmrollback",
 	"vzstop", "vzshutdown", "vzreboot", "vzsuspend", "vzrollback", "vzmigrate",
@@ -178,7 +157,16 @@ func (e end) askedBy(t task) bool {
 	if t.Failed() {
 		return t.starts()
 	}
-	return slices.Contains(endingTasks, t.Kind)
+	leftCluster := t.Kind == "qmigrate" && e.terminated // a remote migration keeps the config, so a cleanup follows
+	return leftCluster || slices.Contains(endingTasks, t.Kind)
+}
+
+// followsFailedStop reports whether somebody has tried in vain to stop the guest since its latest start.
+func (e end) followsFailedStop(tasks []task) bool {
+	return slices.ContainsFunc(tasks, func(t task) bool {
+		stops := t.Kind == "qmshutdown" || t.Kind == "qmstop"
+		return stops && t.guest() == e.guest && t.Failed() && !t.Start.After(e.at) && !e.ranAgainAfter(t, tasks)
+	})
 }
 
 // ranAgainAfter reports whether the guest was started between a task and this end: the task was about an earlier life.

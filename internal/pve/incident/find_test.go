@@ -50,39 +50,31 @@ func TestBoots(t *testing.T) {
 	})
 }
 
+const tapOfDeadVM = "tap100i0 (unregistering): left allmulticast mode"
+
 func TestEndsOfGuests(t *testing.T) {
 	const crash = "crash:pve1:vm100"
 	tell(t, []story{
 		{name: "killed", want: crash, after: func(w *world) { w.pve1.cleanup(100, 100) }},
 		{name: "healed by HA", want: crash, after: func(w *world) { w.pve1.cleanup(100, 100); w.pve1.task(99, "qmstart:100", "OK") }},
-		{name: "powered off inside", after: func(w *world) { w.pve1.quit(99); w.pve1.cleanup(100, 100) }},
-		{name: "its NIC left in good order", after: func(w *world) {
-			w.pve1.kernel(99, "tap100i0: left allmulticast mode")
+		{name: "powered off inside", after: vmEndsWith(afterPoweroff)},
+		{name: "terminated", after: vmEndsWith(afterSignal)},
+		{name: "no witness", after: vmEndsWith(notRecorded)},
+		{name: "only its NIC tells", want: crash, after: inOrder(logs(98, tapOfDeadVM), vmEndsWith(notRecorded))},
+		{name: "only its NIC on Open vSwitch tells", want: crash, after: inOrder(
+			logs(98, "tap100i0 (unregistering): left promiscuous mode"), vmEndsWith(notRecorded),
+		)},
+		{name: "only its scope tells", want: crash, after: inOrder(unitFails(98, "100.scope", "oom-kill"), vmEndsWith(notRecorded))},
+		{name: "an old trace of its NIC", after: inOrder(logs(10, tapOfDeadVM), vmEndsWith(afterPoweroff))},
+		{name: "a fatal error, at which QEMU unplugs its NIC", want: crash, after: inOrder(logs(98, "tap100i0: left allmulticast mode"), vmDies)},
+		{name: "killed while another powers off", want: crash, after: func(w *world) {
+			w.pve1.kernel(98, tapOfDeadVM)
+			w.pve1.vmEnds(99, 102, afterPoweroff)
 			w.pve1.cleanup(100, 100)
-		}},
-		{name: "killed while another quits", want: crash, after: func(w *world) {
-			w.pve1.quit(99)
-			w.pve1.kernel(99, "tap100i0 (unregistering): left allmulticast mode")
-			w.pve1.cleanup(100, 100)
-			w.pve1.cleanup(101, 102)
-		}},
-		{name: "killed after another has quit", want: crash, after: func(w *world) {
-			w.pve1.quit(98)
-			w.pve1.cleanup(99, 102)
-			w.pve1.cleanup(100, 100)
-		}},
-		{name: "killed after another has moved away", want: crash, after: func(w *world) {
-			w.pve1.task(94, "qmigrate:102", "OK")
-			w.pve1.quit(98)
-			w.pve1.cleanup(110, 100)
 		}},
 		{name: "killed after it has come back", want: crash, after: func(w *world) {
 			w.pve1.task(90, "qmigrate:100", "OK")
 			w.pve1.cleanup(110, 100)
-		}},
-		{name: "it quits on Open vSwitch", after: func(w *world) {
-			w.pve1.kernel(99, "tap100i0: left promiscuous mode")
-			w.pve1.cleanup(100, 100)
 		}},
 		{name: "stopped", after: func(w *world) { w.pve1.task(95, "qmstop:100", "OK"); w.pve1.cleanup(101, 100) }},
 		{name: "stopped, started, crashed", want: crash, after: func(w *world) {

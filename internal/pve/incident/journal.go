@@ -30,8 +30,10 @@ type entry struct {
 	Text      string `json:"MESSAGE"`
 	Transport string `json:"_TRANSPORT"`
 	Program   string `json:"SYSLOG_IDENTIFIER"`
-	Unit      string `json:"UNIT"`
-	Result    string `json:"UNIT_RESULT"`
+	// Command is missing if the sender had exited before journald looked it up.
+	Command string `json:"_CMDLINE"`
+	Unit    string `json:"UNIT"`
+	Result  string `json:"UNIT_RESULT"`
 
 	inShutdown bool
 }

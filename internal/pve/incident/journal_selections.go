@@ -38,7 +38,7 @@ var selections = sync.OnceValue(func() []selection {
 		{name: "i_boots", fields: []string{"MESSAGE_ID=" + journalStarted, "MESSAGE_ID=" + shutdownBegins}},
 		of("i_units", `^(`+daemons+`|pve-container|[0-9]+)[@.]`, "MESSAGE_ID="+unitFailed),
 		of("i_containers", `pve-container@`, "MESSAGE_ID="+unitStarted, "MESSAGE_ID="+unitEnded),
-		of("i_ends", vmEnded+"|"+vmQuit+"|"+tapLeft, "SYSLOG_IDENTIFIER=qmeventd", fromKernel),
+		of("i_ends", vmEnded+"|"+tapAbandoned, "SYSLOG_IDENTIFIER=qmeventd", fromKernel),
 		of("i_kernel", anyPrefix+"(?:"+oops+"|"+segfault+"|"+memberFailed+")", fromKernel),
 		of("i_nics", nicHangs, fromKernel),
 		of("i_iommu", anyOf(iommuMessages, anyDisk), fromKernel),
@@ -53,7 +53,7 @@ var selections = sync.OnceValue(func() []selection {
 func journalReads(parts []selection, from string) []frame.Read {
 	return lists.Map(parts, func(s selection) frame.Read {
 		script := fmt.Sprintf("exec journalctl -q --no-pager -r -n %d --since %s -o json ", journalLines, from) +
-			"--output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,SYSLOG_IDENTIFIER,UNIT,UNIT_RESULT "
+			"--output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,SYSLOG_IDENTIFIER,_CMDLINE,UNIT,UNIT_RESULT "
 		if s.pattern != nil {
 			script += "-g " + shellescape.Quote(s.pattern.String()) + " "
 		}

@@ -300,7 +300,7 @@ func (n node) addJournal(add func(string, Event)) {
 			add(start.guest, Event{Kind: Started, At: start.at, Backup: n.backupAt(start)})
 		}
 	}
-	for _, e := range slices.Concat(vmEnds(n.journal, n.tasks), containerEnds(n.journal, n.tasks)) {
+	for _, e := range slices.Concat(vmEnds(n.journal), containerEnds(n.journal, n.tasks)) {
 		own := tasksOf[e.guest]
 		explains := func(t task) bool {
 			stoppedToMigrate := t.Kind == "vzmigrate" && e.quiet && e.during(t)
@@ -328,7 +328,11 @@ func (n node) eventOf(e end) Event {
 	switch {
 	case e.unclear:
 		event.Kind, event.Detail = Vanished, ""
-	case e.orderly():
+	case e.terminated && e.followsFailedStop(n.tasks): // The signal has done what the task could not.
+		event.Kind = Stopped
+	case e.terminated:
+		event.Detail = "a program on the node terminated QEMU"
+	case e.poweredOff():
 		event.Kind = PoweredOff
 	case e.quiet && e.early:
 		event.Detail = "it stopped right after starting"

@@ -70,7 +70,9 @@ var rules = []rule{
 
 	{"requested-stop", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.requested }},
 	{"stopped-by-backup", []Kind{Crash}, search.stoppedByBackup},
-	{"vm-poweroff", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.orderly() }},
+	{"vm-poweroff", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.poweredOff() }},
+	{"vm-terminated", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.terminated }},
+	{"vm-end-unknown", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.unclear }},
 	{"container-reboot", []Kind{Crash}, func(_ search, c candidate) bool { return c.end.rebooted }},
 	{"container-poweroff", []Kind{Crash}, search.containerPoweroff},
 	{"agent-busy", []Kind{Agent}, search.agentBusy},

@@ -57,6 +57,10 @@ func shutsDown(w *world) { w.pve1.shutdown(90) }
 func vmDies(w *world)    { w.pve1.cleanup(99, 100) }
 func pve2Off(w *world)   { w.pve2.Err = errors.New("no route") }
 
+func vmEndsWith(arguments string) func(*world) {
+	return func(w *world) { w.pve1.vmEnds(99, 100, arguments) }
+}
+
 const (
 	rrdSegfault = "rrdcached[912345]: segfault at 8 ip 7f sp 7f error 4 in librrd.so.8.2.1"
 	nullPointer = "BUG: kernel NULL pointer dereference, address: 0000000000000008"
@@ -100,7 +104,9 @@ var examples = map[string]story{
 
 	"requested-stop":     {after: inOrder(runs(95, "qmstop:100", "OK"), vmDies)},
 	"stopped-by-backup":  {after: inOrder(runs(95, "vzdump:", ""), func(w *world) { w.pve1.cleanup(99, 300) })},
-	"vm-poweroff":        {after: inOrder(logs(98, "tap100i0: left allmulticast mode"), vmDies)},
+	"vm-poweroff":        {after: vmEndsWith(afterPoweroff)},
+	"vm-terminated":      {after: vmEndsWith(afterSignal)},
+	"vm-end-unknown":     {after: vmEndsWith(notRecorded)},
 	"container-poweroff": {after: func(w *world) { w.pve1.lives(100, 60) }},
 	"container-reboot": {after: func(w *world) {
 		w.pve1.lives(100, 4)

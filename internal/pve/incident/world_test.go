@@ -95,18 +95,38 @@ func (p *printer) log(at int, text string, fields ...string) {
 		name, value, _ := strings.Cut(field, "=")
 		line += fmt.Sprintf(",%q:%q", name, value)
 	}
-	for _, s := range selections() {
+	parts := map[string]selection{}
+	for _, s := range slices.Concat(selections(), lifeSelections()) {
+		parts[s.name] = s
+	}
+	for _, s := range parts {
 		if slices.Contains(s.fields, fields[0]) && (s.pattern == nil || s.pattern.MatchString(text)) {
 			p.text[s.name] = line + "}\n" + p.text[s.name]
 		}
 	}
 }
 
-func (p *printer) kernel(at int, text string)   { p.log(at, text, fromKernel) }
-func (p *printer) qmeventd(at int, text string) { p.log(at, text, "SYSLOG_IDENTIFIER=qmeventd") }
-func (p *printer) cleanup(at, id int)           { p.qmeventd(at, fmt.Sprint("Starting cleanup for ", id)) }
-func (p *printer) quit(at int)                  { p.qmeventd(at, "read: Connection reset by peer") }
-func (p *printer) shutdown(at int)              { p.log(at, "System is rebooting.", "MESSAGE_ID="+shutdownBegins) }
+func (p *printer) kernel(at int, text string) { p.log(at, text, fromKernel) }
+func (p *printer) shutdown(at int)            { p.log(at, "System is rebooting.", "MESSAGE_ID="+shutdownBegins) }
+
+// The last arguments of qm cleanup. With notRecorded, journald has missed the command line.
+const (
+	afterDeath    = "0 0"
+	afterSignal   = "1 0"
+	afterPoweroff = "1 1"
+	notRecorded   = ""
+)
+
+func (p *printer) vmEnds(at, id int, arguments string) {
+	fields := []string{"SYSLOG_IDENTIFIER=qmeventd"}
+	if arguments != notRecorded {
+		fields = append(fields, fmt.Sprintf("_CMDLINE=/usr/bin/perl /usr/sbin/qm cleanup %d %s", id, arguments))
+	}
+	p.log(at, fmt.Sprint("Starting cleanup for ", id), fields...)
+}
+
+// cleanup follows the death of a QEMU.
+func (p *printer) cleanup(at, id int) { p.vmEnds(at, id, afterDeath) }
 
 func (p *printer) fails(at int, unit, result string) {
 	p.log(at, unit+": Failed with result '"+result+"'.", "MESSAGE_ID="+unitFailed, "UNIT="+unit, "UNIT_RESULT="+result)
