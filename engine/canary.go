@@ -85,7 +85,7 @@ func (t *activeCanaryTest) await(ctx context.Context, readOnly *target) error {
 		return t.Await(ctx, readOnly, func(until string, d time.Duration) error { return t.sleep(ctx, readOnly, until, d) })
 	})
 	if err == nil {
-		t.rolling.endSoak(ctx, t.First) // This waits for the rest of the ordinary soak.
+		t.rolling.endSoak(ctx, t.First, t.rolling.b.Soak) // This waits for the rest of the ordinary soak.
 	}
 	t.stopChecks()
 	// An incident takes precedence over the error of the wait that it has interrupted. Check the hosts once more, to report

@@ -94,8 +94,8 @@ func (g *rolling) obey(ctx context.Context, v rollingDecision) {
 		g.unclosed, g.w.done = lists.Without(g.unclosed, v.host), lists.Without(g.w.done, v.host)
 		g.w.down(v.host, v.host+" failed before the takeover")
 	case awaitSoak:
-		g.beginSoak(ctx, v.host)
-		g.endSoak(ctx, v.host)
+		g.beginSoak(ctx, v.host, g.b.Soak)
+		g.endSoak(ctx, v.host, g.b.Soak)
 	case awaitWindow:
 		g.awaitWindow(ctx, v.until)
 	case askApproval:
@@ -131,16 +131,16 @@ func (g *rolling) soakServed(host string) (served time.Duration, open bool) {
 }
 
 // beginSoak begins the soak of a host, or takes up what an earlier process has left of it.
-func (g *rolling) beginSoak(ctx context.Context, host string) {
+func (g *rolling) beginSoak(ctx context.Context, host string, length time.Duration) {
 	if g.currentTerms().Of(g.b.Name, host).Soaked {
 		return
 	}
 	served, _ := g.soakServed(host)
-	g.record(ctx, host, event.Waiting{For: event.SoakOver, Code: reasons.Soak, Saw: "soaking", Duration: served, Limit: g.b.Soak})
+	g.record(ctx, host, event.Waiting{For: event.SoakOver, Code: reasons.Soak, Saw: "soaking", Duration: served, Limit: length})
 }
 
 // endSoak waits for the rest of a soak that has begun.
-func (g *rolling) endSoak(ctx context.Context, host string) {
+func (g *rolling) endSoak(ctx context.Context, host string, length time.Duration) {
 	served, open := g.soakServed(host)
 	if !open {
 		return
@@ -148,7 +148,7 @@ func (g *rolling) endSoak(ctx context.Context, host string) {
 	clock := g.r.e.cfg.Clock
 	began := clock.Now()
 	waited := event.Waited{For: event.SoakOver, Code: reasons.Soak}
-	if err := g.monitor.sleep(ctx, g.b.Soak-served); err != nil {
+	if err := g.monitor.sleep(ctx, length-served); err != nil {
 		waited.Error = err.Error()
 	}
 	waited.Duration = served + clock.Now().Sub(began)

@@ -10,7 +10,7 @@ import (
 )
 
 // The progress display shows how long a run will still take. If a rolling block has two hosts left, for example, that is the
-// time for both hosts, the soak between them, and all steps after the block. No decision depends on these estimates.
+// time for both hosts, their soaks, and all steps after the block. No decision depends on these estimates.
 //
 // Throughout, 0 means unknown, and the type node is a task.
 
@@ -21,7 +21,7 @@ func (b BlockPlan) estimate() time.Duration {
 	batches := cmp.Or(b.Rounds, len(b.Order)) // Without Rounds, the hosts go one at a time.
 	soaksBetweenBatches := b.Soak * time.Duration(batches-1)
 	work, canaryTests := b.Impact.Takes, b.TrialTime
-	return work + soaksBetweenBatches + canaryTests
+	return work + soaksBetweenBatches + b.LastSoak + canaryTests
 }
 
 // estimate is the time for the task's slowest host.
@@ -40,6 +40,7 @@ func (t TaskPlan) estimate() (longest time.Duration) {
 // the block has left.
 func (r *run) estimateFromCourse(n *node, c *module.Course) time.Duration {
 	rest := BlockPlan{Order: c.Order, Impact: c.Impact, Rounds: c.Rounds, Soak: n.block.Soak}
+	rest.LastSoak = r.b.lastSoak(n.block, r.watchOf(n.block))
 	rest.TrialTime = n.block.canaryTestTime(c.Order, c.Trials)
 	if rest.estimate() == 0 {
 		return 0

@@ -61,6 +61,22 @@ func (r *run) checkWatchBeforeChange(ctx context.Context, w *blockWatch, host st
 	return w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error { return w.BeforeChange(ctx, t, host) })
 }
 
+// endangersGuests reports whether a revert must keep guests away from a host of a rollback.
+func (r *run) endangersGuests(ctx context.Context, block *Rolling, host string) (endangers bool) {
+	w := r.watchOf(block)
+	if w == nil {
+		return false
+	}
+	err := w.runCheck(ctx, r.watchTarget(w, host), func(t module.Target) error {
+		endangers = w.EndangersGuests(ctx, t, host)
+		return nil
+	})
+	if endangers {
+		r.e.tell(ctx, noStep, host, event.Warning{Text: "the guests stay where they run, because " + host + " has a fault that endangers guests"})
+	}
+	return endangers || err != nil
+}
+
 // watchTarget returns the target on which the watch runs for one host. It may write (acts), so that the watch can
 // store its record.
 func (r *run) watchTarget(w *blockWatch, host string) *target {
@@ -109,6 +125,7 @@ func (p *planner) planCourseAndWatch(ctx context.Context, block *Rolling, plan *
 		p.course(ctx, block, plan, hosts, works)
 		return
 	}
+	plan.LastSoak = p.b.lastSoak(block, watch)
 	var incidents error
 	var both conc.WaitGroup
 	both.Go(func() { p.course(ctx, block, plan, hosts, works) })
@@ -262,7 +279,10 @@ func (r *run) endUnfinishedWatches(ctx, work context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = r.runFinalIncidentCheck(work, w, module.BlockComplete)
+		duringSoak := r.finishSoaks(work, block, w)
+		if err = r.stopped(); err == nil {
+			err = cmp.Or(r.runFinalIncidentCheck(work, w, module.BlockComplete), duringSoak)
+		}
 		release()
 		if err != nil {
 			r.e.tell(ctx, noStep, noHost, event.Warning{Text: err.Error()}) // no task reports this error

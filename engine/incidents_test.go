@@ -40,7 +40,8 @@ type watchedRoller struct {
 
 func (r watchedRoller) Watch(module.Target, []any) module.Watch { return r.watcher }
 
-func (w *watcher) EndangersGuests(string) bool                             { return false }
+func (w *watcher) EndangersGuests(context.Context, module.Target, string) bool { return false }
+
 func (w *watcher) Suspects() map[string]string                             { return w.suspects }
 func (w *watcher) Remaining(context.Context, module.Target) error          { return w.remaining }
 func (w *watcher) Unfinished() bool                                        { return true }
@@ -203,6 +204,33 @@ func TestAnIncidentEndsASoak(t *testing.T) {
 		require.WithinRange(t, time.Now(), began.Add(time.Minute), began.Add(2*time.Minute))
 		require.NotContains(t, f.turns(), "h00 out=1")
 	})
+}
+
+func TestTheLastHostOfAWatchedBlockHasASoak(t *testing.T) {
+	const never = 1e6
+	for name, c := range map[string]struct {
+		incidentFrom int
+		stopAfter    time.Duration
+		takes        time.Duration
+	}{
+		"it passes":              {incidentFrom: never, takes: time.Hour},
+		"it outlasts the window": {incidentFrom: never, stopAfter: 30 * time.Minute, takes: time.Hour},
+		"an incident ends it":    {incidentFrom: 5, takes: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newTurns(1)
+				b := f.upgrade(backwards, nil)
+				b.Soak, b.StopAfter = time.Hour, c.stopAfter
+				drain := b.Steps[0].(*engine.Task)
+				drain.Module = watchedRoller{drain.Module.(module.Roller), &watcher{from: c.incidentFrom}}
+				began := time.Now()
+				_, err := f.engine(t).apply(t, f.runbook(b))
+				require.Equal(t, c.incidentFrom == never, err == nil, err)
+				require.InDelta(t, c.takes.Minutes(), time.Since(began).Minutes(), 1)
+			})
+		})
+	}
 }
 
 func TestAHostThatIsOccupiedAgainIsDrainedAgain(t *testing.T) {

@@ -105,6 +105,8 @@ type BlockPlan struct {
 	Impact               module.Impact `json:"-"`
 	Rounds, AtOnce, Late int           `json:"-"`
 	Soak                 time.Duration `json:"-"`
+	// LastSoak follows the last round, and Soak each other one.
+	LastSoak time.Duration `json:"-"`
 	// TrialTime is what proving the first host with guests adds to the soaks between rounds.
 	TrialTime time.Duration `json:"-"`
 	// Error says why the block must not be begun.

@@ -258,6 +258,8 @@ func (g *rolling) turn(ctx context.Context, host string, steps []Step, trial mod
 	unfinished := false
 	if ok && len(r.blockOf(g.b, host).Later) > 0 {
 		ok, unfinished = g.soakHost(ctx, host, trial)
+	} else if ok && g.soakLastHost(ctx, host) {
+		unfinished = true
 	} else if ok {
 		between := r.b.under(&Parallel{Steps: g.b.Between})
 		checks := r.b.checksAfterLastHost(g.b, host)

@@ -2,16 +2,19 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/sourcegraph/conc"
 )
 
 // After a rolling block has upgraded pve1, it can wait for some time before it upgrades pve2. This wait is the soak of pve1.
 // Meanwhile a soakMonitor checks the cluster for incidents, such as a crashed guest. The first incident ends all soaks of the block.
+// The last host has a soak too, so that the run does not succeed just before a guest crashes.
 
 // soakHost runs the soak of an upgraded host, and then block.Between, the tasks that separate one host's upgrade from the next.
 // If the host is the canary, canaryTest describes the check that guests run on it.
@@ -24,12 +27,12 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 	defer stopChecks()
 
 	if block.Soak > 0 {
-		g.beginSoak(ctx, host)
+		g.beginSoak(ctx, host, block.Soak)
 	}
 	// Normally endSoak waits here until the soak is over. But the canary pve1 may get guests to test only when pve2 is drained.
 	// To avoid waiting twice, the block may then drain pve2 at once, and wait for the soak and the test together.
 	if !block.overlapsSoak(canaryTest) {
-		g.endSoak(ctx, host)
+		g.endSoak(ctx, host, block.Soak)
 	}
 	if unfinished = r.failureOrStop() != nil || g.monitor.incident() != nil; unfinished {
 		return true, unfinished
@@ -43,6 +46,73 @@ func (g *rolling) soakHost(ctx context.Context, host string, canaryTest module.T
 		g.monitor.poll(ctx)
 	}
 	return ok, r.cutShort(block, host)
+}
+
+// lastSoak is the soak after a block's last host. Without a watch, nothing would be checked in that time. A rollback has none,
+// because it restores known versions, and guests may be waiting for its end.
+func (b *book) lastSoak(block *Rolling, w *blockWatch) time.Duration {
+	if w == nil || b.isRollback() || b.rollsBack(block) {
+		return 0
+	}
+	return block.Soak
+}
+
+// soakLastHost runs the soak of a host that no other follows. unfinished means that it was cut short, and is left to a resume.
+func (g *rolling) soakLastHost(ctx context.Context, host string) (unfinished bool) {
+	length := g.r.b.lastSoak(g.b, g.monitor.watch)
+	if length == 0 || g.currentTerms().Of(g.b.Name, host).Soaked {
+		return false
+	}
+	served, _ := g.soakServed(host)
+	cfg := g.r.e.cfg
+	limits := rollingSnapshot{block: g.b, progress: g.currentTerms(), now: cfg.Clock.Now(), began: g.began, scheduleEnds: cfg.BeginBy}
+	if most, isLimited := limits.timeForLastSoak(g.r.plan); isLimited && served+most < length {
+		length = served + most
+		g.r.e.tell(ctx, noStep, host, event.Warning{Text: "the soak lasts only " + humanize.Span(length) + ", to leave time for the remaining tasks"})
+	}
+	g.beginSoak(ctx, host, length)
+	g.endSoak(ctx, host, length)
+	return g.r.failureOrStop() != nil || g.monitor.incident() != nil
+}
+
+// timeForLastSoak gives the soak half of the remaining time, if work follows that the end of the window would postpone.
+// Otherwise the soak may outlast the window, since it only reads.
+func (p rollingSnapshot) timeForLastSoak(plan *Plan) (most time.Duration, isLimited bool) {
+	end := p.earliestLimit()
+	if !end.After(p.now) || p.block.timeLimitReason(p.began, p.now) != "" || !plan.disruptsAfter(p.block.Name) {
+		return 0, false
+	}
+	return shortCanaryWait(end.Sub(p.now)), true
+}
+
+// disruptsAfter reports whether a rolling block is followed by another one, or by a disruptive change. p may be nil.
+func (p *Plan) disruptsAfter(block string) bool {
+	if p == nil {
+		return false
+	}
+	isDisruptive := func(c module.Change) bool { return c.Risk == module.RiskDisruptive }
+	for _, t := range slices.Backward(p.Tasks) {
+		if t.Block == block {
+			break
+		}
+		if t.Block != "" || slices.ContainsFunc(t.Hosts, func(h HostPlan) bool { return slices.ContainsFunc(h.Changes, isDisruptive) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// finishSoaks waits for the rest of the soaks that an earlier process has begun, in a run without other work.
+// It returns the incident that has ended them, if there is one.
+func (r *run) finishSoaks(ctx context.Context, block *Rolling, w *blockWatch) (incident error) {
+	g := &rolling{r: r, b: block, began: r.e.cfg.Clock.Now(), monitor: newSoakMonitor(r, block, w)}
+	g.terms = blockProgress(r.e.earlierTerms(), block.Name, w.hosts, r.e.cfg.FinishBegun)
+	for _, host := range w.hosts {
+		if _, open := g.soakServed(host); open && g.soakLastHost(ctx, host) {
+			break
+		}
+	}
+	return g.monitor.incident()
 }
 
 // soakMonitor runs the checks of one rolling block in the background. Hosts that soak at the same time share one goroutine.

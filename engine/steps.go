@@ -54,7 +54,7 @@ type Rolling struct {
 	Canary int
 	// MaxFailed is how many hosts may fail before the rest is left alone. It counts over the whole block. Default 0.
 	MaxFailed int
-	// Soak is waited after each host, before another is begun.
+	// Soak is waited after each host, before another is begun. Only a block that is watched also waits after its last host.
 	Soak  time.Duration
 	Steps []Step
 	// Between are done with each host that is through, after the soak. After the last host, only the checks among them are.

@@ -196,6 +196,7 @@ func (e *Engine) undoneOf(site *inventory.Site, p event.Pending) event.UndoDone 
 // revertSafeChanges reverts temporary changes of this run, newest first.
 func (u *undos) revertSafeChanges(ctx context.Context, isSafe func(pendingUndo) bool) {
 	kept, failing, told := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	isSafe = u.unlessEndangering(ctx, isSafe)
 	queue := u.newQueue(u.listPending(), isSafe)
 	for _, p := range slices.Backward(u.listPending()) {
 		if p.Undo.Origin != nil { // see resolveUndos
@@ -215,6 +216,25 @@ func (u *undos) revertSafeChanges(ctx context.Context, isSafe func(pendingUndo) 
 			u.removeWhere(func(q pendingUndo) bool { return q.changeNumber == p.changeNumber })
 		}
 	}
+}
+
+// unlessEndangering narrows a selection of undos, so that none returns a host to service that endangers guests.
+func (u *undos) unlessEndangering(ctx context.Context, selects func(pendingUndo) bool) func(pendingUndo) bool {
+	endangers := map[string]bool{}
+	return func(p pendingUndo) bool {
+		n := u.r.b.byPath(p.Step)
+		if selected := selects(p); !selected || n == nil || p.startsGuestInPlace() {
+			return selected
+		}
+		if _, checked := endangers[p.changedHost]; !checked && n.isInRollingBlock() {
+			endangers[p.changedHost] = u.r.endangersGuests(ctx, n.block, p.changedHost)
+		}
+		return !endangers[p.changedHost]
+	}
+}
+
+func (p pendingUndo) startsGuestInPlace() bool {
+	return p.Undo.Guest != nil && p.Undo.Guest.From == p.Undo.Guest.To
 }
 
 // isSafeToRevert reports whether this process has made a temporary change, and its host has not changed or failed since.
@@ -277,8 +297,9 @@ func (u *undos) revertPreparations(ctx context.Context, b *Rolling, host string)
 	if !out || r.stopped() != nil {
 		return false
 	}
-	if w := r.watchOf(b); w != nil && w.EndangersGuests(host) { // The host stays out of service, but its guests must run.
-		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return p.Undo.Guest == nil })
+	hasUndos := slices.ContainsFunc(all, func(p pendingUndo) bool { return p.changedHost == host })
+	if hasUndos && r.endangersGuests(ctx, b, host) { // The host stays out of service, but its guests must run.
+		all = slices.DeleteFunc(all, func(p pendingUndo) bool { return !p.startsGuestInPlace() })
 		spared = true
 	}
 	ctx, stop := r.stopper.waiting(ctx)

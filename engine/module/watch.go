@@ -37,8 +37,8 @@ type Watch interface {
 	End(ctx context.Context, t Target, how Ending) error
 	// Suspects has the first open incident of each node, as of the latest check. It omits Ceph's, which no rollback ends.
 	Suspects() map[string]string
-	// EndangersGuests reports whether the update that is being rolled back has an open incident that endangers the guests of a host.
-	EndangersGuests(host string) bool
+	// EndangersGuests checks again during a rollback, and reports whether a host has a fault that endangers guests.
+	EndangersGuests(ctx context.Context, t Target, host string) bool
 	// Remaining returns refusals for the incidents that are still recorded in the cluster after End.
 	Remaining(ctx context.Context, t Target) error
 }

@@ -30,7 +30,7 @@ variable "pause" {
 
 variable "soak" {
   default     = "1m"
-  description = "How long to wait between nodes."
+  description = "How long to watch each upgraded node."
 }
 
 runbook "to_nine" {

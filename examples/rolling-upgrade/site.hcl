@@ -31,7 +31,7 @@ variable "hours" {
 
 variable "soak" {
   default     = "5m"
-  description = "How long to watch an upgraded node before upgrading the next node."
+  description = "How long to watch each upgraded node."
 }
 
 runbook "weekly" {

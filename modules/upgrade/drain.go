@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -191,6 +192,11 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if err != nil {
 		changes, err = drainWithoutClusterState(ctx, t, args, err)
 		return changes, false, err
+	}
+	if migrated, err := w.awaitEarlierMigrations(ctx, t, node, args.Move); err != nil {
+		return nil, false, err
+	} else if migrated {
+		return d.decide(transport.Afresh(ctx), t, args)
 	}
 	if rollbacks.Tolerates(t).BrokenNodes {
 		w.assumeRejoined([]string{node})

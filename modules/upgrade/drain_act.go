@@ -56,8 +56,7 @@ func (m *mover) attempts(ctx context.Context, t module.Target, taskFailed func()
 		record := module.Moved{Guest: m.guest.String(), From: m.node, To: m.to, Way: string(j.Way), Why: "drain", Took: took}
 		if err == nil {
 			t.Record(m.node, record)
-			m.w.recordBreak(ctx, t, m.guest, j, took)
-			return nil
+			return m.w.recordBreak(ctx, t, m.guest, j, took, startLimit)
 		}
 		if j.Ran && errors.Is(err, moves.ErrStopped) && m.guest.Kind == guest.CT {
 			return last // that attempt has shut it down
@@ -113,14 +112,15 @@ func nodeTime(ctx context.Context, t module.Target, node string) int64 {
 	return now.UnixMilli()
 }
 
-// recordBreak reports for how long a guest did not answer while it moved.
-func (w *world) recordBreak(ctx context.Context, t module.Target, g guest.Guest, j *moves.Move, took time.Duration) {
+// recordBreak reports for how long a guest did not answer while it moved. It fails if a container's start outlasts the limit.
+func (w *world) recordBreak(ctx context.Context, t module.Target, g guest.Guest, j *moves.Move, took, limit time.Duration) error {
 	switch {
 	case j.Way == guest.Restart:
-		w.recordRestart(ctx, t, haMigration{sid: g.SID(), guest: g.String(), from: g.Node, to: j.Target, took: took})
+		return w.recordRestart(ctx, t, haMigration{sid: g.SID(), guest: g.String(), from: g.Node, to: j.Target, took: took}, limit)
 	case j.Way == guest.Live && j.Frozen > 0:
 		t.Record(j.Target, module.Downtime{Guest: g.String(), How: "live", Took: j.Frozen})
 	}
+	return nil
 }
 
 // stall deals with a machine whose move was ended since it would not have ended by itself.

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -31,11 +32,15 @@ const migrationDowntimeScript = tasklog.LastFunc + `for sid in "$@"; do
 done`
 
 // recordMigrationDowntimes reports the downtime of migrations, in one round trip per source node. What cannot be read is left out.
-func (w *world) recordMigrationDowntimes(ctx context.Context, t module.Target, migrations []haMigration) {
+// It returns the failure of the migrations, or else that of a container that has not started within the limit.
+func (w *world) recordMigrationDowntimes(ctx context.Context, t module.Target, migrations []haMigration, limit time.Duration, failure error) error {
 	bySource := map[string][]haMigration{}
 	for _, m := range migrations {
 		if strings.HasPrefix(m.sid, "ct:") {
-			w.recordRestart(ctx, t, m)
+			if failure != nil { // No wait delays it.
+				limit = 0
+			}
+			failure = cmp.Or(failure, w.recordRestart(ctx, t, m, limit))
 			continue
 		}
 		bySource[m.from] = append(bySource[m.from], m)
@@ -56,4 +61,5 @@ func (w *world) recordMigrationDowntimes(ctx context.Context, t module.Target, m
 			}
 		}
 	}
+	return failure
 }

@@ -56,7 +56,7 @@ const (
 	idleLimit = 10 * time.Minute
 )
 
-func (f *evacuation) run(ctx context.Context, t module.Target) error {
+func (f *evacuation) run(ctx context.Context, t module.Target) (failure error) {
 	f.here, f.started, f.tries, f.arrived = map[string]bool{}, map[string]time.Time{}, moves.Attempts{}, map[string]string{}
 	f.running = map[int]guest.Kind{}
 	since := nodeTime(ctx, t, f.actor) / 1000
@@ -67,7 +67,7 @@ func (f *evacuation) run(ctx context.Context, t module.Target) error {
 		}
 		s, err = f.read(ctx, t)
 	}
-	defer func() { f.drain.w.recordMigrationDowntimes(ctx, t, f.migrated) }()
+	defer func() { failure = f.drain.w.recordMigrationDowntimes(ctx, t, f.migrated, startLimit, failure) }()
 	// A cluster whose HA manager has not run yet has nothing here.
 	if err == nil {
 		f.begun = s.Now

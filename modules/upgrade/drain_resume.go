@@ -6,11 +6,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/gates"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // A run may find nodes that are already drained, by itself or by an interrupted run. This file reads their drain
@@ -86,4 +91,33 @@ func (w *world) addEarlierDrains(s *rolling.Situation, nodes []string) {
 			}
 		}
 	}
+}
+
+// awaitEarlierMigrations waits for the migrations that an interrupted drain has begun, and whose guests no longer run on the node.
+// A container is down while it is copied, so the node looks empty. After a wait, the cluster must be read again.
+func (w *world) awaitEarlierMigrations(ctx context.Context, t module.Target, node string, limit time.Duration) (waited bool, err error) {
+	leaving := lists.Filter(w.Guests, func(g guest.Guest) bool {
+		_, recorded := w.ledgers[node].Find(g.SID())
+		runs, _ := w.Runs(g)
+		return recorded && g.Lock == "migrate" && (g.Node != node || !runs)
+	})
+	if len(leaving) == 0 || !t.Performing() {
+		return false, nil
+	}
+	check := func(ctx context.Context) error {
+		tasks, err := gates.ReadMigrations(ctx, t, node)
+		for _, g := range leaving {
+			if slices.ContainsFunc(tasks, func(task gates.Worker) bool { return task.ID == strconv.Itoa(g.ID) }) {
+				waited = true
+				return fmt.Errorf("%s is still migrating (check: pvenode task list --source active)", g)
+			}
+		}
+		return err
+	}
+	if err := check(ctx); !waited {
+		return false, err
+	}
+	return true, members.WhileSeen(ctx, t, nil, node, func(ctx context.Context) error {
+		return t.WaitFor(ctx, module.Condition{Name: "the earlier migrations from " + node + " have ended", Check: check, Timeout: limit, Every: 5 * time.Second})
+	})
 }

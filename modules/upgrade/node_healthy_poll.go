@@ -96,6 +96,11 @@ func (p *healthPoll) awaitsOnlyDeadOSDs() bool {
 	return !slices.ContainsFunc(p.failing(), func(v gates.Verdict) bool { return v.Gate != gates.WellOSDs || !v.Lasting })
 }
 
+// hasFailedReload reports whether a daemon has failed to reload, so that the checks cannot pass.
+func (p *healthPoll) hasFailedReload() bool {
+	return slices.ContainsFunc(p.failing(), func(v gates.Verdict) bool { return v.Gate == gates.WellReloads })
+}
+
 // awaitsOnlyRecovery reports whether Ceph answers, and its placement groups are the only check that still fails.
 func (p *healthPoll) awaitsOnlyRecovery() bool {
 	failing := p.failing()

@@ -104,7 +104,7 @@ func (w *waiting) until(ctx context.Context, name string, limit time.Duration, c
 				return nil
 			}
 			text := namedTexts(last)
-			if poll.awaitsOnlyDeadOSDs() {
+			if poll.awaitsOnlyDeadOSDs() || poll.hasFailedReload() {
 				return module.Fatal(notYetError(text))
 			}
 			if text != w.told {

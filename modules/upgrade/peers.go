@@ -120,6 +120,36 @@ func (f filling) failsBack(g guest.Guest) bool {
 	return resource.Failback
 }
 
+// membersReturningByHA are the running containers of gates that the HA manager restarts as soon as the maintenance ends.
+func (f filling) membersReturningByHA() []guest.Guest {
+	return lists.Filter(f.w.Guests, func(g guest.Guest) bool {
+		runs, known := f.w.Runs(g)
+		return g.Kind == guest.CT && (runs || !known) && f.returnsByHA(g) && f.apart.Selects(&g)
+	})
+}
+
+// planCheckBeforeHAReturns asks the gates of those containers. While one is closed, the node stays in maintenance.
+//
+// A gate cannot open while the drain keeps one of its guests down, so such guests start first. If the drain has suspended HA,
+// they can start only after the maintenance, and their gates are not asked.
+func (f filling) planCheckBeforeHAReturns() (check []module.Change, startsFirst bool) {
+	returning := f.membersReturningByHA()
+	down := lists.Filter(f.w.Guests, func(g guest.Guest) bool {
+		entry, _ := f.l.Find(g.SID())
+		runs, _ := f.w.Runs(g)
+		return entry.DownWithNode() && !runs
+	})
+	tags := f.apart.TagsOf(returning...)
+	held := lists.Common(tags, f.apart.TagsOf(down...))
+	if len(f.l.Ignored) > 0 {
+		tags, held = lists.Without(tags, held...), nil
+	}
+	if len(tags) == 0 {
+		return nil, false
+	}
+	return []module.Change{planGateCheck(f.node, returning[0], tags)}, len(held) > 0
+}
+
 // planReturns migrates guests back. A container of a gate goes alone, and only if its gate passes. Otherwise it stays where it runs,
 // because a gate must not keep the node out of service.
 func (f filling) planReturns(returning []guest.Guest) (changes []module.Change) {

@@ -66,6 +66,7 @@ func mayReboot(ctx context.Context, t module.Target, host string, o gateOptions)
 	if refusals, waited, err = awaitDependents(ctx, t, host, o); len(refusals) > 0 || err != nil {
 		return refusals, waited, err
 	}
+	o.Reboots = true
 	refusals, gatesWaited, err := mayGoDown(ctx, t, host, o)
 	if !gatesWaited || len(refusals) > 0 || err != nil {
 		return refusals, waited || gatesWaited, err

@@ -256,11 +256,16 @@ func (f filling) changes() []module.Change {
 	if set := slices.DeleteFunc(slices.Clone(f.l.Noouts()), func(b string) bool { return !f.w.nooutSet(b) }); len(set) > 0 && f.w.ceph != nil {
 		out = append(out, f.unsetNoout(f.w.ceph.From, set))
 	}
-	if f.inMaintenance() {
-		out = append(out, f.leave())
-	}
 	starts, away := f.starts()
-	out = slices.Concat(lists.Map(out, f.startingGuestsOnFailure), f.resumeHA(starts), starts)
+	out = lists.Map(out, f.startingGuestsOnFailure)
+	if f.inMaintenance() {
+		check, startsFirst := f.planCheckBeforeHAReturns()
+		if startsFirst {
+			out, starts = append(out, starts...), nil
+		}
+		out = append(out, lists.Map(append(check, f.leave()), f.startingGuestsOnFailure)...)
+	}
+	out = slices.Concat(out, f.resumeHA(starts), starts)
 	f.asInService()
 	home, stay := f.homecomers()
 	out = slices.Concat(out, f.restoreOnboot(), home)
@@ -309,6 +314,7 @@ func (f filling) leave() module.Change {
 		others = newOverlap(&c, "to "+f.node, f.workers, len(lists.Filter(f.l.Guests, ledgerGuest.MovesWithoutHA)))
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return f.leaveMaintenance(ctx, t, others) }
+	sitegate.Enqueue(&c, &c, lists.Map(f.membersReturningByHA(), moves.Gated)...)
 	return c
 }
 
@@ -448,7 +454,9 @@ func (f filling) forget(stay []string) module.Change {
 			if err := f.awaitServers(ctx, t); err != nil {
 				return err
 			}
-			f.recordAutostarts(ctx, t, f.l.Guests...)
+			if _, err := f.recordAutostarts(ctx, t, f.l.Guests...); err != nil {
+				return err
+			}
 			for _, text := range stay {
 				t.Warn(f.node, text)
 			}

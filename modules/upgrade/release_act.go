@@ -20,7 +20,7 @@ import (
 )
 
 // leaveMaintenance ends the maintenance, confirms that it is gone, and waits for the guests that come back by themselves.
-func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *overlap) error {
+func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *overlap) (failure error) {
 	if err := f.refuseHAContainers(); err != nil {
 		return module.Untouched(err)
 	}
@@ -61,7 +61,7 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *
 	if err != nil {
 		return err
 	}
-	defer func() { f.w.recordMigrationDowntimes(ctx, t, v.migrated) }()
+	defer func() { failure = f.w.recordMigrationDowntimes(ctx, t, v.migrated, f.args.Start, failure) }()
 	if err := f.haHome(ctx, t, v, before); err != nil {
 		return err
 	}
@@ -182,8 +182,12 @@ func failsBack(s *ha.State, sid string) bool {
 // start starts a guest that was stopped for the node, and proves that it runs.
 func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d ledgerGuest, onLocked func()) error {
 	stopped := f.stoppedAt(ctx, t, d.SID)
-	if f.going[d.SID] && f.recordAutostarts(ctx, t, d) {
-		stopped = 0
+	if f.going[d.SID] {
+		if recorded, err := f.recordAutostarts(ctx, t, d); err != nil {
+			return err
+		} else if recorded {
+			stopped = 0
+		}
 	}
 	err := f.runStartScript(ctx, t, g, d, onLocked)
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
@@ -294,15 +298,12 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 		return nil
 	}
 	record := module.Moved{Guest: g.String(), From: g.Node, To: f.node, Way: string(j.Way), Why: "return", Took: took}
-	if err != nil {
-		record.Error = moves.FirstLine(err)
-	} else {
-		f.w.recordBreak(ctx, t, g, j, took)
-	}
-	t.Record(f.node, record)
 	if err == nil {
-		return nil
+		defer t.Record(f.node, record)
+		return f.w.recordBreak(ctx, t, g, j, took, f.args.Start)
 	}
+	record.Error = moves.FirstLine(err)
+	t.Record(f.node, record)
 	own.failed = true
 	f.doubts.register(own)
 	return f.rescue(ctx, t, g, err)

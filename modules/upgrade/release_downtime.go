@@ -20,26 +20,33 @@ import (
 
 // recordAutostarts records the downtimes of those given guests that the drain has shut down, and reports whether it
 // found any. If a downtime cannot be read, the report uses the time at which the guest was next seen running.
-func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) (found bool) {
+func (f filling) recordAutostarts(ctx context.Context, t module.Target, guests ...ledgerGuest) (found bool, _ error) {
 	for _, g := range guests {
 		if g.Fate != rolling.StopsIt {
 			continue
 		}
 		// pxrun's own start has removed the note of the shutdown.
-		if stopped := f.stoppedAt(ctx, t, g.SID); stopped > 0 {
-			if d, ended := readDowntime(ctx, t, g.SID, time.Unix(stopped, 0), f.node); ended {
-				d.Guest, d.How, found = g.Guest, "stopped", true
-				t.Record(f.node, d)
-			}
+		stopped := f.stoppedAt(ctx, t, g.SID)
+		if stopped == 0 {
+			continue
+		}
+		d, ended, err := readDowntime(ctx, t, g.SID, time.Unix(stopped, 0), f.args.Start, f.node)
+		if err != nil {
+			return found, err
+		}
+		if ended {
+			d.Guest, d.How, found = g.Guest, "stopped", true
+			t.Record(f.node, d)
 		}
 	}
-	return found
+	return found, nil
 }
 
 // recordRestart records the downtime of a container that a migration has restarted. Without the task logs, it is the migration's time.
-func (w *world) recordRestart(ctx context.Context, t module.Target, m haMigration) {
-	d, _ := readDowntime(ctx, t, m.sid, w.Now, m.from, m.to)
+func (w *world) recordRestart(ctx context.Context, t module.Target, m haMigration, limit time.Duration) error {
+	d, _, err := readDowntime(ctx, t, m.sid, w.Now, limit, m.from, m.to)
 	t.Record(m.to, module.Downtime{Guest: m.guest, How: "restarted", Took: cmp.Or(d.Took, m.took), Ago: d.Ago})
+	return err
 }
 
 // guestTasksScript prints the node's Unix time, and the tasks that have stopped or started a guest such as vm:100.
@@ -48,19 +55,27 @@ cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index /var/log/pve/tasks/activ
 
 // readDowntime reads a guest's last outage on some nodes, which began at or after a time. A container is listed as running
 // some seconds before it serves, so this waits for the end of its start. The next guest of its gate stops only afterwards.
-func readDowntime(ctx context.Context, t module.Target, sid string, since time.Time, nodes ...string) (d module.Downtime, ended bool) {
+// It fails if the start takes longer than the limit. With the limit 0, it does not wait.
+func readDowntime(
+	ctx context.Context, t module.Target, sid string, since time.Time, limit time.Duration, nodes ...string,
+) (d module.Downtime, ended bool, err error) {
+	var isStarting bool
 	read := func(ctx context.Context) error {
-		tasks, now := readGuestTasks(ctx, t, sid, nodes)
-		d, ended = lastDowntime(tasks, since.Truncate(time.Second), now)
-		if ended && !tasks[len(tasks)-1].Ended() {
-			return errors.New("its task is still running")
+		// A failed read does not end the wait for a start that was seen.
+		if tasks, now := readGuestTasks(ctx, t, sid, nodes); len(tasks) > 0 {
+			last := tasks[len(tasks)-1]
+			d, ended = lastDowntime(tasks, since.Truncate(time.Second), now)
+			isStarting = ended && !last.Ended() && strings.HasSuffix(last.Kind, "start")
+		}
+		if isStarting {
+			return errors.New("its start task is still running on " + nodes[len(nodes)-1] + " (check: pvenode task list --source active)")
 		}
 		return nil
 	}
-	if read(ctx) != nil {
-		_ = t.WaitFor(ctx, module.Condition{Name: sid + " has started", Check: read, Timeout: time.Minute, Every: time.Second})
+	if read(ctx) != nil && limit > 0 {
+		err = t.WaitFor(ctx, module.Condition{Name: sid + " has started", Check: read, Timeout: limit, Every: time.Second})
 	}
-	return d, ended
+	return d, ended, err
 }
 
 // readGuestTasks returns no task unless all nodes answer. now is the time of the last node.

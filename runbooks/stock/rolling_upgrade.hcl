@@ -336,7 +336,7 @@ runbook "rolling_upgrade" {
   argument "soak" { # @upgrade_only
     type        = string
     default     = "1m"
-    description = "How long to wait between nodes"
+    description = "How long to watch each upgraded node"
     group       = "Order and pace"
   }
   argument "pause" { # @upgrade_only

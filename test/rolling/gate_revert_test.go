@@ -55,3 +55,26 @@ func TestScenarioAnHAContainerOfAGateReturnsUnlessItsFailbackIsOff(t *testing.T)
 		require.NotContains(t, v.lab.Guests().Where(201), "pve1")
 	})
 }
+
+func TestScenarioHAReturnsNoMemberPastAClosedGate(t *testing.T) {
+	s := oneMemberEach("lxc")
+	s.current = 3
+	s.guests[1].node = "pve1"
+	s.guests[0].ha, s.guests[1].ha = true, true
+	inService(t, s, membersGate, func(t *testing.T, v service) {
+		v.must("pve1", "ha-manager rules add node-affinity home --resources ct:201,ct:202 --nodes pve1")
+		closeDuringTheReboot := func() {
+			if !v.lab.Machine("pve1").Up() {
+				v.closeGate()
+			}
+		}
+		v.beside(closeDuringTheReboot, func() {
+			v.fail("apply rolling_reboot --arg reboot=always --arg soak=0s --arg containers=restart_container --limit pve1,nas")
+		})
+		v.pass(settles)
+		require.Len(t, v.stops(), 2, "each has only left")
+		v.openGate()
+		v.succeed("resume")
+		require.Equal(t, []int{2, 0, 1}, v.membersByNode())
+	})
+}

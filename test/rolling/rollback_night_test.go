@@ -204,3 +204,24 @@ func TestScenarioNoGuestReturnsToAHazardAfterARollbacksDrain(t *testing.T) {
 		require.Empty(m.t, m.state(), released)
 	})
 }
+
+func TestScenarioNoGuestReturnsToAHazardThatARollbackDidNotKnow(t *testing.T) {
+	for name, phase := range map[string]string{"after a finished update": "", "during the drain": "migrate:transfer:101"} {
+		t.Run(name, func(t *testing.T) {
+			s := three()
+			s.current = 2
+			inService(t, s, "", func(t *testing.T, v service) {
+				v.succeed("apply rolling_upgrade --arg bring_home=moved --arg containers=restart_container")
+				v.inject(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
+				v.inject(lab.Fault{Kind: "nic-hang", Target: "pve1", Phase: phase})
+				v.pass(time.Minute)
+				require.Contains(t, v.fail("apply rollback --limit pve1 --arg containers=restart_container"), "migration aborted")
+				v.pass(settles)
+				for _, id := range []int{101, 102} {
+					require.Len(t, v.lab.Guests().Where(id), 1)
+					require.NotContains(t, v.lab.Guests().Where(id), "pve1")
+				}
+			})
+		})
+	}
+}

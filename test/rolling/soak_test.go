@@ -109,3 +109,30 @@ func TestScenarioANodeThatDiesInAParallelUpgradeStopsTheNext(t *testing.T) {
 		require.NotContains(t, out, "(4 of 5)")
 	})
 }
+
+func TestScenarioTheLastNodeHasASoak(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		t.Run(fmt.Sprint("killed=", killed), func(t *testing.T) {
+			s := bare("")
+			s.current, s.args = 2, []string{"soak=20m"}
+			inWorld(t, s, func(t *testing.T, w *world) {
+				const last = "pve1"
+				ann := w.controller()
+				ended := ann.start(upgradeWords(w)...)
+				w.until(w.has(last, "/var/log/dpkg.log"))
+				w.until(func() bool { return !w.has(last, "/var/lib/pxrun/rolling.json")() })
+				w.pass(time.Minute)
+				if killed {
+					ann.kill()
+					w.pass(3 * time.Minute)
+					ended = w.controller().start("resume", "--auto-approve")
+				}
+				w.pass(5 * time.Minute)
+				(&mix{t: t, w: w}).fault(lab.Fault{Kind: "kernel-oops", Target: last})
+				code, out := ended()
+				require.NotEqual(t, done, code, out)
+				require.Contains(t, out, "kernel:"+last)
+			})
+		})
+	}
+}

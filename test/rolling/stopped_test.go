@@ -133,3 +133,64 @@ func TestScenarioStatusNamesARunThatAGateHasStopped(t *testing.T) {
 		require.NotContains(t, status, "pxrun resume ")
 	})
 }
+
+func TestScenarioAnInhibitorIsSeenBeforeTheDrain(t *testing.T) {
+	inService(t, oneMember(), "", func(t *testing.T, v service) {
+		const program, list = "/usr/local/sbin/systemd-inhibit", "WHO UID USER PID COMM WHAT WHY MODE\ncopy 0 root 42 copy shutdown working block"
+		v.must("pve1", "mkdir -p /usr/local/sbin; echo '#!/bin/sh\necho \""+list+"\"' >"+program+" && chmod +x "+program)
+		require.Contains(t, v.fail(onPVE1), "busy:pve1:inhibitor")
+		require.Empty(t, v.lab.Guests().Outages())
+		v.must("pve1", "rm "+program)
+		v.succeed(onPVE1)
+	})
+}
+
+func TestScenarioAResumeInstallsNothingUnderAMigration(t *testing.T) {
+	s := oneMemberEach("lxc")
+	s.guests = s.guests[:1]
+	s.guests[0].Disks[0].Storage = "local-lvm"
+	inService(t, s, "", func(t *testing.T, v service) {
+		v.inject(lab.Fault{Kind: "hang", Target: "pve1", Phase: "migrate:copying:201"})
+		v.c.start("apply", "rolling_upgrade", "--auto-approve", "--limit", "pve1,nas", "--arg", "containers=restart_container", "-i", v.path("site.hcl"))
+		v.until(func() bool { return !v.runs("pve1", 201)() })
+		v.pass(30 * time.Second)
+		v.c.kill()
+		next := v.controller()
+		next.start("resume", "--auto-approve", "-i", v.path("site.hcl"))
+		v.pass(10 * time.Minute)
+		v.must("pve1", "grep -q '^lock: migrate' /etc/pve/lxc/201.conf && test ! -e /var/log/dpkg.log")
+		next.kill()
+	})
+}
+
+func TestScenarioAContainerWithoutItsDeviceStopsTheUpgrade(t *testing.T) {
+	s := oneMemberEach("lxc")
+	s.guests = s.guests[:1]
+	inService(t, s, "", func(t *testing.T, v service) {
+		v.must("pve1", `mkdir -p /dev/dri; touch /dev/dri/renderD128 /dev/nvidia0 /dev/old
+printf 'lxc.mount.entry: %s none bind,optional\n' '/dev/dri/ dev/dri' '/dev/nvidia0 dev/nvidia0' '/dev/never dev/never' >>/etc/pve/lxc/201.conf
+printf '\n[before]\nlxc.mount.entry: /dev/old dev/old none bind,optional\n' >>/etc/pve/lxc/201.conf`)
+		v.declare("hook \"rolling_upgrade\" \"after_reboot\" {\ntask \"command\" \"lose\" { run = \"rm -f /dev/dri/renderD128 /dev/nvidia0 /dev/old\" }\n}\n")
+		out := v.fail(`apply rolling_upgrade --arg containers=shutdown --arg canary_nodes=["pve1"]`)
+		require.Contains(t, out, "without /dev/dri/renderD128, /dev/nvidia0,")
+		require.NotContains(t, out, "/dev/old,")
+		require.False(t, v.has("pve2", "/var/log/dpkg.log")() || v.has("pve3", "/var/log/dpkg.log")())
+		v.succeed("resume --accept device:pve1:ct201")
+	})
+}
+
+func TestScenarioAFailedReloadFailsTheNodeAtOnce(t *testing.T) {
+	s := bare("")
+	s.current = 2
+	const hook = "hook \"rolling_upgrade\" \"after_upgrade\" {\ntask \"command\" \"pause\" { run = \"touch /root/installed; sleep 30\" }\n}\n"
+	inService(t, s, hook, func(t *testing.T, v service) {
+		ended := v.c.start("apply", "rolling_upgrade", "--auto-approve", "--arg", "reboot=never", "-i", v.path("site.hcl"))
+		v.until(v.has("pve1", "/root/installed"))
+		failReload(v.world, "1")
+		began := time.Now()
+		code, out := ended()
+		require.Equal(t, partly, code, out)
+		require.Contains(t, out, "reloads:pve1:pveproxy")
+		require.Less(t, time.Since(began), 10*time.Minute, "by the simulated clock")
+	})
+}

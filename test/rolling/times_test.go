@@ -118,6 +118,6 @@ func TestReportCountsTheCanarysTestAsSoak(t *testing.T) {
 		c := w.controller()
 		code, out := c.upgrade()
 		require.Equal(t, done, code, out)
-		require.InDelta(t, 60, timesOf(t, c.report(t))["pve2"]["soak"].Seconds(), 5, out)
+		require.InDelta(t, 60+60, timesOf(t, c.report(t))["pve2"]["soak"].Seconds(), 5, "the test and its own soak\n"+out)
 	})
 }

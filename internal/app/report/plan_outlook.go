@@ -71,7 +71,7 @@ func outlookOf(p *engine.Plan) outlook {
 		o.placed, timed[b.Name] = o.placed || b.Rounds > 0, b.Impact.Takes > 0
 		o.work += b.Impact.Takes
 		o.soak += b.Soak * time.Duration(cmp.Or(b.Rounds, (len(b.Order)-1)/max(b.AtOnce, 1)+1)-1)
-		o.soak += b.TrialTime
+		o.soak += b.LastSoak + b.TrialTime
 		o.add(b.Impact)
 		o.move(b.Impact.Migrations)
 	}

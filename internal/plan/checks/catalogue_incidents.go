@@ -17,6 +17,7 @@ var incidentChecks = []Entry{
 	{Name: "kernel", Forms: []string{"kernel:NODE"}, Accept: ByPattern},         // an oops, a lockup or a stall
 	{Name: "storage_error", Forms: []string{"storage_error:NODE:DEVICE"}, Accept: ByPattern},
 	{Name: "hardware", Forms: []string{"hardware:NODE:DEVICE"}, Accept: ByPattern},
+	{Name: "device", Forms: []string{"device:NODE:GUEST"}, Accept: ByPattern},              // a container has started without its GPU
 	{Name: "nic", Forms: []string{"nic:NODE:INTERFACE"}, Accept: ByPattern},                // a network card has hung
 	{Name: "backup", Forms: []string{"backup:NODE", "backup:NODE:ID"}, Accept: ByFullName}, // a backup has failed
 	{Name: "unread", Forms: []string{"unread:NODE"}, Accept: ByPattern},                    // the logs cannot be read

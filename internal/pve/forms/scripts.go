@@ -113,6 +113,7 @@ func incidentScriptForms() []form {
 		{reads: "i_backups", program: "/var/log/vzdump", shape: some(`^[-+]\d{4}$|ERROR: `)},
 		{reads: "i_backup_jobs", program: "/var/log/pve/tasks", weight: Minor, shape: some(`^(storage:|task )`), partial: true},
 		{reads: "i_devices", program: "/sys/block", weight: Minor, shape: some(`^\S*/`), partial: true},
+		{reads: "i_ct_devices", program: guestFiles, weight: Minor, shape: rows(`^(ct\d+|present) /dev`), partial: true},
 		{reads: "i_wayback", program: wayBackDir, weight: Minor, shape: rows(`^\d+$`), partial: true},
 		{reads: "f_requests f_tools", program: "perl", shape: some(`^\S+ (works|failed|unclear)\b`)},
 		{reads: "f_nftables", program: "proxmox-firewall compile", shape: keywords("nftables")},

@@ -38,6 +38,7 @@ func systemForms() []form {
 		{reads: "h_bonds", program: "/proc/net/bonding", shape: sections("@ ", "@ ", bond)},
 		{reads: "h_bonds", program: "ovs-appctl bond/show", shape: where(`^member \S+: `, `: (en|dis)abled$`)},
 		{reads: "node/units", program: "systemctl show", weight: Essential, shape: units, hides: "services:"},
+		{reads: "inhibitors", program: "systemd-inhibit --list", weight: Minor, shape: some(`^WHO |^No inhibitors`), partial: true},
 		{reads: "h_reloads", program: "systemctl show", shape: units},
 		{
 			reads: "h_failed well_failed", program: "systemctl list-units --failed", hides: "unverified:units",

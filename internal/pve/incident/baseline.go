@@ -30,6 +30,8 @@ type NodeBaseline struct {
 	Agents  []string `json:"agents,omitempty"`
 	// Devices are by boot ID and the kernel's name.
 	Devices map[string]map[string]Device `json:"devices,omitempty"`
+	// ContainerDevices are the paths in its /dev that containers mount.
+	ContainerDevices []string `json:"container_devices,omitempty"`
 	// Tried is the time of the baseline of its functions. Works has those that worked then, each with the Unix time up to
 	// which the node's changes have been checked.
 	Tried time.Time        `json:"tried,omitzero"`
@@ -87,6 +89,7 @@ func (m Baseline) Follow(r Reading) Baseline {
 		own, marked := nodes[n.host]
 		if !marked {
 			own = NodeBaseline{At: n.now.UTC(), Boot: n.boot, Running: lists.SortedSet(n.running)}
+			own.ContainerDevices = lists.SortedSet(n.containerDevices.present)
 		}
 		untold := lists.Filter(own.Agents, func(key string) bool { return !r.tellsOfAgent(key) })
 		own.Agents = lists.SortedSet(n.agents, untold)

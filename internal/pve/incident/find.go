@@ -101,7 +101,7 @@ func (s search) onNode(n node) []candidate {
 		return nil
 	}
 	logged := lists.Filter(slices.Concat(s.guestEnds(n), s.faults(n)), func(c candidate) bool { return c.At.After(mark.At) })
-	return slices.Concat(s.boots(n), logged, s.failedStarts(n), s.failedBackups(n), s.failedReplication(n), s.silentAgents(n), n.failedFunctions())
+	return slices.Concat(s.boots(n), logged, s.failedStarts(n), s.failedBackups(n), s.failedReplication(n), s.silentAgents(n), s.lostDevices(n), n.failedFunctions())
 }
 
 func (s search) unread(n node, what string) []candidate {

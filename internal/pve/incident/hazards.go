@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -22,7 +23,7 @@ func (i Incident) IsHazardOn(host string) bool {
 		return false
 	}
 	if i.Kind == Daemon {
-		series, _, _ := strings.Cut(i.Name, "@")
+		series, _, _ := strings.Cut(cmp.Or(i.Name, i.series()), "@")
 		return slices.ContainsFunc(vitalDaemons, func(name string) bool { return strings.HasSuffix(series, ":"+name) })
 	}
 	return slices.Contains([]Kind{Kernel, Hardware, StorageError, NIC}, i.Kind)
@@ -82,7 +83,7 @@ func readFaults(ctx context.Context, conn transport.Conn, host string, since Bas
 }
 
 func faultReads(host string, since Baseline) []frame.Read {
-	unused := []string{"i_agents", "i_backups", "i_backup_jobs", "i_replication", "i_running"}
+	unused := []string{"i_agents", "i_backups", "i_backup_jobs", "i_replication", "i_running", "i_ct_devices"}
 	all := reads(since.Nodes[host], since.Faults == nil)
 	needed := lists.Filter(all, func(r frame.Read) bool { return !slices.Contains(unused, r.Name) })
 	return append(needed, shell("i_boot_id", "cat /proc/sys/kernel/random/boot_id"), shell("i_now", "date +%s"))

@@ -35,6 +35,8 @@ const (
 	StorageError Kind = "storage_error"
 	// Hardware is an IOMMU error, an uncorrected error of a processor or memory, or a lost NIC.
 	Hardware Kind = "hardware"
+	// LostDevice is a container that has started without a device of its node.
+	LostDevice Kind = "device"
 	// Unread is a node whose traces cannot be read. It ends when they can.
 	Unread Kind = "unread"
 )
@@ -95,7 +97,9 @@ func (i Incident) String() string {
 func (i Incident) OfCeph() bool { return checks.OfCeph(i.Problem().Name()) }
 
 // MayBeTemporary reports whether ordinary life looks the same for a while: an agent is silent while its guest reboots.
-func (i Incident) MayBeTemporary() bool { return i.Seen && i.Kind != Paused && !i.lasting }
+func (i Incident) MayBeTemporary() bool {
+	return i.Seen && i.Kind != Paused && i.Kind != LostDevice && !i.lasting
+}
 
 // DependsOn reports whether a host's read can show that an incident which may pass has ended.
 func (i Incident) DependsOn(host, read string) bool {

@@ -60,6 +60,8 @@ type node struct {
 	running, agents []string
 	backupLogs      map[string]backupLog
 	backupJobs      map[string]backupJob
+
+	containerDevices containerDevices
 }
 
 // lookBack is how far a reading goes behind its mark: for trouble that was there before, and for tasks under way.
@@ -125,6 +127,7 @@ func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 		shell("i_backups", backupsScript(oldFaults)),
 		shell("i_replication", replicationScript),
 		shell("i_uptime", uptimeScript),
+		containerDevicesRead(mark.IsZero()),
 	)
 }
 
@@ -152,6 +155,7 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.running = strings.Fields(strings.ReplaceAll(text("i_running", "the running guests"), ":", ""))
 	n.agents = strings.Fields(text("i_agents", "the guest agents"))
 	n.devices = parseDevices(string(answers.Text("i_devices")))
+	n.containerDevices = parseContainerDevices(answers.Get("i_ct_devices"))
 	n.backupLogs = parseBackupLogs(text("i_backups", "the backup logs"))
 	n.backupJobs = parseBackupJobs(string(answers.Text("i_backup_jobs"))) // without them, fewer failures are explained
 	n.kernel = state.Kernel

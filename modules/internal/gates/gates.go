@@ -31,6 +31,8 @@ const (
 	Ceph      = "ceph"       // Ceph is healthy and whole
 	CephFlags = "ceph_flags" // nobody else works on Ceph
 	CephStop  = "ceph_stop"  // Ceph bears that the node's daemons stop
+
+	Inhibitors = "inhibitors" // no program forbids a shutdown
 )
 
 // Options say what is asked, and what is allowed.
@@ -60,6 +62,8 @@ type Options struct {
 	Outage infra.Outage
 	// GoesDown says that the node is about to reboot or power off, which stops the storages that it serves.
 	GoesDown bool
+	// Reboots says that systemd will be asked for a reboot, now or after the drain.
+	Reboots bool
 	// StopsQDevice says that the node's QDevice daemon stops during the work. It is judged regardless of Only.
 	StopsQDevice bool
 	// StaysUp says that the node keeps its vote and its Ceph daemons, so nobody has to spare them.
@@ -160,8 +164,12 @@ func Look(ctx context.Context, t module.Target, node string, o Options) Judgemen
 
 func (o Options) readOptions() ReadOptions {
 	losesVote := o.selects(Quorum) && !o.StaysUp
+	extra := []frame.Read{health.DRBDRead}
+	if o.Reboots {
+		extra = append(extra, inhibitorsRead)
+	}
 	return ReadOptions{
-		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown, Extra: []frame.Read{health.DRBDRead},
+		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown, Extra: extra,
 		noVotes: !losesVote && !o.StopsQDevice, noLinks: !o.selects(Links), noOthersGate: !o.selects(Others),
 	}
 }
@@ -204,7 +212,7 @@ func Judge(f Facts, o Options) Judgement {
 	for _, h := range o.Outage.WithHarms(f.served.Harms...).Harms {
 		add(HarmVerdict(h))
 	}
-	for _, v := range f.ceph(o) {
+	for _, v := range slices.Concat(f.ceph(o), f.inhibitors()) {
 		add(v)
 	}
 	if !o.StaysUp {

@@ -96,6 +96,8 @@ func sourcesOf(gate string) (_ sources, known bool) {
 		return sources{reads: append(ofHA, "units"), guests: gate == HA}, true
 	case Tasks:
 		return sources{reads: namesOf(taskReads)}, true
+	case Inhibitors:
+		return sources{reads: []string{inhibitorsRead.Name}}, true
 	case Guests:
 		return sources{reads: append(namesOf(taskReads), ofHA...), guests: true}, true
 	case Ceph, CephFlags, CephStop, WellOSDs, WellPGs:

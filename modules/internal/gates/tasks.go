@@ -1,16 +1,21 @@
 package gates
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // Worker is a running task.
@@ -137,4 +142,14 @@ func parseWorkers(host string, a frame.Answer) ([]Worker, error) {
 		current = len(out) - 1
 	}
 	return out, nil
+}
+
+// ReadMigrations returns the migrations that are leaving a node.
+func ReadMigrations(ctx context.Context, t module.Target, node string) ([]Worker, error) {
+	answers, err := members.Answers(transport.Afresh(ctx), t, node, probe(taskReads))
+	if err != nil {
+		return nil, err
+	}
+	tasks, err := parseWorkers(node, answers.Get("workers"))
+	return lists.Filter(tasks, Worker.migrates), err
 }

@@ -37,6 +37,9 @@ const (
 	WellPGs      = "pgs"
 )
 
+// WellReloads is one of health.LocalChecks.
+const WellReloads = "reloads"
+
 // WellChecks are all of them.
 var WellChecks = slices.Concat(
 	[]string{WellAnswers, WellPmxcfs, WellMember, WellLinks, WellServices, WellLRM, WellNetwork, WellStorages},
@@ -114,7 +117,9 @@ func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
 	const want = "no severe problem, and no new problem since the drain"
 	stopping, tolerated := health.LocalOf(f.Node, f.Own).Since(before.local)
 	for _, found := range stopping {
-		verdicts = append(verdicts, closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem()))
+		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem())
+		v.Lasting = found.Check == WellReloads // Nothing repeats a reload.
+		verdicts = append(verdicts, v)
 	}
 	for _, found := range tolerated {
 		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem())

@@ -19,6 +19,8 @@ type update struct {
 	// Open are its incidents, which do not stop the rollback. Kinds are the symptoms that it has shown.
 	Open  []incident.Incident `json:"open,omitempty"`
 	Kinds []incident.Kind     `json:"kinds,omitempty"`
+	// Hazards are the nodes whose recent faults endanger guests. They are noted if the update has finished, and so has no incidents.
+	Hazards []string `json:"hazards,omitempty"`
 }
 
 // explains reports whether an incident is one more of the update's, if its node still had the update then.
@@ -55,6 +57,9 @@ func (w *Watch) beginRollback(ctx context.Context, t module.Target, earlier *rec
 	u.Out = lists.Filter(t.Cluster().Nodes, func(node string) bool { return w.reading.Report.OutOfService[node] })
 	for _, i := range slices.Concat(u.Open, w.reading.Recent()) {
 		u.Kinds = lists.AppendNew(u.Kinds, i.Kind)
+		if earlier == nil && i.IsHazardOn(i.Node) {
+			u.Hazards = lists.AppendNew(u.Hazards, i.Node)
+		}
 	}
 	w.record = &record{Format: format, Run: t.Run(), Baseline: w.reading.Baseline(), Update: u}
 	w.stored, w.outdated, w.finish = false, true, u.Out
@@ -104,10 +109,25 @@ func (w *Watch) Suspects() map[string]string {
 }
 
 // EndangersGuests implements module.Watch.
-func (w *Watch) EndangersGuests(host string) bool {
+func (w *Watch) EndangersGuests(ctx context.Context, t module.Target, host string) bool {
 	defer w.lock()()
+	if w.record == nil || w.record.Update == nil {
+		return false
+	}
+	defer w.useScope(incident.OnlyPending)()
+	_ = w.look(ctx, t) // The fault may have begun during the drain. If nothing can be read, no guest can return either.
+	return w.record.hasHazardOn(host)
+}
+
+// KnowsHazardOn is EndangersGuests as of the latest check.
+func (w *Watch) KnowsHazardOn(host string) bool {
+	defer w.lock()()
+	return w.record != nil && w.record.hasHazardOn(host)
+}
+
+func (r record) hasHazardOn(host string) bool {
 	isHazard := func(i incident.Incident) bool { return i.IsHazardOn(host) }
-	return w.record != nil && w.record.Update != nil && slices.ContainsFunc(w.record.Update.Open, isHazard)
+	return r.Update != nil && (slices.Contains(r.Update.Hazards, host) || slices.ContainsFunc(slices.Concat(r.Update.Open, r.Open), isHazard))
 }
 
 // ReadSuspects returns the nodes on which the stored update has an open incident.
