@@ -78,8 +78,7 @@ func (s *session) awaitNode(ctx context.Context, h inventory.Host, limit time.Du
 			return context.Cause(ctx)
 		}
 		if !told {
-			text := fmt.Sprintf("%s %s when the run was interrupted %s ago, and %s. Waiting.", h.Name, what, humanize.Duration(s.c.Now().Sub(since)), why)
-			s.c.View.Info(text)
+			s.announceWait(fmt.Sprintf("%s %s when the run was interrupted %s ago, and %s.", h.Name, what, humanize.Duration(s.c.Now().Sub(since)), why))
 		}
 		_ = wait.Sleep(waiting, restartEvery) // the loop looks at the context
 	}

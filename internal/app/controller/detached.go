@@ -138,7 +138,7 @@ func (c *Controller) Cancel(ctx context.Context, r Request, word string, now boo
 		return "", Invalid("run %s is not running; its status is %s", run.ID, run.Status())
 	case run.Remote != nil:
 		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s is on another controller, %s: stop the run on that controller", run.ID, run.LastBy()))
-	case !run.Detached:
+	case !run.Detached && !store.ResumeWait(run.ID).Cancellable:
 		return "", Fail(engine.ExitRefused, fmt.Errorf("run %s of %s is not detached: press Ctrl-C in its terminal, or send SIGTERM to its process", run.ID, run.LastBy()))
 	}
 	if err := c.rejectRealRunInLab(r, store, run.ID); err != nil {

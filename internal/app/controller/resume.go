@@ -244,11 +244,14 @@ func (s *session) startResumedEngine(ctx context.Context, run *journal.Run, reco
 	}
 	s.followsCrash = directlyFollowsCrash(record.Events, s.req.unattended(), s.c.Now())
 	interrupted := goesOn(record.History)
-	powerCycleMessages, err := s.powerCycleHungNodes(ctx, run.ID(), interrupted)
+	var powerCycleMessages []string
+	err = s.waitVisibly(ctx, run, func(ctx context.Context) (err error) {
+		if powerCycleMessages, err = s.powerCycleHungNodes(ctx, run.ID(), interrupted); err != nil {
+			return err
+		}
+		return s.awaitRecovery(ctx, run.ID(), record, interrupted)
+	})
 	if err != nil {
-		return err
-	}
-	if err := s.awaitRecovery(ctx, run.ID(), record, interrupted); err != nil {
 		return err
 	}
 	s.booted = map[string]string{} // filled below, once the engine has restored the hosts' addresses

@@ -58,6 +58,7 @@ type session struct {
 	run             *journal.Run
 	mirror          *records.Mirror // copies the journal to nodes
 	detacher        *detacher       // moves the run into the background; nil in the foreground
+	publishWait     func(string)    // set only during waitVisibly
 	messages        event.Sink      // sends the notifications; nil if the site has none
 	outcome         runOutcome
 	began           time.Time         // when `pxrun apply` started; zero for other commands

@@ -1,13 +1,5 @@
 package journal
 
-import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-)
-
 // StderrLog is the file in a run's folder that has the standard error of its detached processes.
 const StderrLog = "stderr.log"
 
@@ -30,11 +22,11 @@ func (s *Store) Cancel(id string, c Cancellation) error {
 	return writeJSON(s.folder(id), cancelFile, c)
 }
 
-// MarkDetached records that this process heeds cancellations, and drops one that was meant for an earlier process.
+// Cancellation is the request to stop that the run's latest process has got, if there is one.
+func (s *Store) Cancellation(id string) (Cancellation, bool) { return readCancellation(s.folder(id)) }
+
+// MarkDetached records that this process heeds cancellations.
 func (r *Run) MarkDetached() error {
-	if err := os.Remove(filepath.Join(r.Dir(), cancelFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("journal: %w", err)
-	}
 	return r.Update(func(m *Meta) { m.Detached = true })
 }
 

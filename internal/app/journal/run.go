@@ -12,11 +12,13 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/gofrs/flock"
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -80,9 +82,11 @@ func (s *Store) open(m Meta) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The question of a killed process must not pass for one of this process.
-	if err := os.RemoveAll(filepath.Join(dir, questionFile)); err != nil {
-		return nil, errors.Join(fmt.Errorf("journal: %w", err), lock.Close())
+	// The question, wait or cancellation of an earlier process must not pass for one of this process.
+	for _, name := range []string{questionFile, resumeWaitFile, cancelFile} {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return nil, errors.Join(fmt.Errorf("journal: %w", err), lock.Close())
+		}
 	}
 	file, err := os.OpenFile(filepath.Join(dir, "journal.jsonl"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -326,12 +330,29 @@ func endOf(h event.History) *Ended {
 	end := &Ended{
 		At: h.Last, Status: h.Status, Changes: h.Changes, Began: h.Began, Hosts: len(h.Hosts), Duration: h.Duration,
 		RolledBack: h.Rollback.Last.State.Over(), Upgraded: h.Rollback.Ahead(),
-		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks,
+		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks, RejectedBy: rejectedBy(h),
 	}
 	if end.RolledBack {
 		end.RolledBackOn = h.Rollback.Last.Hosts
 	}
 	return end
+}
+
+// rejectedBy names who has refused to let the next host start; "" unless that alone has ended the run.
+func rejectedBy(h event.History) string {
+	s := h.Summary
+	hasFailure := slices.ContainsFunc(s.Steps, func(step event.StepSummary) bool {
+		return slices.ContainsFunc(step.Hosts, func(host event.HostSummary) bool {
+			return host.Status == event.Failed || host.Status == event.Unreachable
+		})
+	})
+	hasGuestDown := slices.ContainsFunc(s.Down, func(g module.GuestDown) bool { return g.Difference })
+	stopped := h.Status == event.Refused || h.Status == event.Failed
+	if !stopped || hasFailure || hasGuestDown || len(s.Refused)+len(s.Left) > 0 {
+		return ""
+	}
+	host, _ := h.Terms.Find(func(t event.HostTerms) bool { return t.RejectedBy != "" })
+	return host.RejectedBy
 }
 
 // fileName makes a name that stays inside its folder.

@@ -120,6 +120,8 @@ type Ended struct {
 	RolledBackOn []string `json:"rolled_back_on,omitempty"`
 	// Upgraded are the hosts that have the run's update, and can roll it back.
 	Upgraded []string `json:"upgraded,omitempty"`
+	// RejectedBy names who has stopped the run by refusing an approval; "" if anything else has gone wrong too.
+	RejectedBy string `json:"rejected_by,omitempty"`
 	// Exit is the exit code of the process; 0 also if that is not known.
 	Exit int `json:"exit,omitempty"`
 }

@@ -93,3 +93,15 @@ func TestStoredRollbacks(t *testing.T) {
 	storedkit.Kept(t, meta, info)
 	storedkit.Kept(t, rollback, info.Rollbacks[1])
 }
+
+func TestStoredResumeWaitAndRejection(t *testing.T) {
+	const wait = `{"reason":"pve1 was rebooting.","cancellable":true}`
+	s := &Store{Dir: storedkit.Folder(t, storedkit.Files{
+		"runs/" + storedID + "/meta.json":        `{"command":"apply","ended":{"status":"failed","rejected_by":"ann"}}`,
+		"runs/" + storedID + "/resume-wait.json": wait,
+	})}
+	storedkit.Kept(t, wait, s.ResumeWait(storedID))
+	info, err := s.Info(storedID)
+	require.NoError(t, err)
+	require.Equal(t, "ann", info.Ended.RejectedBy)
+}

@@ -23,7 +23,7 @@ type ClusterPage struct {
 	// Nodes is a table whose rows begin with a node's name.
 	Nodes     pageTable
 	Sections  []pageSection
-	Readiness []pageReadiness
+	Readiness []ReadinessPage
 	Failures  []failureRow
 }
 
@@ -39,7 +39,7 @@ func NewClusterPage(r health.Report) ClusterPage {
 	p.Verdict = pageMarked(verdict.text, verdict.role.class())
 	p.Due = dueFindings(r.Maintenance)
 	p.Accepted = acceptedFindings(r)
-	p.Readiness = lists.Map(readinessBelowFindings(r), newPageReadiness)
+	p.Readiness = lists.Map(readinessBelowFindings(r), NewReadinessPage)
 	p.Failures = Look{Whole: r.Guests.Total <= mostGuestsInFailures}.failureRows(r.Failures)
 	p.Stale = staleFindings(r.StaleAcceptances)
 	p.Serious = lists.Filter(worstFirst(slices.Concat(p.Problems, p.Stale, p.Due)), pve.Finding.Counts)

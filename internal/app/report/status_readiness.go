@@ -83,15 +83,16 @@ func obstacleFindings(a readiness.Readiness) []pve.Finding {
 	return append(all[:most], pve.Finding{Severity: pve.Info, Saw: Count(len(all)-most, "more problem") + "; pxrun status --json lists all"})
 }
 
-// pageReadiness is one answer on the page of a cluster.
-type pageReadiness struct {
+// ReadinessPage is one answer on the page of a cluster or a schedule.
+type ReadinessPage struct {
 	Verdict  pageField
 	Problems []pve.Finding
 	Remedy   string
 }
 
-func newPageReadiness(a readiness.Readiness) pageReadiness {
-	return pageReadiness{Verdict: pageMarked(a.Summary(), readinessRoles[a.State].class()), Problems: obstacleFindings(a), Remedy: a.SiteRemedy()}
+// NewReadinessPage lays out an answer for PageTemplates.
+func NewReadinessPage(a readiness.Readiness) ReadinessPage {
+	return ReadinessPage{Verdict: pageMarked(a.Summary(), readinessRoles[a.State].class()), Problems: obstacleFindings(a), Remedy: a.SiteRemedy()}
 }
 
 func (m *metrics) readiness(answers []readiness.Readiness) {

@@ -150,6 +150,13 @@ func (l *packageLog) add(e event.Event) {
 		if !l.planning && (b.Status == event.OK || b.Status == event.Changed) {
 			l.of(e.Host).confirm(e.Step)
 		}
+	case event.NodeDone: // a resume skips the task if its installation has ended meanwhile
+		if b.Status == event.OK || b.Status == event.Changed {
+			h := l.of(e.Host)
+			for task := range h.unconfirmed {
+				h.confirm(task)
+			}
+		}
 	case module.Phase: // after a takeover, only the health check shows that the node is back
 		h := l.of(e.Host)
 		h.rebooted = h.rebooted || b.Name == "reboot" || (b.Name == "verify" && h.rebooting)

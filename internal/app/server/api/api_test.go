@@ -92,6 +92,9 @@ func TestEveryOperationAnswersAsTheSchemaSays(t *testing.T) {
 			<-time.After(time.Second)
 			assert.Contains(t, c.get(subject+"/changelogs"), "report")
 		}
+		unwanted := must(c.Fleet.AwaitPlan(t.Context(), must(c.Fleet.StartPlan("ada", fleet.PlanRequest{Site: "north", Runbook: "hello"})).ID))
+		c.call("POST /plans/"+unwanted.ID+"/discard", "", 200)
+		c.call("POST /plans/"+unwanted.ID+"/apply", "", 409)
 		operateSchedule(t, c)
 		upgrade := c.Begin()
 		upgrade.Emit("", "pve1", rollbacks.Installing{WayBack: true})

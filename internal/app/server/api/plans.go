@@ -42,6 +42,12 @@ func (h handlers) planOperations() []operation {
 				notePlan(r.Context(), plan)
 				return plan, err
 			}),
+		typed(post("/plans/{plan}/discard", "discardPlan", "plan.discard", "Discard a plan that is ready, so that nobody applies it."),
+			func(r *http.Request, _ none) (fleet.Plan, error) {
+				plan, err := h.Fleet.DiscardPlan(r.PathValue("plan"))
+				notePlan(r.Context(), plan)
+				return plan, err
+			}),
 	}
 }
 

@@ -35,7 +35,7 @@ type runQuery struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Runbook  string `json:"runbook,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
-	Status   string `json:"status,omitempty" doc:"List only runs with this status or state, such as 'failed' or 'waiting'. The value 'running' also matches waiting runs."`
+	Status   string `json:"status,omitempty" doc:"List only runs with this status or state, such as 'failed' or 'waiting'. The value 'running' also matches waiting and stopping runs."`
 	Text     string `json:"q,omitempty" doc:"Text to search for in a run's ID, names and user."`
 	Before   string `json:"before,omitempty" doc:"To get the next page, pass the value of the field 'next' from the previous response."`
 	Limit    int    `json:"limit,omitempty" min:"1" max:"500" doc:"The maximum number of runs to return. The default is 50."`

@@ -10,7 +10,8 @@ import (
 )
 
 type scheduleList struct {
-	Schedules []fleet.Schedule `json:"schedules"`
+	Schedules  []fleet.Schedule  `json:"schedules"`
+	SiteErrors map[string]string `json:"site_errors,omitempty" doc:"The errors of the sites that do not load, by site. Their schedules are missing from the list."`
 }
 
 type rolloutList struct {
@@ -20,8 +21,7 @@ type rolloutList struct {
 func (h handlers) scheduleOperations() []operation {
 	const one = "/sites/{site}/schedules/{schedule}"
 	return []operation{
-		typed(get("/schedules", "listSchedules", "All schedules with their next and past runs."),
-			func(*http.Request, none) (scheduleList, error) { return scheduleList{h.Fleet.Schedules()}, nil }),
+		typed(get("/schedules", "listSchedules", "All schedules with their next and past runs."), h.listSchedules),
 		typed(get("/rollouts", "listRollouts", "The progress of upgrades in waves: versions, stages, next upgrades, and why a wave is on hold."),
 			func(*http.Request, none) (rolloutList, error) { return rolloutList{h.Fleet.Rollouts()}, nil }),
 		typed(get(one, "getSchedule", "One schedule."),
@@ -36,6 +36,16 @@ func (h handlers) scheduleOperations() []operation {
 		typed(post(one+"/answer", "answerSchedule", "schedule.answer", "Approve or refuse one scheduled run."), h.answerSchedule),
 		typed(post(one+"/start", "startSchedule", "schedule.start", "Run a schedule now.").async(), h.startSchedule),
 	}
+}
+
+func (h handlers) listSchedules(*http.Request, none) (scheduleList, error) {
+	list := scheduleList{Schedules: h.Fleet.Schedules(), SiteErrors: map[string]string{}}
+	for _, site := range h.Fleet.Sites() {
+		if site.Error != "" {
+			list.SiteErrors[site.Name] = site.Error
+		}
+	}
+	return list, nil
 }
 
 type schedulePause struct {

@@ -43,6 +43,9 @@ func (f *Fleet) Cluster(site, name string) (Cluster, error) {
 			return c, nil
 		}
 	}
+	if s, _ := f.Site(site); s.Error != "" {
+		return Cluster{}, fail(ErrNotFound, "site %s does not load: %s", site, s.Error)
+	}
 	return Cluster{}, fail(ErrNotFound, "site %q has no cluster %q", site, name)
 }
 

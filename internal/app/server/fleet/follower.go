@@ -162,7 +162,7 @@ func (w *follower) detail(run Run) RunDetail {
 	_, noPlan := os.Stat(w.f.store.PlanFile(w.id))
 	d := RunDetail{
 		Run: run, Arguments: redacted(w.f, w.info.Arguments), Live: w.live.State(), Reason: w.reason, HasPlan: noPlan == nil, OutputRemoved: w.info.OutputRemoved,
-		CanCancel: run.State == journal.Running && w.info.Detached && w.info.Remote == nil,
+		CanCancel: run.State == journal.Running && (w.info.Detached && w.info.Remote == nil || run.ResumeWait.Cancellable),
 	}
 	d.SecretArguments = secretArguments(w.info.Meta)
 	d.HasPackages = w.hasPackages

@@ -123,7 +123,7 @@ func (f *Fleet) reread(i int) {
 	if err != nil {
 		return
 	}
-	if e.Status == string(journal.Running) || old.Status != e.Status && old.Status != "" {
+	if e.Status == string(journal.Running) || e.Status == StatusStopping || old.Status != e.Status && old.Status != "" {
 		s.worked.Store(time.Now().UnixNano())
 	}
 	if old.Status != e.Status {

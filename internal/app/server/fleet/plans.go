@@ -73,10 +73,34 @@ func (f *Fleet) StartPlan(person string, wanted PlanRequest) (Plan, error) {
 	if !f.spawn(func() { f.makePlan(c, p, r) }) {
 		return Plan{}, errClosed
 	}
+	if old, err := f.plans.find(wanted.Replaces); err == nil && old.givesWayTo(p.Plan) {
+		old.State, old.ReplacedBy, old.request = PlanReplaced, p.ID, controller.Request{}
+	}
 	if len(f.plans.all) >= maxPlans {
 		f.plans.all = slices.DeleteFunc(f.plans.all, func(p *heldPlan) bool { return p == idle[0] })
 	}
 	f.plans.all = append(f.plans.all, p)
+	f.changes.notify()
+	return p.Plan, nil
+}
+
+// givesWayTo reports whether p waits to be applied, and next is for the same work. The Cluster of next is "" for the runbook's own.
+func (p *heldPlan) givesWayTo(next Plan) bool {
+	return p.State == PlanReady && p.Site == next.Site && p.Runbook == next.Runbook && (next.Cluster == "" || p.Cluster == next.Cluster)
+}
+
+// DiscardPlan withdraws a plan that waits to be applied.
+func (f *Fleet) DiscardPlan(id string) (Plan, error) {
+	f.plans.mu.Lock()
+	defer f.plans.mu.Unlock()
+	p, err := f.plans.find(id)
+	if err != nil {
+		return Plan{}, err
+	}
+	if p.State != PlanReady {
+		return Plan{}, fail(ErrConflict, "only a plan that is ready can be discarded; the state of this plan is %s", p.State)
+	}
+	p.State, p.request = PlanDiscarded, controller.Request{}
 	f.changes.notify()
 	return p.Plan, nil
 }

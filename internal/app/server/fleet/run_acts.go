@@ -62,6 +62,7 @@ func (f *Fleet) Cancel(ctx context.Context, person, id string, now bool) error {
 		return f.public(err)
 	}
 	_, err = c.Cancel(ctx, controller.Request{Lab: f.Lab()}, id, now)
+	f.Rescan(id)
 	if controller.ExitCode(err) == engine.ExitInvalid {
 		return &classError{ErrConflict, f.explain(err)}
 	}

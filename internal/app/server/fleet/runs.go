@@ -56,8 +56,14 @@ func (f *Fleet) runOf(info journal.Info) Run {
 	r.Upgraded = info.Rollbacks.Remaining(info.Upgraded())
 	if info.Ended != nil {
 		r.Duration, r.Elapsed, r.Changes = info.Ended.Duration, info.Elapsed(), info.Ended.Changes
+		r.Began, r.RejectedBy = info.Ended.Began, info.Ended.RejectedBy
 	}
 	if info.State != journal.Running {
+		return r
+	}
+	r.ResumeWait = f.store.ResumeWait(info.ID)
+	if c, cancelled := f.store.Cancellation(info.ID); cancelled && !c.HandOver && info.Remote == nil {
+		r.Status, r.Cancellation = StatusStopping, c
 		return r
 	}
 	if q, waits := f.store.Waiting(info.ID); waits {

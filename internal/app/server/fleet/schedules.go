@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 )
 
 const nightsShown = 5
@@ -52,6 +54,9 @@ func (f *Fleet) findSchedule(siteName, name string) (*site, scheduleState, error
 			return s, state, nil
 		}
 	}
+	if s.info.Error != "" {
+		return nil, scheduleState{}, fail(ErrNotFound, "site %s does not load: %s", siteName, s.info.Error)
+	}
 	return nil, scheduleState{}, fail(ErrNotFound, "site %s has no schedule %q", siteName, name)
 }
 
@@ -64,6 +69,9 @@ func (f *Fleet) scheduleOf(s *site, state scheduleState) Schedule {
 	if state.Wave != nil {
 		v.Rollout = state.Family
 	}
+	s.mu.Lock()
+	v.Readiness = s.blockedReadiness(state.Cluster, state.Name)
+	s.mu.Unlock()
 	slices.Reverse(v.History)
 	for _, item := range state.Undelivered {
 		v.Undelivered = append(v.Undelivered, f.redact(item.Describe()))
@@ -85,6 +93,20 @@ func (f *Fleet) scheduleOf(s *site, state scheduleState) Schedule {
 		v.Nights = append(v.Nights, night)
 	}
 	return v
+}
+
+// blockedReadiness is nil unless a schedule's upgrade has a known obstacle. It needs the site's lock.
+func (s *site) blockedReadiness(cluster, schedule string) *readiness.Readiness {
+	c := lists.First(s.clusters, func(c Cluster) bool { return c.Name == cluster })
+	if c.Report == nil || c.Error != "" {
+		return nil
+	}
+	for _, answer := range c.Report.Readiness {
+		if answer.Schedule == schedule && answer.State == readiness.Blocked {
+			return &answer
+		}
+	}
+	return nil
 }
 
 // setSchedule stores a reading unless there is a newer one. One that has failed leaves the last entry, with its date.

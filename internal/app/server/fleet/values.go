@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/plan/finding"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/rights"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -124,7 +125,7 @@ type Run struct {
 	Schedule string        `json:"schedule,omitempty"`
 	By       string        `json:"by"`
 	State    journal.State `json:"state"`
-	// Status is how it ended, or else running, waiting (for an approval) or interrupted.
+	// Status is how it ended, or else running, waiting (for an approval), stopping (after a cancellation) or interrupted.
 	Status   string        `json:"status"`
 	Created  time.Time     `json:"created"`
 	Duration time.Duration `json:"duration_ns,omitempty"`
@@ -137,6 +138,14 @@ type Run struct {
 	// Remote marks another controller's run. Its host logs and its plan are only there.
 	Remote   bool      `json:"remote,omitempty"`
 	Question *Question `json:"question,omitempty"`
+	// ResumeWait is why a resume has not begun its work yet.
+	ResumeWait journal.ResumeWait `json:"resume_wait,omitzero"`
+	// Cancellation is set while the run is stopping.
+	Cancellation journal.Cancellation `json:"cancellation,omitzero"`
+	// RejectedBy has stopped the run by refusing an approval. It is "" if anything else has gone wrong too.
+	RejectedBy string `json:"rejected_by,omitempty"`
+	// Began says that a run which has ended got beyond its plan.
+	Began bool `json:"-"`
 	// Rollbacks are those of its update. Rollback sums them up: rolled back, partly rolled back or rollback unfinished.
 	Rollbacks rollbacks.Fate `json:"rollbacks,omitempty"`
 	Rollback  string         `json:"rollback,omitempty"`
@@ -146,6 +155,9 @@ type Run struct {
 
 // StatusWaiting is the status of a run with a question.
 const StatusWaiting = "waiting"
+
+// StatusStopping is the status of a run that was cancelled, and has not ended yet.
+const StatusStopping = "stopping"
 
 // Question is an approval that a run waits for. The Pause of its live state has the reason and the deadline.
 type Question struct {
@@ -168,7 +180,7 @@ func (q Question) Hosts() string { return journal.Question{Host: q.Host, Release
 // RunQuery selects runs. Empty fields select all.
 type RunQuery struct {
 	Site, Cluster, Runbook, Schedule string
-	// Status matches a run's Status or State, so running includes waiting.
+	// Status matches a run's Status or State, so running includes waiting and stopping.
 	Status string
 	// Text is searched for in the id, the names and the person, ignoring case.
 	Text string
@@ -250,6 +262,8 @@ type PlanRequest struct {
 	Arguments []string `json:"arguments,omitempty"`
 	// Accept are the names of problems, as for --accept.
 	Accept []string `json:"accept,omitempty"`
+	// Replaces is an earlier plan of the same runbook and cluster, which can then no longer be applied.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // Overrides are what a resume adds to its run.
@@ -263,14 +277,16 @@ type PlanState string
 
 // The states of a plan. Only one that is ready can be applied.
 const (
-	PlanQueued   PlanState = "queued"
-	PlanPlanning PlanState = "planning"
-	PlanReady    PlanState = "ready"
-	PlanEmpty    PlanState = "empty"
-	PlanBlocked  PlanState = "blocked"
-	PlanFailed   PlanState = "failed"
-	PlanStarting PlanState = "starting"
-	PlanApplied  PlanState = "applied"
+	PlanQueued    PlanState = "queued"
+	PlanPlanning  PlanState = "planning"
+	PlanReady     PlanState = "ready"
+	PlanEmpty     PlanState = "empty"
+	PlanBlocked   PlanState = "blocked"
+	PlanFailed    PlanState = "failed"
+	PlanStarting  PlanState = "starting"
+	PlanApplied   PlanState = "applied"
+	PlanReplaced  PlanState = "replaced"
+	PlanDiscarded PlanState = "discarded"
 )
 
 // Busy reports whether the state changes by itself.
@@ -297,6 +313,8 @@ type Plan struct {
 	Values map[string]string `json:"-"`
 	// Run is the run that applies it.
 	Run string `json:"run,omitempty"`
+	// ReplacedBy is the plan that has taken its place.
+	ReplacedBy string `json:"replaced_by,omitempty"`
 }
 
 // Started is the result of starting a run.
@@ -338,6 +356,8 @@ type Schedule struct {
 	// LastSuccess is the end of the last successful run. Problem is set if two due runs in a row have not succeeded since.
 	LastSuccess time.Time    `json:"last_success,omitzero"`
 	Problem     *pve.Finding `json:"problem,omitempty"`
+	// Readiness is set if the last reading of its cluster has found that its upgrade would be refused, or may fail.
+	Readiness *readiness.Readiness `json:"readiness,omitempty"`
 	// Conflict says how the controllers differ in the schedule.
 	Conflict *schedule.Conflict `json:"conflict,omitempty"`
 	// Undelivered describes the messages about its cluster that wait in the outbox.

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/schedule"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
 )
 
@@ -49,6 +50,8 @@ type Member struct {
 	Stage string `json:"stage"`
 	// Problem is why it is unknown, or what is wrong with it since its upgrade.
 	Problem string `json:"problem,omitempty"`
+	// Readiness is that of its schedule.
+	Readiness *readiness.Readiness `json:"readiness,omitempty"`
 	// Upgraded is the end of its upgrade in this round. Soaked is set while it soaks, and Run if it runs or has failed.
 	Upgraded time.Time `json:"upgraded,omitzero"`
 	Soaked   time.Time `json:"soaked,omitzero"`
@@ -92,6 +95,7 @@ func (s *site) rolloutOf(state rolloutState, now time.Time) Rollout {
 			status = current.Status // it has a pause as soon as that is set
 		}
 		member := memberOf(r, m, status, now)
+		member.Readiness = s.blockedReadiness(m.Cluster, m.Name)
 		if j := slices.Index(s.info.Clusters, m.Cluster); j >= 0 && s.clusters[j].Report != nil {
 			nodes := s.clusters[j].Report.Nodes
 			member.PVE = versions(nodes, func(n pve.NodeReport) string { return n.PVE })

@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/schedule"
+	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/remedy"
@@ -24,7 +25,7 @@ func templateFuncs(a assets, lab bool) template.FuncMap {
 		"count": report.Count, "duration": report.Duration, "clean": report.Clean, "quote": drift.Quote,
 		"clusterPage": report.NewClusterPage, "planPage": report.NewPlanPage, "changelogPage": report.NewChangelogPage,
 		"lab": func() bool { return lab }, "advice": markAdvice, "risk": remedy.ChoiceRisk, "offers": offersOf,
-		"nodeTone": nodeTone,
+		"nodeTone": nodeTone, "runStatus": runStatus, "readinessPage": report.NewReadinessPage,
 		"blank":    blank.FindString,
 		"relative": func(t time.Time) string { return relative(time.Until(t)) },
 		"date":     func(t time.Time) string { return date(t.Local(), time.Now()) },
@@ -54,12 +55,20 @@ func tone(state any) string {
 		return "ok"
 	case "running", "planning", "starting", "queued", "ready", "soaking":
 		return "active"
-	case "waiting", "warning", "paused", "refused", "rejected", "cancelled", "deferred", "missed", "overdue", "started", "held":
+	case "waiting", "stopping", "warning", "paused", "refused", "rejected", "cancelled", "deferred", "missed", "overdue", "started", "held":
 		return "warn"
 	case "failed", "error", "critical", "unreachable", "interrupted", "blocked":
 		return "bad"
 	}
 	return "dim"
+}
+
+// runStatus is the word on a run's badge. A person's refusal of an approval is no failure.
+func runStatus(r fleet.Run) string {
+	if r.RejectedBy != "" {
+		return "rejected"
+	}
+	return r.Status
 }
 
 func diffTone(line string) string {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
 	"github.com/pxrun/pxrun/internal/base/input"
@@ -25,6 +26,9 @@ type launchForm struct {
 	fleet.Runbook
 	Site   fleet.Site
 	Chosen string // cluster
+	// Accept are the problems that an earlier plan or run has accepted. Replaces is that plan.
+	Accept   []string
+	Replaces string
 	// Usual has all required arguments, and Groups the others that have a group.
 	Usual    []field
 	Groups   []fieldGroup
@@ -115,8 +119,8 @@ func optionsOf(a fleet.Argument, site fleet.Site, book fleet.Runbook) (groups []
 }
 
 // launchView lays out a form with values and their problems, both by the argument's name.
-func launchView(site fleet.Site, book fleet.Runbook, cluster string, values, problems map[string]string) view {
-	form := launchForm{Runbook: book, Site: site, Chosen: cluster}
+func launchView(site fleet.Site, book fleet.Runbook, wanted fleet.PlanRequest, values, problems map[string]string) view {
+	form := launchForm{Runbook: book, Site: site, Chosen: wanted.Cluster, Accept: wanted.Accept, Replaces: wanted.Replaces}
 	focused := false
 	for _, a := range book.Arguments {
 		f := field{Argument: a, Value: values[a.Name], Problem: problems[a.Name], Options: optionsOf(a, site, book)}
@@ -148,7 +152,11 @@ func (p *Pages) runbook(r *http.Request) (view, error) {
 	from, _ := p.fleet.Origin(r.URL.Query().Get("from"))
 	values := postedValues(r.URL.Query(), nil)
 	maps.Copy(values, from.Values)
-	return launchView(site, book, cmp.Or(r.URL.Query().Get("cluster"), from.Cluster), values, withheld(from)), nil
+	wanted := fleet.PlanRequest{Cluster: cmp.Or(r.URL.Query().Get("cluster"), from.Cluster), Accept: from.Accept}
+	if access.PersonOf(r.Context()).May(access.Administer) { // the form of others lacks the arguments of that plan
+		wanted.Replaces = from.ID
+	}
+	return launchView(site, book, wanted, values, withheld(from)), nil
 }
 
 // withheld asks for each argument of a plan whose value is not kept, by name.

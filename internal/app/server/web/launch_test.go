@@ -109,6 +109,7 @@ func TestAWrongValueIsShownAtItsFieldAndNothingIsLost(t *testing.T) {
 		plan := w.plan(form)
 		assert.Equal(t, map[string]string{"limit": "1m", "loud": "false", "mode": "slow", "nodes": `["pve2","pve3"]`}, plan.Values)
 		form.Set("arg.password", "")
+		form.Set("replaces", plan.ID)
 		page = w.get("/runbooks/north/own?from=" + plan.ID)
 		assert.Equal(t, form, asSent(page), "a plan leads back to its form")
 		assert.Regexp(t, `id="help-password">\s*<p class="bad"><b>Enter the value again`, page)

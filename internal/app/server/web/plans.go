@@ -50,7 +50,7 @@ func (p *Pages) planAgain(r *http.Request, person string) (destination, error) {
 		return destination{path: "/plans"}, err
 	}
 	form := url.Values{
-		"site": {from.Site}, "runbook": {from.Runbook}, "cluster": {from.Cluster}, "schedule": {from.Schedule},
+		"site": {from.Site}, "runbook": {from.Runbook}, "cluster": {from.Cluster}, "schedule": {from.Schedule}, "replaces": {from.ID},
 		"accept": lists.AppendNew(slices.Clone(from.Accept), r.PostForm["accept"]...), "argument": r.PostForm["argument"],
 	}
 	for name, value := range from.Values {
@@ -88,7 +88,7 @@ func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missi
 		name, value, _ := strings.Cut(argument, "=")
 		values[name] = value
 	}
-	wanted.Accept = form["accept"]
+	wanted.Accept, wanted.Replaces = form["accept"], noted("replaces")
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		wanted.Arguments = append(wanted.Arguments, name+"="+values[name])
 	}
@@ -99,7 +99,7 @@ func (p *Pages) startPlan(r *http.Request, person string, form url.Values, missi
 		if book.Name == "" {
 			return destination{path: "/plans"}, err
 		}
-		return destination{form: new(launchView(site, book, wanted.Cluster, values, problems))}, err
+		return destination{form: new(launchView(site, book, wanted, values, problems))}, err
 	}
 	problems, err := p.fleet.CheckArguments(r.Context(), wanted)
 	if len(missing) > 0 {
@@ -139,5 +139,10 @@ func (p *Pages) applyPlan(r *http.Request, person string) (destination, error) {
 		access.Note(r.Context(), "site", plan.Site)
 		access.Note(r.Context(), "runbook", plan.Runbook)
 	}
+	return destination{path: pathOf("plans", r.PathValue("plan"))}, err
+}
+
+func (p *Pages) discardPlan(r *http.Request, _ string) (destination, error) {
+	_, err := p.fleet.DiscardPlan(r.PathValue("plan"))
 	return destination{path: pathOf("plans", r.PathValue("plan"))}, err
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
 type runsData struct {
@@ -43,8 +45,8 @@ func (p *Pages) runs(r *http.Request) (view, error) {
 		q.Status = ""
 		d.AnyStatus = p.fleet.Runs(q)
 	}
-	if waiting := d.AnyStatus.ByStatus[fleet.StatusWaiting]; waiting > 0 { // as the filter counts them
-		d.AnyStatus.ByStatus[string(journal.Running)] += waiting
+	if n := d.AnyStatus.ByStatus[fleet.StatusWaiting] + d.AnyStatus.ByStatus[fleet.StatusStopping]; n > 0 { // as the filter counts them
+		d.AnyStatus.ByStatus[string(journal.Running)] += n
 	}
 	for _, s := range d.Sites {
 		d.Clusters = append(d.Clusters, s.Clusters...)
@@ -57,14 +59,54 @@ func (p *Pages) runs(r *http.Request) (view, error) {
 type runData struct {
 	fleet.RunDetail
 	Report report.PageView
-	Logs   []fleet.HostLog
-	Output fleet.Output
+	// Verdict is that of Report, unless the server knows more.
+	Verdict string
+	Logs    []fleet.HostLog
+	Output  fleet.Output
 	// Reading is the last of its cluster, which an approval should take into account.
 	Reading *fleet.Cluster
 	Choices choices
 	// Nodes are the states to show. NodesNow says that they are from Reading, and not from the journal.
 	Nodes    nodestate.Nodes
 	NodesNow bool
+	// Down are the guests of its cluster that are down now. Starts say how to start those that a drain has left down.
+	Down   guestsDown
+	Starts []rollbacks.Way
+	// OutageIsOver says that the guests which the run has left down run again.
+	OutageIsOver bool
+}
+
+// withGuestsDown puts the guests that are down first, on the page of the last run and of each run that has drained a node.
+func (d runData) withGuestsDown(now situation) runData {
+	hasDrained := len(d.Report.Page.Nodes) > 0
+	if !hasDrained && now.lastEnded().ID != d.ID {
+		return d
+	}
+	d.Down = now.Down
+	if now.Stopped().ID == d.ID && !d.Choices.RollbackFirst { // a rollback starts them
+		d.Starts = d.Nodes.Starts("")
+	}
+	if len(d.Down) == 0 {
+		d.OutageIsOver = d.isOutageOver()
+		return d
+	}
+	d.Report.Outage = ""
+	if hasDrained && hasSucceeded(d.Run) && d.ID >= now.lastUpgrade().ID {
+		d.Verdict, d.Report.Mark = "The run has ended, but "+d.Down.Headline()+".", "warn"
+	}
+	return d
+}
+
+// isOutageOver reports whether a reading after the run's end shows all guests running that the run has left down.
+func (d runData) isOutageOver() bool {
+	if d.Report.Outage == "" || d.State == journal.Running || d.Reading == nil || d.Reading.Error != "" {
+		return false
+	}
+	isRunning := func(o summary.Outage) bool {
+		return lists.First(d.Reading.Guests, func(g health.Guest) bool { return g.ID == o.ID }).Status == "running"
+	}
+	down := d.Report.Page.Summary().Down
+	return d.Reading.Read.After(d.Report.Page.Ended) && len(lists.Filter(down, isRunning)) == len(down)
 }
 
 // Concerns are the problems of Reading, but for notes and for what only tells of this run.
@@ -103,8 +145,11 @@ func (d runData) Summary() []string {
 	})
 }
 
-// Repeats reports whether an urgent section has only what the problems and their remedy show.
+// Repeats reports whether an urgent section has only what the page shows above it, or what is over.
 func (d runData) Repeats(section string) bool {
+	if section == "guests-down" {
+		return len(d.Down) > 0 || d.OutageIsOver
+	}
 	others := d.Report.Page.Errors
 	for _, problem := range d.Report.Problems {
 		others = lists.Filter(others, func(e report.PageMessage) bool {
@@ -146,7 +191,13 @@ func (p *Pages) run(r *http.Request) (view, error) {
 	if d.Choices.Instead.ID != "" || run.ReplacedBy != "" || run.OldLab {
 		d.Report = page.WithoutAdvice().LiveView()
 	}
-	v := view{template: "run", Tab: "runs", Title: run.Status + ": " + d.Report.Title, Data: d}
+	d.Verdict = d.Report.Page.Verdict
+	if run.RejectedBy != "" {
+		d.Verdict, d.Report.Mark = "The run has stopped because "+run.RejectedBy+" refused to continue. Nothing has failed.", "warn"
+		d.Report.Urgent = nil // it would advise fixing a cause
+	}
+	d = d.withGuestsDown(now)
+	v := view{template: "run", Tab: "runs", Title: runStatus(run.Run) + ": " + d.Report.Title, Data: d}
 	v.flags = p.fleet.CommandFlags(run.Site, run.Cluster)
 	if run.State == journal.Running {
 		v.follow = run.ID

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/app/server/httpstatus"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 func (p *Pages) schedules(*http.Request) (view, error) {
@@ -16,7 +17,13 @@ func (p *Pages) schedules(*http.Request) (view, error) {
 	return view{template: "schedules", Tab: "schedules", Title: "Schedules", Data: struct {
 		Rollouts []fleet.Rollout
 		Others   []fleet.Schedule
-	}{rollouts, outside(rollouts, p.fleet.Schedules())}}, nil
+		Broken   []fleet.Site
+	}{rollouts, outside(rollouts, p.fleet.Schedules()), brokenSites(p.fleet.Sites())}}, nil
+}
+
+// brokenSites are those whose files do not load, so that their clusters and schedules are unknown.
+func brokenSites(all []fleet.Site) []fleet.Site {
+	return lists.Filter(all, func(s fleet.Site) bool { return s.Error != "" })
 }
 
 func isPart(s fleet.Schedule, r fleet.Rollout) bool { return r.Site == s.Site && r.Name == s.Rollout }
@@ -31,13 +38,19 @@ func outside(rollouts []fleet.Rollout, all []fleet.Schedule) []fleet.Schedule {
 type scheduleData struct {
 	fleet.Schedule
 	Rollouts []fleet.Rollout
+	Typed    pauseForm
 }
 
-func (p *Pages) schedule(r *http.Request) (view, error) {
+// pauseForm has the fields of a pause that was refused.
+type pauseForm struct{ Until, Reason string }
+
+func (p *Pages) schedule(r *http.Request) (view, error) { return p.scheduleView(r, pauseForm{}) }
+
+func (p *Pages) scheduleView(r *http.Request, typed pauseForm) (view, error) {
 	site, name, _ := scheduleOf(r)
 	s, err := p.fleet.Schedule(site, name)
 	own := slices.DeleteFunc(p.fleet.Rollouts(), func(r fleet.Rollout) bool { return !isPart(s, r) })
-	return view{template: "schedule", Tab: "schedules", Title: name, Data: scheduleData{s, own}}, err
+	return view{template: "schedule", Tab: "schedules", Title: name, Data: scheduleData{s, own, typed}, flags: p.fleet.CommandFlags(site, s.Cluster)}, err
 }
 
 func scheduleOf(r *http.Request) (site, name, path string) {
@@ -64,7 +77,15 @@ func (p *Pages) pauseSchedule(r *http.Request, person string) (destination, erro
 	access.Note(r.Context(), "until", until)
 	access.Note(r.Context(), "reason", reason)
 	_, err := p.fleet.PauseSchedule(r.Context(), person, site, name, until, reason)
-	return destination{path: path}, err
+	next := destination{path: path}
+	if err == nil {
+		return next, nil
+	}
+	if again, unknown := p.scheduleView(r, pauseForm{until, reason}); unknown == nil {
+		again.static = true // an update would remove the error
+		next.form = &again
+	}
+	return next, httpstatus.Errorf(httpstatus.Of(err), "%s", strings.Replace(err.Error(), "--until", "end date", 1)) // the page has no flags
 }
 
 func (p *Pages) resumeSchedule(r *http.Request, person string) (destination, error) {

@@ -20,11 +20,14 @@ import (
 type situation struct {
 	fleet.Cluster
 	runs []fleet.Run
+	Down guestsDown
 }
 
 func (p *Pages) situationOf(c fleet.Cluster) situation {
 	runs := p.fleet.Runs(fleet.RunQuery{Site: c.Site, Cluster: c.Name}).Runs
-	return situation{c, lists.Filter(runs, func(r fleet.Run) bool { return r.Command != "rehearse" && !r.OldLab })}
+	s := situation{Cluster: c, runs: lists.Filter(runs, func(r fleet.Run) bool { return r.Command != "rehearse" && !r.OldLab })}
+	s.Down = p.guestsDownIn(s)
+	return s
 }
 
 // Incidents are the headlines of the open incidents that the site has not accepted.
@@ -75,14 +78,15 @@ func (s situation) Stopped() fleet.Run {
 	if back := find(upgrade.Rollbacks.Unfinished()); back.ID != "" && s.successor(back).ID == "" {
 		return back
 	}
-	for _, n := range s.Nodes() {
-		if run := find(n.Run); hasFailed(run) && !n.Manual {
-			return run
-		}
+	if run := lists.First(s.runs, s.hasLeftANode); run.ID != "" {
+		return run
 	}
 	undecided := hasFailed(upgrade) && len(upgrade.Rollbacks) == 0 && s.successor(upgrade).ID == ""
 	if undecided && time.Since(upgrade.Created) < interruptedFor {
 		return upgrade
+	}
+	if last := s.lastEnded(); len(s.Down) > 0 && len(s.Incidents()) == 0 && !hasSucceeded(last) {
+		return last
 	}
 	if len(s.Incidents()) == 0 {
 		return fleet.Run{}
@@ -93,8 +97,19 @@ func (s situation) Stopped() fleet.Run {
 	})
 }
 
+// hasLeftANode reports whether a run has stopped in any way before it had finished a node. Manual work is meant to be left.
+func (s situation) hasLeftANode(r fleet.Run) bool {
+	if r.State == journal.Running || hasSucceeded(r) {
+		return false
+	}
+	if nodes := s.Nodes(); nodes != nil {
+		return slices.ContainsFunc(nodes, func(n nodestate.Node) bool { return n.Run == r.ID && !n.Manual })
+	}
+	return slices.ContainsFunc(s.Left, func(p event.Pending) bool { return p.Run == r.ID && p.ID == nodestate.DrainID(p.Undo.Host) })
+}
+
 func (s situation) needsAttention() bool {
-	return len(s.Incidents()) > 0 || len(s.Nodes().Starts("")) > 0 || (s.Stopped().ID != "" && s.Active().ID == "")
+	return len(s.Down)+len(s.Incidents()) > 0 || len(s.Nodes().Starts("")) > 0 || (s.Stopped().ID != "" && s.Active().ID == "")
 }
 
 func hasSucceeded(r fleet.Run) bool {
@@ -102,7 +117,7 @@ func hasSucceeded(r fleet.Run) bool {
 }
 
 func hasFailed(r fleet.Run) bool {
-	return slices.Contains([]event.Status{event.Failed, event.Refused, event.Unreachable}, event.Status(r.Status))
+	return r.RejectedBy == "" && slices.Contains([]event.Status{event.Failed, event.Refused, event.Unreachable}, event.Status(r.Status))
 }
 
 // choices are the ways on that the page of a run offers.

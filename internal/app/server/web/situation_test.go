@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
+	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
@@ -88,7 +89,7 @@ func TestChoicesFitTheSituation(t *testing.T) {
 		"succeeded": {[]fleet.Run{upgrade("1", "changed")}, nil, choices{}, false},
 		"repeated":  {[]fleet.Run{upgrade("2", "changed"), upgrade("1", "failed")}, nil, choices{}, false},
 	} {
-		s := situation{fleet.Cluster{Report: &health.Report{}}, c.runs}
+		s := situation{Cluster: fleet.Cluster{Report: &health.Report{}}, runs: c.runs}
 		s.Report.Findings = c.findings
 		if len(c.runs) > 1 {
 			c.want.Instead = c.runs[0]
@@ -104,5 +105,34 @@ func TestARunOfAnEarlierLabNeedsNoDecision(t *testing.T) {
 		assert.NotContains(t, w.get("/"), "Review the run")
 		assert.Contains(t, w.get(path), "in an earlier lab")
 		assert.NotRegexp(t, `id="(rollback|resume|remedy)"|pxrun resume|apply rollback`, w.get(path))
+	})
+}
+
+func TestASuccessIsNotShownWhileAGuestIsDown(t *testing.T) {
+	back := fleet.Run{ID: "2", Runbook: rollbacks.RunbookName, State: journal.Over, Status: "changed", Began: true}
+	down := pve.Finding{Severity: pve.Critical, Name: "guest_down:vm101"}
+	accepted := pve.Finding{Severity: pve.Critical, Name: "guest_down:vm102", Accepted: "retired"}
+	s := situation{Cluster: fleet.Cluster{Report: &health.Report{}}, runs: []fleet.Run{back}}
+	s.Report.Findings = []pve.Finding{accepted, down, {Severity: pve.Critical, Name: "offline:pve1"}}
+	s.Down = new(Pages).guestsDownIn(s)
+	require.Equal(t, guestsDown{down}, s.Down)
+	assert.True(t, s.needsAttention())
+
+	d := runData{RunDetail: fleet.RunDetail{Run: back}, Verdict: "The rollback succeeded."}
+	d.Report = report.PageView{Mark: "ok", Page: &report.Page{Nodes: nodestate.Nodes{{Name: "pve3", State: nodestate.RolledBack}}}}
+	d = d.withGuestsDown(s)
+	assert.Equal(t, s.Down, d.Down)
+	assert.NotContains(t, d.Verdict, "succeeded")
+	assert.NotEqual(t, "ok", d.Report.Mark)
+}
+
+func TestAFailedRunIsListedUntilItsRunbookHasRunAgain(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		patching := func(m *journal.Meta) { m.Runbook = "guest_upgrade" }
+		row := `id="failed-` + w.Finished(event.Failed, patching)
+		w.Finished(event.Changed)
+		assert.Contains(t, w.get("/"), row)
+		w.Finished(event.Changed, patching)
+		assert.NotContains(t, w.get("/"), row)
 	})
 }

@@ -92,6 +92,7 @@ func (p *Pages) Routes() []access.Route {
 	accept("/plans/{plan}", "plan.create", access.Administer, p.planAgain)
 	accept("/runs/{run}", "plan.create", access.Administer, p.planAgain)
 	accept("/plans/{plan}/apply", "plan.apply", access.Administer, p.applyPlan)
+	accept("/plans/{plan}/discard", "plan.discard", access.Operate, p.discardPlan)
 	accept("/plans/{plan}/changelogs", "plan.changelogs", access.Operate, p.readChangelogs)
 	accept("/runs/{run}/changelogs", "run.changelogs", access.Operate, p.readChangelogs)
 	accept("/schedules/{site}/{name}/answer", "schedule.answer", access.Operate, p.answerSchedule)
