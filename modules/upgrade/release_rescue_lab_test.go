@@ -151,3 +151,29 @@ func TestALockedGuestStartsOnlyIfItCanRunNowhereElse(t *testing.T) {
 		})
 	}
 }
+
+func TestARunningGuestLosesOnlyTheLockOfPxrunsMigration(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		args           string
+		silent, locked bool
+	}{
+		"pxrun's migration has failed": {args: restartAndReturn},
+		"its source does not answer":   {args: restartAndReturn, silent: true, locked: true},
+		"pxrun has not migrated it":    {args: `containers = "leave"`, locked: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				tgt := oneGuest(t, "lxc", false)
+				tgt.Converge(drainModule(), c.args)
+				tgt.Must(tgt.Lab.Guests().Where(100)[0], "sleep 30; sed -i '1i lock: migrate' /etc/pve/lxc/100.conf")
+				if c.silent {
+					tgt.Lab.Machine("pve2").PowerOff()
+				}
+				require.Empty(t, closeRun(t, tgt, true))
+				require.Equal(t, c.locked, tgt.Lab.Guests().List()[0].Lock != "")
+			})
+		})
+	}
+}

@@ -75,6 +75,7 @@ func TestRule(t *testing.T) {
 		"it was removed":                 {vm().with(func(s *sample) { s.Gone = true }), left(asfound.Removed)},
 		"it has powered itself off":      {vm().moved().at(2, incident.PoweredOff), left(asfound.PowerOff)},
 		"a backup will restart it":       {vm().at(1, incident.Stopped).with(func(s *sample) { s.Task, s.Facts.Guest.Lock = "vzdump", "backup" }), left(asfound.Backup)},
+		"a task is working on it":        {vm().at(1, incident.Crashed).with(func(s *sample) { s.Task = "qmstart" }), left(asfound.Busy)},
 		"the site lets it stop":          {vm().at(1, incident.Crashed).with(func(s *sample) { s.Excuse = "may_stop" }), left(asfound.Crash)},
 		"the run has not touched it":     {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home = "" }), left(asfound.Crash)},
 		"an incident names it":           {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home, s.Named = "", true }), started(asfound.Crash)},
