@@ -154,7 +154,7 @@ func (y *year) observeEve() eve {
 		e.offline = y.sleeper
 	}
 	for _, s := range y.lab.Guests().List() {
-		if r := y.guests[s.ID]; r.Running {
+		if r := y.guests[s.ID]; s.ID < firstVisitor && r.Running {
 			hold := holdOf(y.configOf(r), len(y.awake()))
 			owner, listed := y.listed[s.ID]
 			e.guests[s.ID] = prospect{

@@ -117,7 +117,7 @@ func waitFor(ctx context.Context, d time.Duration) bool {
 
 // finishBackup ends the job once the upgrade is over. It reports whether the job would outlast the window, and
 // still held a guest in the window's last hour. That hour is for the work that the upgrade would have had to do.
-func (y *year) finishBackup(job *backupJob, began time.Time) (outlasts bool) {
+func (y *year) finishBackup(job *backupJob, began time.Time, v *stay) (outlasts bool) {
 	if job == nil {
 		return false
 	}
@@ -129,6 +129,7 @@ func (y *year) finishBackup(job *backupJob, began time.Time) (outlasts bool) {
 		require.NoError(y.t, y.lab.ClearFault(id))
 	}
 	job.running.Wait()
+	v.acting.Wait()                // A visitor's backup waits for the job.
 	<-time.After(10 * time.Second) // On the idle lab, the cleanup after the backup of a stopped VM would come hours late.
 	fmt.Fprint(&y.diary, &job.output)
 	require.False(y.t, slices.ContainsFunc(y.lab.Guests().List(), isLocked), "the upgrade has interrupted a backup")

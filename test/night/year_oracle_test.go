@@ -32,7 +32,7 @@ func (y *year) watchPower() {
 		if up || y.over.Load() { // the lab starts no guest without its storage
 			return
 		}
-		for id, nodes := range y.lab.Guests().Places() {
+		for id, nodes := range withoutVisitors(y.lab.Guests().Places()) {
 			assert.False(y.t, len(nodes) > 0 && y.guests[id].onSharedStorage(), "guest %d runs without its storage", id)
 		}
 	})

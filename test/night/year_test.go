@@ -17,9 +17,11 @@ import (
 
 	"github.com/pxrun/pxrun/cli"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
+	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/stretchr/testify/assert"
@@ -51,7 +53,8 @@ type year struct {
 	timer     *controller
 	processes sync.WaitGroup // that a tick has started
 	// The admin's delays are drawn apart, so that a further notification does not change the rest of a year.
-	random, delays *rand.Rand
+	// So are the acts of owners during a night.
+	random, delays, owners *rand.Rand
 
 	workers        []string // the nodes that are always on
 	sleeper        string   // "" if there is none
@@ -77,8 +80,8 @@ type year struct {
 
 func newYear(seed uint64, counts, peaks map[string]int) *year {
 	return &year{
-		random: rand.New(rand.NewPCG(seed, 1)), delays: rand.New(rand.NewPCG(seed, 2)), counts: counts, peaks: peaks,
-		guests: map[int]*resident{}, versions: map[string]string{}, boots: map[string]*atomic.Int32{},
+		random: rand.New(rand.NewPCG(seed, 1)), delays: rand.New(rand.NewPCG(seed, 2)), owners: rand.New(rand.NewPCG(seed, 3)),
+		counts: counts, peaks: peaks, guests: map[int]*resident{}, versions: map[string]string{}, boots: map[string]*atomic.Int32{},
 	}
 }
 
@@ -182,18 +185,21 @@ func (y *year) playWeek(week int) {
 		y.idleUntil(week, 0, "01:30")
 		y.tick()
 	}
+	guests := y.inviteVisitors()
 	y.idleUntil(week, 0, "02:00")
 	y.publishUpdates(week)
 	y.breakSomething()
 	began, warned := time.Now(), y.warnedOf()
-	homes := y.lab.Guests().Places()
+	homes := withoutVisitors(y.lab.Guests().Places())
 	earlier := len(y.lab.Guests().Outages())
 	before := y.observeEve()
 	backup := y.startBackup(week)
 	announced := admin.Plans(y.lab)
+	y.beginVisit(guests)
 	mail := y.runSchedule(week)
-	outlasted := y.finishBackup(backup, began)
-	outages := y.lab.Guests().Outages()[earlier:]
+	guests.cancel()
+	outlasted := y.finishBackup(backup, began, guests)
+	outages := lists.Filter(y.lab.Guests().Outages()[earlier:], func(o guest.Outage) bool { return o.Guest < firstVisitor })
 	y.checkDowntimes(announced(), backup.withoutDelays(outages))
 	if y.auto {
 		y.checkWays(before, outages)
@@ -202,6 +208,7 @@ func (y *year) playWeek(week int) {
 	if outlasted {
 		y.resumeAfterBackup(mail)
 	}
+	y.endVisit(guests)
 	assert.Equal(y.t, backup.withoutHeld(homes), backup.withoutHeld(y.lab.Guests().Places()), "guests that do not return pile up on other nodes")
 	y.checkGrowth(week)
 }

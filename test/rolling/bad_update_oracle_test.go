@@ -86,6 +86,9 @@ func (o *oracle) lookAtSymptom() {
 		if s.kind != silentAgent {
 			o.n.w.watch.addExcuse(g.ID, "the symptom has hit it") // requireRunningOrNamed takes over
 		}
+		if s.kind == dyingInit.kind && o.endsLikePowerOff(g.ID) {
+			continue
+		}
 		if o.n.except(g.ID, func(e *exception) bool { return e.hidesHit != nil && e.hidesHit(o, g.ID) }) {
 			continue
 		}

@@ -3,6 +3,7 @@ package rolling_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -16,6 +17,20 @@ import (
 
 // dyingInit ends each container some time after its start.
 var dyingInit = symptom{kind: "guest-poweroff", phase: "guest:arrived:ct"}
+
+// endsLikePowerOff reports whether the rule takes a container's dead init for its own power-off. It suspects only an established
+// container that pxrun has started: one that its owner has just created or restarted may well be meant to end.
+func (o *oracle) endsLikePowerOff(id int) bool {
+	o.mu.Lock()
+	byOwner := id >= firstNew || slices.ContainsFunc(o.deeds, func(d deed) bool { return d.ID == id && d.output == "" && (d.interrupts() || d.has("start") || d.has("migrate")) })
+	o.stopped[id] = o.stopped[id] || byOwner
+	o.mu.Unlock()
+	if byOwner {
+		o.n.log("the init of guest %d dies after its owner's start", id)
+		o.n.w.watch.noteOwner(fmt.Sprint("pct stop ", id))
+	}
+	return byOwner
+}
 
 // firstJob is the ID of the first short-lived guest, such as one of a CI system.
 const firstJob = firstNew + 900
