@@ -74,7 +74,11 @@ func (c closing) run(ctx context.Context) (guestStates, error) {
 	f := c.read(ctx)
 	isSettling := func(v verdict.Verdict) bool { return v.Settling }
 	if !c.hurried && !c.readOnly && slices.ContainsFunc(f.verdicts, isSettling) {
-		settle := module.Condition{Name: "the guests have settled", Timeout: standsStill, Every: 5 * time.Second, Check: func(waiting context.Context) error {
+		limit := standsStill
+		if slices.ContainsFunc(f.verdicts, func(v verdict.Verdict) bool { return v.Settling && v.Difference && v.Cause == asfound.Busy }) {
+			limit = max(limit, c.start) // The task may be a slow start.
+		}
+		settle := module.Condition{Name: "the guests have settled", Timeout: limit, Every: 5 * time.Second, Check: func(waiting context.Context) error {
 			if now := c.read(waiting); waiting.Err() == nil {
 				f = now
 			}

@@ -22,7 +22,9 @@ var dyingInit = symptom{kind: "guest-poweroff", phase: "guest:arrived:ct"}
 // container that pxrun has started: one that its owner has just created or restarted may well be meant to end.
 func (o *oracle) endsLikePowerOff(id int) bool {
 	o.mu.Lock()
-	byOwner := id >= firstNew || slices.ContainsFunc(o.deeds, func(d deed) bool { return d.ID == id && d.output == "" && (d.interrupts() || d.has("start") || d.has("migrate")) })
+	byOwner := id >= firstNew || slices.ContainsFunc(o.deeds, func(d deed) bool {
+		return d.ID == id && d.output == "" && (d.interrupts() || d.has("start") || d.has("migrate"))
+	})
 	o.stopped[id] = o.stopped[id] || byOwner
 	o.mu.Unlock()
 	if byOwner {

@@ -38,6 +38,8 @@ type history struct {
 	cause  asfound.Cause
 	since  time.Time
 	detail string
+	// beforeStart is the cause that a start has yet to end, because its task is still running.
+	beforeStart asfound.Cause
 	// node is where the guest last ran, and started is when it began there.
 	node, cameFrom string
 	started        time.Time
@@ -150,6 +152,9 @@ func (h *history) start(e incident.Event) {
 	}
 	if e.Node != h.node {
 		h.cameFrom = h.node
+	}
+	if h.beforeStart = ""; e.ByTask && !e.Done {
+		h.beforeStart = h.cause
 	}
 	h.cause, h.detail, h.node, h.started = "", "", e.Node, e.At
 	h.noted, h.asked, h.migration, h.failedOn, h.failure = false, false, nil, "", ""

@@ -3,7 +3,9 @@
 package verdict
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -112,7 +114,8 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 	case asfound.Unknown:
 		v.Difference = !found.Reported
 	case asfound.Busy:
-		v.Difference = found.Moves && h.migration != nil && h.migration.Node == found.Home
+		isOwed := slices.Contains([]asfound.Cause{asfound.Pxrun, asfound.Crash, asfound.NodeDown, asfound.EarlyEnd}, cmp.Or(h.cause, h.beforeStart))
+		v.Difference = isOwed || found.Moves && h.migration != nil && h.migration.Node == found.Home
 	default: // pxrun only mentions the guest
 	}
 	unjudged := found.Judged == 0 || h.started.Unix() > found.Judged
