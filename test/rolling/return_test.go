@@ -95,7 +95,7 @@ func TestScenarioGuestsStayAwayFromABrokenNode(t *testing.T) {
 func TestScenarioARollbackStartsAGuestThatIsStuckWithItsDisk(t *testing.T) {
 	for name, command := range map[string]string{
 		"the first advice": `(?s:ct 102 \S+ is down.*?)pxrun (.*)`,
-		"from the summary": `(?s:ct 102 \S+ on pve1 is DOWN\..*?)pxrun (.*)`,
+		"from the summary": `(?s:ct 102 \S+ on pve1 is DOWN\..*?)pxrun ((?:apply|resume|release) .*)`,
 		"automatically":    "",
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -26,7 +26,7 @@ notify "ops" {
   on  = ["done", "failed", "refused", "cancelled", "paused"]
 }
 `
-	messageLines = 10
+	messageLines = 11
 )
 
 // inbox receives the notifications of a site.
@@ -222,7 +222,7 @@ func TestEndAfterAnIncidentAndAFailedInstallation(t *testing.T) {
 	onLab(t, threeNodes, func(s *site) {
 		defer s.breakLabDuringInstallation("pve2", lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "103"})()
 		s.breakLab(lab.Fault{Kind: "fail", Target: "pve2", Phase: "apt:setup:pve-manager"})
-		end := s.run(engine.ExitPartly, quickUpgrade).from(` DOWN\.\nFailed`)
+		end := s.run(engine.ExitPartly, quickUpgrade).from(`^Failed`)
 		assert.Less(t, end.height(), lines, "the prompt needs a line:\n%s", end.text)
 		end.withoutTimes().expect("end-incident-and-failure")
 	})
@@ -234,5 +234,11 @@ func TestAGuestThatFailsToStartIsNotifiedDuringTheRun(t *testing.T) {
 		s.run(engine.ExitPartly, quickUpgrade+` --arg guests={"103"="shutdown"}`).from(` DOWN\.`).withoutTimes().expect("end-guest-down")
 		s.expectMessages("messages-guest-down")
 		require.Greater(t, time.Since(s.inbox.messages[0].at), 4*time.Minute, "the run waits five minutes for the start")
+
+		require.Contains(t, s.run(engine.ExitLeft, "status --prometheus").text, `problem="guest_down:vm103"`)
+		for _, command := range []string{"runs show last --json", "report --json"} {
+			require.Regexp(t, `"guests_down": ?\[\s*\{\s*"id": ?103,`, s.run(engine.ExitDone, command).text)
+		}
+		s.run(engine.ExitDone, "report").from(`^## Guests that are down`).before("## Errors").withoutTimes().expectLong("report-guest-down")
 	})
 }

@@ -65,6 +65,12 @@ func (s screen) from(pattern string) screen {
 	return screen{s.site, s.text[start:]}
 }
 
+// before drops a text, and everything below it.
+func (s screen) before(text string) screen {
+	s.text, _, _ = strings.Cut(s.text, text)
+	return s
+}
+
 // expect compares the screen with testdata/NAME.golden, and checks that it fits the terminal.
 func (s screen) expect(name string) {
 	s.site.t.Helper()

@@ -7,10 +7,12 @@ import (
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/pxrun/pxrun/internal/app/controller/records"
+	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -58,17 +60,34 @@ func (m *Monitor) findGuestsDown(
 		}}
 	}
 	duringRun := slices.ContainsFunc(r.Findings, func(f pve.Finding) bool { return f.Check == "run" })
+	isAbandoned := func(v verdict.Verdict) bool {
+		return v.Excuse == v.Held().Excuse && m.hasGivenUp(r.States.Of(v.Found.Home))
+	}
 	down = lists.Filter(down, func(v verdict.Verdict) bool {
-		return isDifference(v, duringRun) || v.Excuse == verdict.Problem(v.Guest).Name() // Status lists accepted problems too.
+		return isDifference(v, duringRun) || isAbandoned(v) || v.Excuse == verdict.Problem(v.Guest).Name() // Status lists accepted problems too.
 	})
 	return lists.Map(down, func(v verdict.Verdict) pve.Finding {
 		g, problem := v.Result(r.Cluster), verdict.Problem(v.Guest)
 		f := pve.Finding{Severity: pve.Critical, Node: g.Node, Check: problem.Check, Fault: problem, Saw: g.Guest + " should run, but is down: " + g.Why}
+		if isAbandoned(v) { // The exit status keeps saying that its node is out of service, whose return starts it.
+			f.Severity = pve.Warning
+		}
 		if remedy := summary.RemedyOf(g, r.States.Of(g.Node)); remedy.Lead != "" {
 			f.Remedy = strings.ToLower(remedy.Lead[:1]) + remedy.String()[1:]
 		}
 		return f
 	})
+}
+
+// hasGivenUp reports whether the run that has drained a node has failed or was killed. Until then, the guests that it
+// has shut down are down on purpose.
+func (m *Monitor) hasGivenUp(n nodestate.Node) bool {
+	store, err := m.c.Store()
+	if err != nil || n.Run == "" || n.Running || n.Manual {
+		return false
+	}
+	run, err := store.Info(n.Run)
+	return err == nil && (run.Ended == nil || notify.Failure(run.Ended.Status))
 }
 
 // isDifference reports whether a guest is a problem now. An unknown cause fails only one run, but stays a problem.
