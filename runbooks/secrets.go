@@ -74,12 +74,43 @@ func (l *loader) declareSecrets() {
 func (l *loader) checkSecrets() {
 	for _, name := range l.decls.secrets.order {
 		s := l.secretBy[name]
-		if words := l.secretSource(s); s.source == "file" && len(words) > 0 && l.hidden.redactor != nil {
-			l.hidden.redactor.AddFile(secretReader{around: l.around, dir: filepath.Dir(l.src.open(s.block.DefRange.Filename))}.locate(words[0]))
+		if words := l.secretSource(s); len(words) > 0 && l.opts.ResolveSecrets {
+			l.hideDeclared(s, words[0])
 		}
 		var d time.Duration
 		l.attributes(s.content, constantScope).duration("timeout", &d)
 	}
+}
+
+// hideDeclared masks a secret that no expression may use, because a task can still copy its file or print its variable.
+// It reads only what has no side effects, so no pipe and no command. Errors are left to the first use of the secret.
+func (l *loader) hideDeclared(s *secretDecl, source string) {
+	r := secretReader{around: l.around, dir: filepath.Dir(l.src.open(s.block.DefRange.Filename))}
+	var files []string
+	switch s.source {
+	case "env":
+		l.hidden.addText(withoutLineEnd(input.Unmarked(l.around.env[source])))
+	case "file":
+		files = append(files, r.locate(source))
+	}
+	if file, ok := secret.Credential(l.around.env[secret.CredentialsVariable], secret.CredentialPrefix+s.name); ok {
+		files = append(files, file)
+	}
+	for _, file := range files {
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if raw, err := input.ReadFile(file, maxSecret); err == nil {
+			l.hidden.addText(withoutLineEnd(input.Unmarked(string(raw))))
+		}
+		if l.hidden.redactor != nil {
+			l.hidden.redactor.AddFile(file)
+		}
+	}
+}
+
+func withoutLineEnd(text string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
 }
 
 var constantScope = scope{constant: true}
@@ -149,7 +180,7 @@ func (l *loader) secretValue(s *secretDecl) cty.Value {
 		l.recordUnreadSecret(s.name, diag.Error("Secret not read", why, s.at), excused)
 		return unknown
 	}
-	text := strings.TrimSuffix(strings.TrimSuffix(string(raw), "\n"), "\r")
+	text := withoutLineEnd(string(raw))
 	if text == "" {
 		why := fmt.Sprintf("The secret %q was read, but its value is empty.", s.name)
 		l.recordUnreadSecret(s.name, diag.Error("Secret is empty", why, s.at), l.forMessages)

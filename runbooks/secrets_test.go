@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/stretchr/testify/require"
 )
@@ -156,6 +158,34 @@ secret "unused" { command = "echo x >> ran" }
 	ran, err := os.ReadFile(filepath.Join(dir, "ran"))
 	require.NoError(t, err)
 	require.Equal(t, "x\n", string(ran))
+}
+
+func TestUnusedSecretsAreMaskedWithoutSideEffects(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600)) // opening it would block
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "secret.command"), []byte("beaver"), 0o600))
+	files := map[string]string{"plain": "otter\n", "wide": "\xff\xfem\x00i\x00n\x00k\x00", "empty": "", "site.hcl": fmt.Sprintf(`
+secret "plain" { file = "plain" }
+secret "wide" { file = "wide" }
+secret "variable" { env = "TOKEN" }
+secret "command" { command = "touch %[1]s/ran" }
+secret "program" { command = "touch %[1]s/ran" }
+secret "pipe" { file = "%[1]s/pipe" }
+secret "folder" { file = "." }
+secret "missing" { file = "missing" }
+secret "empty" { file = "empty" }
+secret "unset" { env = "UNSET" }`, dir)}
+	const text = "otter mink stoat beaver heron"
+	for resolve, want := range map[bool]string{false: text, true: "(secret) (secret) (secret) (secret) heron"} {
+		o := runbooks.Options{
+			ResolveSecrets: resolve, Redactor: secret.NewRedactor(),
+			Environ: []string{"PATH=/usr/bin:/bin", "TOKEN=stoat", secret.CredentialsVariable + "=" + dir},
+		}
+		_, diags := loadFiles(t, files, o)
+		require.Empty(t, diags)
+		require.Equal(t, want, o.Redactor.Redact(text))
+		require.NoFileExists(t, filepath.Join(dir, "ran"))
+	}
 }
 
 func TestSecretsOfOtherRunbooksAreLeftAlone(t *testing.T) {

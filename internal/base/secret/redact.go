@@ -21,7 +21,7 @@ type Redactor struct {
 	files []string
 }
 
-// AddFile makes the file of a secret known. Its content is not masked, since the run may not use that secret.
+// AddFile makes the file of a secret known. A copy of it is then recognized in any encoding.
 func (r *Redactor) AddFile(path string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
