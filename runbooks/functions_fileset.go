@@ -66,6 +66,10 @@ func (s *fileSearch) find() ([]string, error) {
 		return nil, errOutsideFolder
 	}
 	s.pattern = path.Clean(s.pattern)
+	// doublestar takes a } without a { literally. Only such a pattern stays valid with one more { in front.
+	if !doublestar.ValidatePattern(s.pattern) || doublestar.ValidatePattern("{"+s.pattern) {
+		return nil, fmt.Errorf("%q is not a valid pattern: check its brackets and braces", s.pattern)
+	}
 	var names []string
 	err := doublestar.GlobWalk(s, s.pattern, func(name string, _ fs.DirEntry) error {
 		info, err := s.Stat(name)
@@ -77,9 +81,6 @@ func (s *fileSearch) find() ([]string, error) {
 		}
 		return err
 	}, doublestar.WithFailOnIOErrors())
-	if errors.Is(err, doublestar.ErrBadPattern) {
-		err = fmt.Errorf("%q is not a valid pattern: check its brackets and braces", s.pattern)
-	}
 	slices.Sort(names)
 	return slices.Compact(names), err
 }

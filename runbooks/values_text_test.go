@@ -56,6 +56,7 @@ func TestFileset(t *testing.T) {
 		`".", "*.txt"`: `["hello.txt"]`, `".", "**/*.txt"`: `["hello.txt","sub/deep.txt"]`, `"sub", "**"`: `["deep.txt"]`,
 		`".", "{s?b/*,[!a]*.bin}"`: `["binary.bin","sub/deep.txt"]`, `".", "sub"`: `[]`, `"missing", "*"`: `[]`,
 		`".", "["`: "", `"sub", "{x,..}/*"`: "", `"hello.txt", "*"`: "",
+		`".", "{a"`: "", `".", "a}"`: "", `".", "{a,b}}"`: "", `".", "a}{b"`: "", `".", "a\\}"`: `[]`, `".", "[h}]*.txt"`: `["hello.txt"]`,
 	} {
 		got, problems := echo(t, "fileset("+args+")")
 		require.Equal(t, want, got, "%s: %s", args, problems)
