@@ -56,7 +56,7 @@ func (s *Script) UnsetGlobals(api *API, given ...string) (warnings diag.List) {
 			if mayMissAssignments := hasUnreadFile || computesNames; mayMissAssignments && !looksMisspelt {
 				continue
 			}
-			text := fmt.Sprintf("The global %q is never assigned, so it is nil.%s", read.name, f.unsetGlobalHint(read.name, suggestion))
+			text := fmt.Sprintf("The global %q is never assigned, so it is nil.%s", read.name, f.unsetGlobalHint(read, suggestion))
 			warnings = append(warnings, diag.Warning("Undefined global", text, f.wordAt(read.line, read.name))...)
 			if len(warnings) == maxUnsetGlobals {
 				return warnings
@@ -76,11 +76,14 @@ var providedTo = map[string]string{
 }
 
 // unsetGlobalHint returns the most specific advice for an undefined global. otherSpelling may be "".
-func (s *Script) unsetGlobalHint(name, otherSpelling string) string {
-	likelyMistake := otherSpelling
-	if slices.Contains(s.globals.locals, name) {
+func (s *Script) unsetGlobalHint(read globalAtLine, otherSpelling string) string {
+	name, likelyMistake := read.name, otherSpelling
+	switch {
+	case slices.ContainsFunc(s.globals.localFunctions, func(f localFunction) bool { return f.name == name && f.first <= read.line && read.line <= f.last }):
+		return fmt.Sprintf(" The function in local %[1]s = function cannot see its own name: write local function %[1]s.", name)
+	case slices.Contains(s.globals.locals, name):
 		likelyMistake = " The local variable with this name is not visible here: declare it earlier, or outside its block."
-	} else if otherSpelling == "" && slices.Contains(s.globals.updated, name) {
+	case otherSpelling == "" && slices.Contains(s.globals.updated, name):
 		likelyMistake = fmt.Sprintf(" The variable is read before it is assigned: declare it first, with local %s = ….", name)
 	}
 	libraryReplacement := elsewhere[name] // for standard Lua libraries that scripts do not have
@@ -144,6 +147,14 @@ type globalUses struct {
 	literals []string        // strings and field names
 	required map[string]bool // the modules that are passed to require by a literal name
 	dynamic  bool            // the file may set globals, or require files, whose names are computed
+
+	localFunctions []localFunction
+}
+
+// localFunction is a statement `local name = function … end`, with the lines of the function.
+type localFunction struct {
+	name        string
+	first, last int
 }
 
 type globalAtLine struct {
@@ -225,6 +236,12 @@ func (s treeScanner) visit(node any) {
 		for i, target := range n.Lhs[:min(len(n.Lhs), len(n.Rhs))] {
 			if v, ok := target.(*ast.IdentExpr); ok && failsOnNil(n.Rhs[i], v.Value) {
 				s.uses.updates[globalAtLine{v.Value, v.Line()}]++
+			}
+		}
+	case *ast.LocalAssignStmt:
+		for i, name := range n.Names[:min(len(n.Names), len(n.Exprs))] {
+			if f, ok := n.Exprs[i].(*ast.FunctionExpr); ok && !isLocalFunction(n) {
+				s.uses.localFunctions = append(s.uses.localFunctions, localFunction{name, f.Line(), f.LastLine()})
 			}
 		}
 	case *ast.FuncDefStmt:

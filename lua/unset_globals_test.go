@@ -23,6 +23,8 @@ func TestUnsetGlobals(t *testing.T) {
 		"\xef\xbb\xbf\r\nprint(maybe)\r\nprint(maybe)":           `x.lua:2:7 The global "maybe" is never assigned, so it is nil. If that is intended, write _G.maybe.`,
 		"do local n = 1 end return n":                            "The local variable with this name is not visible here",
 		"local function a() b() end local function b() end":      "The local variable with this name is not visible here",
+		"local f = function(n)\n return f(n)\nend":               "write local function f.",
+		"f()\nlocal f = function() end":                          "The local variable with this name is not visible here",
 		"return os.time(), io.read()":                            "Use host:read()",
 		"return self.name":                                       "It is defined only in gates, hooks",
 		"function M.f() end":                                     `"M"`,
