@@ -30,7 +30,7 @@ func (a Assignment) Words() []string {
 	return strings.FieldsFunc(a.Value, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// wordsWritten returns the items or keys that are literals or references to nodes. It evaluates nothing else.
+// wordsWritten returns the items or keys that are literals or references to nodes, and checks.UnknownWord for any other.
 func wordsWritten(expr hcl.Expression) (words []string) {
 	switch e := hcl.UnwrapExpression(expr).(type) {
 	case *hclsyntax.TupleConsExpr:
@@ -39,23 +39,29 @@ func wordsWritten(expr hcl.Expression) (words []string) {
 		}
 	case *hclsyntax.ObjectConsExpr:
 		for _, item := range e.Items {
-			words = append(words, wordsWritten(item.KeyExpr)...)
+			key, _ := item.KeyExpr.Value(nil) // unknown unless it is a literal
+			words = append(words, wordsOf(key)...)
 		}
 	case *hclsyntax.ScopeTraversalExpr:
 		if node, ok := step(e.Traversal, 2); ok && e.Traversal.RootName() == "cluster" && node != "nodes" {
 			return []string{node}
 		}
-	case *hclsyntax.LiteralValueExpr, *hclsyntax.TemplateExpr, *hclsyntax.ObjectConsKeyExpr:
+		return []string{checks.UnknownWord}
+	case *hclsyntax.LiteralValueExpr, *hclsyntax.TemplateExpr:
 		v, _ := e.Value(nil) // unknown unless it is a literal
 		return wordsOf(v)
+	default:
+		return []string{checks.UnknownWord}
 	}
 	return words
 }
 
-// wordsOf returns the items of a list, or the keys of a map. It leaves out secrets.
+// wordsOf returns the items of a list, or the keys of a map. A secret counts as unknown.
 func wordsOf(v cty.Value) (words []string) {
 	switch {
-	case v.ContainsMarked() || v.IsNull() || !v.IsKnown():
+	case v.ContainsMarked() || !v.IsKnown():
+		return []string{checks.UnknownWord}
+	case v.IsNull():
 		return nil
 	case v.Type().IsPrimitiveType():
 		return []string{argumentText(v)}

@@ -62,7 +62,7 @@ func wordsOf(v lua.Value) []string {
 	case map[string]lua.Value:
 		return KeysOf(v)
 	}
-	return nil
+	return []string{checks.UnknownWord}
 }
 
 // Kind is the role in which a site uses a script. The values appear in messages.

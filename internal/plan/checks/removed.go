@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
@@ -16,59 +17,162 @@ const removedFrom = `boot_ready ceph_restart ceph_upgrade ceph_upgrade_daemons c
 	failover_drill fence_device handover health health_check maintenance major_install major_upgrade node_healthy preflight reboot release
 	release_nodes replace_node retire_node rollback rolling_reboot rolling_restart rolling_upgrade upgrade`
 
-// removedArguments gives, for each argument, the names that replace a word of its value. The word takes the place of WORD.
-var removedArguments = map[string]string{
-	"tolerate":                "offline:WORD reachable:WORD maintenance:WORD",
-	"ceph_accept":             "ceph:WORD",
-	"allow_failed":            "units:*:WORD units:*:WORD.service",
-	"allow_inactive_storages": "storage:*",
-	"accept_incidents":        "WORD",
-	"decided":                 "next_boot:*:WORD",
-	"ignore":                  "WORD:*",
-	"ignore_checks":           "WORD:*",
-	"ignore_findings":         "WORD:*",
-	"ignore_preflight":        "WORD:*",
+// UnknownWord stands for a value, or a part of one, that is computed or secret.
+const UnknownWord = ""
+
+// removedArgument says which problem names replace the words of an argument's value. Each text lists several names.
+// A name with a placeholder, such as NODE, is only a form: the user must complete it.
+type removedArgument struct {
+	rule       string            // the word takes the place of WORD
+	exceptions map[string]string // for the words that the rule gets wrong
+	forms      string            // for UnknownWord
 }
 
-// renamedWords are the words for which that rule gives a wrong name. Some have no equivalent.
-var renamedWords = map[string]string{
+var ignoredChecks = removedArgument{rule: "WORD:*", exceptions: map[string]string{
 	"storages": "storage:*", "shares": "storage:*", "space": "disk:* storage_full:*", "clock": "time:*", "clocks": "time:*",
-	"kernel": "upgraded:*:kernel", "lxcfs": "upgraded:*:lxcfs", "pve8to9": "upgraded:*:pve8to9", "OSDMAP_FLAGS": "ceph_flags:noout",
-	"OSD_FLAGS": "", "OSD_DOWN": "", "MON_DOWN": "", "legacy_keys": "", "false": "",
+	"kernel": "upgraded:*:kernel", "lxcfs": "upgraded:*:lxcfs", "pve8to9": "upgraded:*:pve8to9", "count": "count",
+	"rtt": "links:NODE:NUMBER:SPEED", "osds": "ceph:OSD_DOWN:osd.ID", "backups": "backup_age:GUEST backups:GUEST",
+}}
+
+var removedArguments = map[string]removedArgument{
+	"tolerate": {rule: "offline:WORD reachable:WORD maintenance:WORD", forms: "offline:NODE reachable:NODE maintenance:NODE"},
+	"ceph_accept": {rule: "ceph:WORD", forms: "ceph:CHECK ceph:CHECK:SUBJECT", exceptions: map[string]string{
+		"OSD_DOWN": "ceph:OSD_DOWN:osd.ID", "MON_DOWN": "ceph:MON_DOWN:mon.NODE", "PG_AVAILABILITY": "", "legacy_keys": "",
+		"OSDMAP_FLAGS": "ceph_flags:noout", "OSD_FLAGS": "ceph_flags:FLAG:SUBJECT",
+	}},
+	"allow_failed":            {rule: "units:*:WORD units:*:WORD.service", forms: "units:NODE:UNIT"},
+	"allow_inactive_storages": {rule: "storage:*", forms: "storage:STORAGE"},
+	"accept_incidents":        {rule: "WORD"},
+	"decided":                 {rule: "next_boot:*:WORD", forms: "next_boot:NODE:FINDING"},
+	"ignore":                  ignoredChecks,
+	"ignore_checks":           ignoredChecks,
+	"ignore_findings":         ignoredChecks,
+	"ignore_preflight":        ignoredChecks,
+}
+
+var (
+	placeholder = lazy.Compile(`\b[A-Z]{2,}\b`)
+	// bootWarning matches the findings of package boot. No question of a major upgrade has such a name.
+	bootWarning = lazy.Compile(`^(?:(?:boot|btrfs|dkms|esp|firewall|fstab|kernel|network|nic|passphrase|sdn|service|ssh|unread):.+|hostname|storage:[^:]+)$`)
+)
+
+// translation is what replaces one word.
+type translation struct {
+	names []string
+	forms []string
+	// isGuess says that the old argument did not know the word, so the names only follow the user's likely intent.
+	isGuess bool
+}
+
+func translate(argument, word string) translation {
+	a := removedArguments[argument]
+	exception, isException := a.exceptions[word]
+	unread, isUnread := strings.CutPrefix(word, "unread:")
+	switch {
+	case word == UnknownWord:
+		return translation{forms: strings.Fields(a.forms)}
+	case isException && placeholder.MatchString(exception):
+		return translation{forms: strings.Fields(exception)}
+	case isException:
+		return translation{names: strings.Fields(exception)}
+	case argument == "decided" && isUnread:
+		return translation{forms: []string{"read:NODE:" + unread}}
+	case argument == "ceph_accept" && strings.HasPrefix(word, "no"): // a flag, such as noout
+		return translation{names: validNames("ceph_flags:" + word), isGuess: true}
+	case a.rule == ignoredChecks.rule && strings.Contains(word, ":"):
+		return guessName(word)
+	case a.rule == ignoredChecks.rule && entryOf(word).Accept == ByFullName:
+		return translation{forms: entryOf(word).Forms}
+	case argument == "allow_failed": // a unit's name may have characters that a problem's name replaces
+		word = strings.NewReplacer("@", "-", `\`, "-").Replace(word)
+	}
+	return translation{names: validNames(strings.ReplaceAll(a.rule, "WORD", word))}
+}
+
+// guessName handles the name of a problem or of a boot warning in a list of checks.
+func guessName(word string) translation {
+	hasSameParts := func(form string) bool { return strings.Count(form, ":") == strings.Count(word, ":") }
+	if bootWarning.MatchString(word) && !slices.ContainsFunc(EntryFor(word).Forms, hasSameParts) {
+		t := translate("decided", word)
+		t.isGuess = true
+		return t
+	}
+	if names := validNames(word); len(names) > 0 || EntryFor(word).Accept == Never {
+		return translation{names: names, isGuess: true}
+	}
+	return translation{forms: EntryFor(word).Forms}
+}
+
+func validNames(text string) []string {
+	return lists.Filter(strings.Fields(text), func(name string) bool { return Validate(name) == nil && !strings.HasSuffix(name, ".service.service") })
+}
+
+// overriding returns the words that override a check. A switch that is off has none.
+func overriding(argument string, words []string) []string {
+	isOff := func(word string) bool { return slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(word)) }
+	if argument == "allow_inactive_storages" && slices.ContainsFunc(words, isOff) {
+		return nil
+	}
+	return lists.AppendNew([]string{}, words...)
 }
 
 // Replacement returns the problem names that replace the words of an argument. removed is false for any other argument.
 // A word has no name if its check must be accepted for one object at a time.
 func Replacement(argument string, words []string) (names []string, removed bool) {
-	rule, removed := removedArguments[argument]
-	for _, word := range words {
-		patterns, renamed := renamedWords[word]
-		if !renamed {
-			patterns = strings.ReplaceAll(rule, "WORD", word)
+	_, removed = removedArguments[argument]
+	for _, word := range overriding(argument, words) {
+		if t := translate(argument, word); !t.isGuess {
+			names = lists.AppendNew(names, t.names...)
 		}
-		if argument == "allow_failed" { // a unit's name may have characters that a problem's name replaces
-			patterns = strings.NewReplacer("@", "-", `\`, "-").Replace(patterns)
-		}
-		names = lists.AppendNew(names, strings.Fields(patterns)...)
 	}
-	wrong := func(name string) bool { return Validate(name) != nil || strings.HasSuffix(name, ".service.service") }
-	return slices.DeleteFunc(names, wrong), removed
+	return names, removed
 }
 
 // DescribeRemoved returns the error text for an argument that owner, a module or runbook, does not declare. It returns ""
 // unless acceptances have replaced that argument.
 func DescribeRemoved(owner, argument string, words []string) string {
-	names, removed := Replacement(argument, words)
-	if !removed || !slices.Contains(strings.Fields(removedFrom), owner) {
+	if _, removed := removedArguments[argument]; !removed || !slices.Contains(strings.Fields(removedFrom), owner) {
 		return ""
 	}
-	text := fmt.Sprintf("%q has no argument %q. Remove it, and accept each problem by the name that pxrun status or pxrun plan shows. "+
-		"Use --accept NAME, or add to the top level of the site:", owner, argument)
-	if len(names) == 0 {
-		names = []string{"NAME"}
+	return fmt.Sprintf("%q has no argument %q. Remove it.", owner, argument) + adviseAcceptances(argument, overriding(argument, words))
+}
+
+// adviseAcceptances accounts for each word. Only a complete name is shown as a block, so every block works when it is pasted.
+func adviseAcceptances(argument string, words []string) string {
+	var names, lines []string
+	for _, word := range words {
+		t := translate(argument, word)
+		if names = lists.AppendNew(names, t.names...); len(t.names) == 0 {
+			lines = append(lines, describeUntranslated(word, t.forms))
+		}
+	}
+	var text strings.Builder
+	if len(words) > 0 {
+		text.WriteString(" Accept each problem by its name instead, with --accept or with an accept block at the top level of the site:")
 	}
 	for _, name := range names {
-		text += fmt.Sprintf("\n  accept %q { reason = \"known problem\" }", name)
+		fmt.Fprintf(&text, "\n  accept %q { reason = \"known problem\" }", name)
 	}
-	return text
+	for _, line := range lines {
+		text.WriteString("\n" + line)
+	}
+	return text.String()
+}
+
+func describeUntranslated(word string, forms []string) string {
+	const shown = "pxrun status or pxrun plan shows"
+	subject := fmt.Sprintf("%q", word)
+	if word == UnknownWord {
+		subject = "a computed value"
+	}
+	_, noCheck := Lookup(word)
+	switch {
+	case len(forms) > 0:
+		return fmt.Sprintf("For %s, the name has the form %s. Use the full name that %s.", subject, strings.Join(forms, " or "), shown)
+	case word == UnknownWord:
+		return fmt.Sprintf("For %s, use the names that %s, such as zfs:NODE:POOL.", subject, shown)
+	case noCheck == nil && entryOf(word).Accept == Never:
+		return fmt.Sprintf("%s has no equivalent, because its problems cannot be accepted. See: pxrun explain %s", subject, word)
+	}
+	return fmt.Sprintf("%s has no direct equivalent. If a problem still stops the run, use the name that %s.", subject, shown)
 }
