@@ -41,6 +41,7 @@ type arguments struct {
 
 	libraries library.Set
 	library   *library.Library // nil for a task of the site
+	isBuiltIn bool             // the task is part of a built-in runbook
 
 	dynamics  map[*hclsyntax.Block]*dynamicBlock
 	budget    *budget.Budget
@@ -127,7 +128,7 @@ func (a *arguments) preview(s engine.Scope) diag.List {
 		diags = append(diags, a.previewName(v)...)
 	}
 	a.checkTemplate(args)
-	return slices.Concat(diags, a.scriptWarnings(args), a.habitWarnings(args, v))
+	return slices.Concat(diags, a.scriptWarnings(args), a.habitWarnings(args, v), a.checkDecided(v))
 }
 
 // previewName judges the task's name while some arguments are unknown. Any of them may come to name the object, so

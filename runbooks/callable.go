@@ -78,6 +78,9 @@ func (l *loader) giveArguments(declared []*Variable, values map[string]given, at
 			l.report(diags)
 			continue
 		}
+		if !g.recorded && l.isBuiltIn(v.Range.Filename) { // a resume turns them into acceptances
+			l.report(refuseBootWarnings(runbook, v.Name, v.Value, g.at))
+		}
 		parts[v.Name] = v.Value
 		l.libraries.grantPaths(v, g)
 		if v.Sensitive {
@@ -105,7 +108,7 @@ func (l *loader) directArguments(declared []*Variable, runbook string, at hcl.Ra
 		v, diags := declared[i].parseText(a.Value, "--arg", "--arg "+a.Name)
 		l.report(tagWithArgument(a.Name, diags))
 		if !diags.HasErrors() {
-			values[a.Name] = given{value: v, from: "--arg"}
+			values[a.Name] = given{value: v, from: "--arg", recorded: a.Recorded}
 			l.around.inputs.add("--arg "+a.Name, canonical(v))
 		}
 	}

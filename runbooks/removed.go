@@ -22,6 +22,26 @@ func unknownArgument(runbook, name string, words []string, declared []*Variable,
 	return diag.Error(diag.UnknownArgument, detail, at)
 }
 
+// refuseBootWarnings is the error for boot warnings in an argument of a module or built-in runbook.
+func refuseBootWarnings(owner, name string, v cty.Value, at hcl.Range) diag.List {
+	if name != "decided" { // other values may be large
+		return nil
+	}
+	if detail := checks.DescribeBootWarnings(owner, name, wordsOf(v)); detail != "" {
+		return diag.Error(diag.InvalidValue, detail, at)
+	}
+	return nil
+}
+
+// checkDecided applies refuseBootWarnings to a task. A built-in runbook's own argument has been checked where it was given.
+func (a *arguments) checkDecided(v cty.Value) diag.List {
+	const name = "decided"
+	if v, _ = v.Unmark(); a.isBuiltIn || !v.IsKnown() || v.IsNull() || !v.Type().IsObjectType() || !v.Type().HasAttribute(name) {
+		return nil
+	}
+	return refuseBootWarnings(a.module.Spec().Name, name, v.GetAttr(name), a.module.Args().RangeOf(a.body, cty.GetAttrPath(name)))
+}
+
 // Words returns the items of a list, or the keys of a map.
 func (a Assignment) Words() []string {
 	if expr, diags := hclsyntax.ParseExpression([]byte(a.Value), "", hcl.InitialPos); !diags.HasErrors() && strings.ContainsAny(a.Value, "[{") {

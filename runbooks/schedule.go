@@ -276,6 +276,9 @@ func (l scheduleLoader) arguments(s Schedule, a attributes) (texts []string) {
 				"Use secret.<name> inside the runbook instead.", name), at))
 		case value.IsWhollyKnown() && !value.IsNull():
 			l.report(declared[i].accept(given{value: value, from: "the schedule", at: at}, l.functions(declared[i].Range.Filename)))
+			if l.isBuiltIn(declared[i].Range.Filename) {
+				l.report(refuseBootWarnings(s.Runbook, name, value, at))
+			}
 			texts = append(texts, name+"="+argumentText(value))
 		}
 	}

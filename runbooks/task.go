@@ -291,7 +291,7 @@ func (bu *builder) arguments(t *engine.Task, b *hcl.Block, rest hcl.Body, sc sco
 	a := &arguments{
 		env: bu.env, module: t.Module, body: rest, spec: spec, block: p.rolling, task: t.Label, label: b.LabelRanges[len(b.LabelRanges)-1],
 		dir: filepath.Dir(bu.l.src.open(b.DefRange.Filename)), seen: bu.l.around.seen, reads: checkout.Of(bu.l.ctx),
-		libraries: bu.l.libraries.all, library: bu.l.libraries.byFile[b.DefRange.Filename],
+		libraries: bu.l.libraries.all, library: bu.l.libraries.byFile[b.DefRange.Filename], isBuiltIn: bu.l.isBuiltIn(b.DefRange.Filename),
 	}
 	if _, renders := t.Module.NewArgs().(functionUser); renders {
 		a.functions = bu.l.functions(b.DefRange.Filename)

@@ -20,6 +20,8 @@ type given struct {
 	from  string
 	at    diag.Range
 	wider bool // it may have more attributes than the type
+	// recorded says that it comes from a stored run or plan, which the user cannot edit.
+	recorded bool
 	// late is set for an argument that depends on the host or on a result. value is then unknown.
 	late *binding
 }

@@ -24,7 +24,13 @@ func (r Request) withoutRemovedArguments(doc *runbooks.Document) (Request, error
 	for _, text := range r.Arguments {
 		a, _ := runbooks.ParseAssignment(text) // the load has checked it
 		names, removed := checks.Replacement(a.Name, a.Words())
-		if !removed || slices.Contains(declared, a.Name) {
+		if slices.Contains(declared, a.Name) {
+			if r.Saved == nil && slices.Contains(r.recordedArguments, text) { // the argument stays, with the answers to questions
+				replacements[a.Name], _ = checks.Replacement(a.Name, checks.BootWarningsIn(r.Runbook, a.Name, a.Words()))
+			}
+			continue
+		}
+		if !removed {
 			continue
 		}
 		if r.Saved != nil {
@@ -36,7 +42,7 @@ func (r Request) withoutRemovedArguments(doc *runbooks.Document) (Request, error
 	for _, name := range slices.Sorted(maps.Keys(replacements)) {
 		r.Accept = lists.AppendNew(slices.Clone(r.Accept), replacements[name]...)
 		r.translatedAccept = slices.Concat(r.translatedAccept, replacements[name])
-		r.Arguments = lists.Filter(r.Arguments, func(text string) bool { return assignedName(text) != name })
+		r.Arguments = lists.Filter(r.Arguments, func(text string) bool { return assignedName(text) != name || slices.Contains(declared, name) })
 	}
 	return r, nil
 }

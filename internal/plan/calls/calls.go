@@ -49,7 +49,7 @@ func DescribeRemoved(task string, given map[string]lua.Value, declared Names) st
 			return text
 		}
 	}
-	return ""
+	return checks.DescribeBootWarnings(task, "decided", wordsOf(given["decided"]))
 }
 
 // wordsOf returns the items of a list, or the keys of a table.

@@ -53,7 +53,7 @@ var removedArguments = map[string]removedArgument{
 var (
 	placeholder = lazy.Compile(`\b[A-Z]{2,}\b`)
 	// bootWarning matches the findings of package boot. No question of a major upgrade has such a name.
-	bootWarning = lazy.Compile(`^(?:(?:boot|btrfs|dkms|esp|firewall|fstab|kernel|network|nic|passphrase|sdn|service|ssh|unread):.+|hostname|storage:[^:]+)$`)
+	bootWarning = lazy.Compile(`^(?:(?:boot|btrfs|dkms|esp|firewall|fstab|kernel|network|nic|passphrase|sdn|service|ssh|unread):.+|hostname|storage:[^:]+|guest:\d+|mapping:.+)$`)
 )
 
 // translation is what replaces one word.
@@ -109,7 +109,9 @@ func validNames(text string) []string {
 
 // overriding returns the words that override a check. A switch that is off has none.
 func overriding(argument string, words []string) []string {
-	isOff := func(word string) bool { return slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(word)) }
+	isOff := func(word string) bool {
+		return slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(word))
+	}
 	if argument == "allow_inactive_storages" && slices.ContainsFunc(words, isOff) {
 		return nil
 	}
@@ -135,6 +137,23 @@ func DescribeRemoved(owner, argument string, words []string) string {
 		return ""
 	}
 	return fmt.Sprintf("%q has no argument %q. Remove it.", owner, argument) + adviseAcceptances(argument, overriding(argument, words))
+}
+
+// BootWarningsIn returns the keys of a major upgrade's argument "decided" that acceptances have replaced. Its other keys still
+// answer questions. For any other argument, it returns nil.
+func BootWarningsIn(owner, argument string, keys []string) []string {
+	if argument != "decided" || (owner != "major_upgrade" && owner != "major_check") {
+		return nil
+	}
+	return lists.Filter(keys, bootWarning.MatchString)
+}
+
+// DescribeBootWarnings returns the error text for the keys that BootWarningsIn finds, or else "".
+func DescribeBootWarnings(owner, argument string, keys []string) string {
+	if keys = BootWarningsIn(owner, argument, keys); len(keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The argument %q does not accept boot warnings. Remove %s from it.", argument, strings.Join(keys, ", ")) + adviseAcceptances(argument, keys)
 }
 
 // adviseAcceptances accounts for each word. Only a complete name is shown as a block, so every block works when it is pasted.

@@ -46,3 +46,11 @@ func TestTheAdviceAccountsForEachWordOfARemovedArgument(t *testing.T) {
 		require.Equal(t, c.onResume, strings.Join(names, " "), c.words)
 	}
 }
+
+func TestBootWarningsAreToldFromTheQuestionsOfAMajorUpgrade(t *testing.T) {
+	questions := strings.Fields(`console backups kernel cluster:votes ceph:release:20 storage:inactive:nas vm:passthrough:100 container:cgroup:201
+		nvidia:vgpu plugin:truenas patched:Storage role:Ops hold:zfs firmware:linux pin:local space:root`)
+	require.Empty(t, checks.DescribeBootWarnings("major_upgrade", "decided", questions))
+	text := checks.DescribeBootWarnings("major_upgrade", "decided", append(questions, "dkms:r8125", "kernel:missing"))
+	require.Equal(t, "next_boot:*:dkms:r8125 next_boot:*:kernel:missing", blocksIn(t, text))
+}
