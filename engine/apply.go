@@ -46,7 +46,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 	if err == nil {
 		err = r.perform(ctx, p)
 	}
-	if b.rb.rescue {
+	if b.rb.rescue && len(r.rollback.secondRuns) == 0 {
 		r.rollback.recordEnd(ctx, err)
 	}
 	s := r.summary(p, err)
@@ -123,6 +123,8 @@ type run struct {
 
 	watches sync.Map // *blockWatch by *Rolling
 	passed  sync.Map // by *Rolling: when the work of a block that is over began
+	// awaiting is the set of the hosts whose drain waits for other hosts.
+	awaiting sync.Map
 	// latestStarts has, by host, the last time at which its work could begin and still end within the time limits of its block.
 	latestStarts sync.Map
 
@@ -221,7 +223,7 @@ func (r *run) perform(ctx context.Context, p *Plan) error {
 	r.recheckFindings(work)
 	r.clearFollowUpNotes(work)
 	r.writeBaselines(work)
-	if r.rollback.performSteps(work); r.rollback.secondRun == nil {
+	if r.rollback.performSteps(work); len(r.rollback.secondRuns) == 0 {
 		r.closeGuests(work, r.blocked(), true)
 	}
 	r.recovery.readReport(work)

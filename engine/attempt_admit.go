@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // passKind says why an attempt is about to make changes.
@@ -29,6 +31,9 @@ func (a *attempt) admit(ctx context.Context, kind passKind) error {
 		return err
 	}
 	if err := a.checkIncidents(ctx, kind); err != nil {
+		return safeguardError{err}
+	}
+	if err := a.refuseAfterFailedUpdate(); err != nil {
 		return safeguardError{err}
 	}
 	a.reportPass(ctx, kind)
@@ -87,6 +92,29 @@ func (a *attempt) checkIncidents(ctx context.Context, kind passKind) error {
 		w.checkedAfterDrain.Store(a.subject, true)
 	}
 	return err
+}
+
+// refuseAfterFailedUpdate keeps an update from a host of a watched block, once it has failed on more hosts than the block allows.
+// Without this, a host that works in parallel would install it, because it has begun before the failure.
+func (a *attempt) refuseAfterFailedUpdate() error {
+	r, block := a.r, a.n.block
+	w := r.watchOf(block)
+	if w == nil || !a.n.spec.PinsPackages || len(a.changes) == 0 || r.b.rollsBack(block) {
+		return nil
+	}
+	installs := r.e.rollbacks.read().Installs
+	failed := lists.Filter(w.hosts, func(host string) bool {
+		_, installed := installs[host]
+		step, dropped := r.droppedAt(host)
+		return installed && dropped && r.b.byPath(step) != nil && r.b.byPath(step).block == block
+	})
+	if _, hasBegun := installs[a.subject]; hasBegun || len(failed) <= newWindow(w.hosts, block).maxFailed {
+		return nil
+	}
+	return &module.Refusal{
+		Host: a.subject, Gate: "install the update", Saw: strings.Join(failed, ", ") + " has failed after installing it",
+		Want: "no failure on an upgraded node",
+	}
 }
 
 // reportPass shows the user what the approved plan has not shown.

@@ -35,6 +35,9 @@ func (u *undos) requireAfterHook(ctx context.Context, t *target, c module.Change
 		pending = t.n.afterScriptAsUndo()
 	case t.n.reliesOnAfterHook(c):
 		pending = t.n.afterHookAsUndo()
+		for _, after := range t.b.afterHookTasks(t.n) { // A script may try the block again after a revert.
+			t.e.finishedHooks.Delete(taskOnHost{Step: after.task.Path, Host: t.completeOrigin(undo.Origin{}, c.Host, c.Hook).Host})
+		}
 	default:
 		return nil
 	}
@@ -70,6 +73,8 @@ type HookPoint struct {
 	Name string // "before_drain"
 	// Counterpart is the matching after hook, which is assumed to revert this hook's changes. It is nil if there is none.
 	Counterpart *HookPoint
+	// FollowsReturn marks the hook after a host's return to service. It also runs when a revert has returned the host.
+	FollowsReturn bool
 }
 
 // matchingAfterHook returns the hook that must follow the task's own hook, or nil.

@@ -333,6 +333,10 @@ func (s assignment) performItem(ctx context.Context, item *Item, o *outcome) (fa
 	for try := 1; ; try++ {
 		o.notDone = nil
 		err := s.attemptWithRedrain(ctx, item, o)
+		for s.awaitNeededHosts(ctx, err) {
+			o.notDone = nil
+			err = s.attemptWithRedrain(ctx, item, o)
+		}
 		if err == nil {
 			return nil
 		}

@@ -47,6 +47,9 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 	defer p.crew.stopWorkers()
 	b.noProbes = sitecode.Forbidden(ctx)
 	e.reach(ctx, b)
+	if e.isRollbackToApply(b) && e.awaitAbsentNodes(ctx, b, nil) {
+		e.reach(ctx, b)
+	}
 	e.excludeUnreachableNodes(ctx, b)
 	e.leaveOutOffline(ctx, b)
 	p.steps(ctx, b.rb.Steps, nil, nil)

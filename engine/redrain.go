@@ -3,9 +3,13 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Suppose that a rolling block has drained pve1, and that somebody starts a guest there before the upgrade begins. The upgrade
@@ -44,6 +48,38 @@ func (s assignment) attemptWithRedrain(ctx context.Context, item *Item, o *outco
 		}
 		o.notDone = nil // The next attempt plans these changes again.
 	}
+}
+
+const (
+	neededHostsWait  = 3 * time.Hour
+	neededHostsEvery = 5 * time.Second
+)
+
+// awaitNeededHosts waits for the hosts that a module.NeedsHostsError names, and reports whether they are finished. It does not wait
+// for a host that is waiting itself, perhaps for this one.
+func (s assignment) awaitNeededHosts(ctx context.Context, err error) bool {
+	r, e, step := s.r, s.r.e, s.n.task.Path
+	needs, ok := errors.AsType[*module.NeedsHostsError](err)
+	if !ok || !s.n.isInRollingBlock() {
+		return false
+	}
+	r.awaiting.Store(s.subject, true)
+	defer r.awaiting.Delete(s.subject)
+	if slices.ContainsFunc(needs.Hosts, func(host string) bool { _, waits := r.awaiting.Load(host); return waits }) {
+		return false
+	}
+	waiting, stop := r.untilStopped(ctx)
+	defer stop()
+	until, began := "the work on "+strings.Join(needs.Hosts, ", ")+" is finished", e.cfg.Clock.Now()
+	e.tell(ctx, step, s.subject, event.Waiting{For: until, Saw: "a guest cannot migrate to any other node", Limit: neededHostsWait})
+	for lists.Overlap(r.blockOf(s.n.block, s.subject).Away, needs.Hosts) && e.cfg.Clock.Now().Sub(began) < neededHostsWait {
+		if e.cfg.Clock.Sleep(waiting, neededHostsEvery) != nil {
+			break
+		}
+	}
+	e.tell(ctx, step, s.subject, event.Waited{For: until, Duration: e.cfg.Clock.Now().Sub(began)})
+	e.dropAllCachedReads()
+	return lists.ContainsAll(r.blockOf(s.n.block, s.subject).Done, needs.Hosts)
 }
 
 // drainTaskOf returns the task that orders a rolling block's hosts and takes them out of service, or nil.

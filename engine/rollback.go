@@ -31,8 +31,8 @@ import (
 // rollback holds a run's state for an automatic rollback. Both the upgrade's run and the second run have one.
 type rollback struct {
 	run *run // the run that this value belongs to
-	// secondRun is set in the upgrade's run. It is the second run, once that has begun.
-	secondRun *run
+	// secondRuns is set in the upgrade's run, once the second run has begun. A host that fails meanwhile gets a further one.
+	secondRuns []*run
 	// allHostsDone is set in the second run, when its rolling block is complete.
 	allHostsDone bool
 }
@@ -164,26 +164,86 @@ func (l *rollbackLog) read() rollbacks.History {
 // performSteps performs the rollback that was decided, if any.
 func (k *rollback) performSteps(ctx context.Context) {
 	upgrade := k.run
-	if upgrade.b.isRollback() || upgrade.stopped() != nil { // A rollback is not itself rolled back.
+	if upgrade.stopped() != nil {
 		return
 	}
-	runbook := upgrade.e.switchToRollback()
-	if runbook == nil {
-		return
+	last := upgrade // A resume performs the rollback's steps as its own.
+	if !upgrade.b.isRollback() {
+		runbook := upgrade.e.switchToRollback()
+		if runbook == nil {
+			return
+		}
+		second, err := k.planWhenNodesAnswer(ctx, runbook)
+		if err != nil {
+			k.recordRefusal(ctx, second, err)
+			return
+		}
+		k.performSecondRun(ctx, second)
+		last = second
 	}
-	_, _ = upgrade.callClosingStep(ctx, module.Closing{Hurried: true}) // The plan asks the gates, and names a guest that stays down.
-	second, err := k.planSecondRun(ctx, runbook)
-	if err != nil {
-		k.recordRefusal(ctx, second, err)
-		return
+	for next := k.planForNewSuspects(ctx, last); next != nil; next = k.planForNewSuspects(ctx, last) {
+		k.performSecondRun(ctx, next)
+		last = next
 	}
-	k.secondRun = second                     // The upgrade's summary will include its steps.
-	upgrade.e.approvePackages(ctx, second.b) // Pin the planned versions.
+	if last != upgrade {
+		last.closeGuests(ctx, last.failureOrStop(), true)
+		last.rollback.recordEnd(ctx, last.failureOrStop())
+	}
+}
+
+// planWhenNodesAnswer plans the second run. It waits once for nodes that boot, also if they go down only during the planning.
+func (k *rollback) planWhenNodesAnswer(ctx context.Context, runbook *Runbook) (*run, error) {
+	startGuests := func() { // The plan asks the gates, and names a guest that stays down.
+		_, _ = k.run.callClosingStep(ctx, module.Closing{Hurried: true})
+	}
+	startGuests()
+	if !k.awaitAbsentNodes(ctx) {
+		second, err := k.planSecondRun(ctx, runbook)
+		if err == nil || !k.awaitAbsentNodes(ctx) {
+			return second, err
+		}
+	}
+	startGuests()
+	return k.planSecondRun(ctx, runbook)
+}
+
+func (k *rollback) performSecondRun(ctx context.Context, second *run) {
+	k.secondRuns = append(k.secondRuns, second) // The upgrade's summary will include its steps.
+	k.run.e.approvePackages(ctx, second.b)      // Pin the planned versions.
 	second.undos.forgetFinishedWork()
-	second.steps(ctx, runbook.Steps, nil)
+	second.steps(ctx, second.b.rb.Steps, nil)
 	second.undos.resolveRunbookUndos(ctx)
-	second.closeGuests(ctx, second.failureOrStop(), true)
-	second.rollback.recordEnd(ctx, second.failureOrStop())
+}
+
+// planForNewSuspects plans the rollback of the upgraded hosts that have had an incident during the finished rollback last, and
+// records that decision. It returns nil if there are none, or if their rollback is refused. Their incidents then stay open.
+func (k *rollback) planForNewSuspects(ctx context.Context, last *run) *run {
+	e := k.run.e
+	if !last.rollback.allHostsDone || k.run.interruption(ctx) != nil {
+		return nil
+	}
+	history := e.rollbacks.read()
+	var suspects []string
+	for _, block := range RollingBlocks(last.b.rb.Steps) {
+		if w := last.watchOf(block); w != nil {
+			incidents := w.Suspects()
+			suspects = append(suspects, lists.Filter(history.Ahead(), func(host string) bool { return incidents[host] != "" })...)
+		}
+	}
+	if suspects = lists.Without(suspects, history.Last.Hosts...); len(suspects) == 0 {
+		return nil
+	}
+	runbook := e.switchToRollback()
+	e.cfg.Limit = suspects
+	next, err := k.planWhenNodesAnswer(ctx, runbook)
+	if err != nil {
+		e.tell(ctx, noStep, noHost, event.Warning{Text: "cannot roll back " + strings.Join(suspects, ", ") + " too: " + endReason(err)})
+		return nil
+	}
+	report := history.Last
+	report.Hosts = lists.SortedSet(report.Hosts, suspects)
+	e.reportRollback(ctx, report)
+	return next
 }
 
 // switchToRollback makes a runbook of the rollback steps, and limits the engine to the chosen hosts.
@@ -351,13 +411,11 @@ func (k *rollback) completeSummary(s *event.Summary, status event.Status, err er
 }
 
 func (k *rollback) addRollbackSteps(s *event.Summary) {
-	r := k.secondRun
-	if r == nil {
-		return
+	for _, r := range k.secondRuns {
+		ofRollback := r.summary(r.plan, r.failureOrStop())
+		s.Steps = append(s.Steps, ofRollback.Steps...)
+		s.Refused = append(s.Refused, ofRollback.Refused...)
 	}
-	ofRollback := r.summary(r.plan, r.failureOrStop())
-	s.Steps = append(s.Steps, ofRollback.Steps...)
-	s.Refused = append(s.Refused, ofRollback.Refused...)
 }
 
 // rollbackFlags returns the flags of the suggested command. They repeat the upgrade's cluster, accepted problems and arguments.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 )
 
 // The failed upgrade will never run the undos of its hooks. The rollback runs these orphaned undos once the host is back in
@@ -47,6 +48,31 @@ func (u *undos) runOrphanedUndos(ctx context.Context, orphans []pendingUndo) {
 	for _, p := range slices.Backward(orphans) {
 		if u.mayRevert() {
 			u.runUndo(ctx, p)
+		}
+	}
+}
+
+// adoptRollbackDrain lets a resumed rollback revert the drain that its earlier process has begun, as that process would have done.
+// It does nothing if the upgrade has left the host out of service, or if the rollback has begun to change its packages.
+func (u *undos) adoptRollbackDrain(host string) {
+	r := u.r
+	if !r.b.isRollback() || slices.Contains(rollbacks.RollbacksIn(r.e.rollbacks.read())[r.e.cfg.RunID].Hosts, host) {
+		return
+	}
+	isInherited := func(p pendingUndo) bool { return p.predatesThisProcess() && p.isBuiltIn() && p.Subject() == host }
+	isForeign := func(p pendingUndo) bool {
+		n := r.b.byPath(p.Step)
+		return isInherited(p) && (p.Run != r.e.cfg.RunID || n == nil || !n.spec.Serves)
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if slices.ContainsFunc(u.pending, isForeign) {
+		return
+	}
+	for i, p := range u.pending {
+		if isInherited(p) {
+			u.changeCounter++
+			u.pending[i].changeNumber, u.pending[i].changedHost = u.changeCounter, host
 		}
 	}
 }

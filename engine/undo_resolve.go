@@ -126,6 +126,7 @@ func (u *undos) resolveHostUndos(ctx context.Context, b *Rolling, host string, e
 
 // revertHost reverts the temporary changes on a failed host, newest first, and reports whether the host is as it was.
 func (u *undos) revertHost(ctx context.Context, b *Rolling, host string) (asItWas bool) {
+	u.adoptRollbackDrain(host)
 	u.resolveHostUndos(ctx, b, host, workFailedBeforeRevert) // the undos from after the drain
 	asItWas = u.revertPreparations(ctx, b, host)             // pxrun's own changes, such as the drain
 	// Now the undos from before the drain can run. After an interrupt, the end of the run resolves them.
@@ -228,6 +229,7 @@ type undoFacts struct {
 	afterHookExcluded bool // The user has excluded that hook from the run.
 	hasLaterChanges   bool // A later change, which may depend on the temporary change, has not been reverted.
 	awaitsReturn      bool // The undo is a gate's, and its node is still out of service.
+	afterHookIsSafe   bool // The after hook only needs its host to be in service, and the host is.
 }
 
 func (f undoFacts) decideUndoAction(end workEnding) undoAction {
@@ -253,7 +255,7 @@ func (f undoFacts) actionAfterSuccess() undoAction {
 }
 
 func (f undoFacts) actionAfterFailure() undoAction {
-	if f.kind == undo.AfterHook { // An after hook is written for successful work. Only the user can tell whether it is safe now.
+	if f.kind == undo.AfterHook && !f.afterHookIsSafe { // It is written for successful work. Only the user can tell whether it may run now.
 		return keepUndo
 	}
 	if f.hasLaterChanges {
@@ -264,9 +266,10 @@ func (f undoFacts) actionAfterFailure() undoAction {
 
 // factsOf collects the facts about the undo p. n is the task that registered p, or nil for a Lua runbook's own script.
 func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
+	origin := p.Undo.Origin
+	failedStep, _ := u.r.droppedAt(origin.Host)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	origin := p.Undo.Origin
 	f := undoFacts{kind: origin.Kind, always: origin.Always}
 	switch {
 	case n != nil && n.guards != nil: // p is from a gate. The main work is all that happens while the node is out of service.
@@ -282,10 +285,18 @@ func (u *undos) factsOf(p pendingUndo, n *node) undoFacts {
 		f.afterHookPending = n.matchingAfterHook() != nil
 		f.afterHookExcluded = slices.ContainsFunc(u.r.b.afterHookTasks(n), (*node).isDeselected) // by an option such as --tags
 		f.hasLaterChanges = u.hasLaterChangesOnHost(p, u.lastBlockWork[origin.Host])
+		f.afterHookIsSafe = f.afterHookPending && !f.afterHookExcluded && u.followsRevert(n.matchingAfterHook(), origin.Host, failedStep)
 	default: // The main work is the rest of the run.
 		f.hasLaterChanges = u.waitsForUndoInRun(p)
 	}
 	return f
+}
+
+// followsRevert reports whether a hook follows the return to service, has not failed itself, and no drain is left on the host.
+func (u *undos) followsRevert(hook *HookPoint, host, failedStep string) bool {
+	failed := u.r.b.byPath(failedStep)
+	isDrained := slices.ContainsFunc(u.pending, func(q pendingUndo) bool { return q.isBuiltIn() && q.Subject() == host })
+	return hook.FollowsReturn && !isDrained && (failed == nil || failed.task.Point != hook)
 }
 
 // hasLaterChangesOnHost reports whether p's host was changed after p was registered. Changes and undos are numbered in order,

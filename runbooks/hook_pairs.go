@@ -39,7 +39,7 @@ type placedHook struct {
 // registerHookPoint sets Task.Point for the hook tasks at one place, and saves the place for pairHooks unless all its
 // tasks are checks.
 func (l *loader) registerHookPoint(block *engine.Rolling, at hookPlace, name string, steps []engine.Step) {
-	point, mayChange := &engine.HookPoint{Name: name}, false
+	point, mayChange := &engine.HookPoint{Name: name, FollowsReturn: at == afterRelease}, false
 	for _, t := range tasksIn(steps...) {
 		t.Point = point
 		mayChange = mayChange || t.Module.Spec().Purpose != module.Check

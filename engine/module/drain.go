@@ -86,6 +86,18 @@ func (e *NeedsDrainError) Error() string { return e.Cause.Error() }
 // Unwrap gives the cause.
 func (e *NeedsDrainError) Unwrap() error { return e.Cause }
 
+// NeedsHostsError is the refusal of a drain whose guests can only go to hosts on which the block is working too. The engine waits
+// until these are finished, and then tries again.
+type NeedsHostsError struct {
+	Cause error
+	Hosts []string
+}
+
+func (e *NeedsHostsError) Error() string { return e.Cause.Error() }
+
+// Unwrap gives the cause.
+func (e *NeedsHostsError) Unwrap() error { return e.Cause }
+
 // HeldBack explains why a task that continues an upgrade after its rolling block, such as the restart of Ceph's daemons, must not
 // begin more work. It returns "" if the task may continue.
 func HeldBack(t Target) string {

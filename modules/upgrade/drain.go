@@ -199,6 +199,9 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		return d.decide(transport.Afresh(ctx), t, args)
 	}
 	if rollbacks.Tolerates(t).BrokenNodes {
+		if starts := w.planRejoins(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
+			return starts, false, nil
+		}
 		w.assumeRejoined([]string{node})
 		if starts := w.planHAAgentStarts(ctx, t, append([]string{node}, later...)); len(starts) > 0 {
 			return starts, false, nil
@@ -319,10 +322,13 @@ func (d drainer) chooseTargets(ctx context.Context, t module.Target, e *emptying
 		plans = rolling.Targets(s, node, away)
 	}
 	if refusals := w.successors.refuse(rolling.OfferAuto(s, rolling.BlocksOf(plans))); len(refusals) > 0 {
+		if needed := w.busyReplicaTargets(plans, b); len(needed) > 0 {
+			return nil, &module.NeedsHostsError{Cause: refusals, Hosts: needed}
+		}
 		return nil, refusals
 	}
 	if b == nil {
-		if _, refusals := w.reviewReplicas(ctx, t, plans); len(refusals) > 0 {
+		if _, refusals := w.reviewReplicas(ctx, t, plans, false); len(refusals) > 0 {
 			return nil, refusals
 		}
 	}

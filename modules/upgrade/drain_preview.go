@@ -34,7 +34,7 @@ func (w *world) previewGates(t module.Target, block module.Roll, nodes []string)
 	facts.HA = w.HA
 	drained := slices.Collect(maps.Keys(w.ledgers))
 	options := gateOptions{
-		Away: slices.Concat(block.Away, block.Failed, drained),
+		Away: slices.Concat(block.Away, block.Failed, drained, w.disconnected),
 		// Ours may be in HA maintenance mode. Each drain later checks that it was pxrun that enabled the mode.
 		Ours:   nodes,
 		Policy: accept.PolicyOf(t),

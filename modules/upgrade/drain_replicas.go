@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -15,8 +16,9 @@ import (
 // reviewAllReplicas calls reviewReplicas for each drain of the simulated run p, and adds the warnings to p. A drain that may not
 // be needed is not refused: the run asks again after the download.
 func (w *world) reviewAllReplicas(ctx context.Context, t module.Target, p *rolling.Proof, nodes []rolling.Node) (all module.Refusals) {
-	for _, step := range p.Steps() {
-		warnings, refusals := w.reviewReplicas(ctx, t, step.Guests)
+	steps := p.Steps()
+	for _, step := range steps {
+		warnings, refusals := w.reviewReplicas(ctx, t, step.Guests, len(steps) > 1)
 		p.Needless = append(p.Needless, warnings...)
 		for _, refusal := range refusals {
 			if maySkipDrain(nodes, step.Node) {
@@ -30,14 +32,17 @@ func (w *world) reviewAllReplicas(ctx context.Context, t module.Target, p *rolli
 }
 
 // reviewReplicas warns of the replicas that a drain has to sync first. It refuses those whose job is disabled. A job that
-// fails is not ready, although a run tries it once more.
-func (w *world) reviewReplicas(ctx context.Context, t module.Target, plans []rolling.Plan) (warnings []pve.Finding, refusals module.Refusals) {
+// fails is not ready, although a run tries it once more. takesLong says that hours may pass before the drain.
+func (w *world) reviewReplicas(ctx context.Context, t module.Target, plans []rolling.Plan, takesLong bool) (warnings []pve.Finding, refusals module.Refusals) {
 	for _, p := range plans {
 		g, _ := w.Guest(p.ID)
 		if p.Fate != rolling.Moves || p.From != g.Node {
 			continue
 		}
 		r, stale := moves.FindStaleReplica(ctx, t, w.Site, g, p.To)
+		if takesLong && !stale && r.Job.Disabled { // The drain would refuse it, in the middle of the run.
+			r.State, r.Why, stale = guest.Old, "the job is disabled, so nothing keeps the replica current until the migration", true
+		}
 		switch {
 		case !stale, r.Passing && readiness.IsCheck(ctx):
 		case r.State == guest.Old && !r.Job.Disabled: // a slow schedule is no fault
@@ -49,6 +54,29 @@ func (w *world) reviewReplicas(ctx context.Context, t module.Target, plans []rol
 		}
 	}
 	return warnings, refusals
+}
+
+// busyReplicaTargets returns the nodes that the block is working on in parallel, and that have the replicas of all blocked guests.
+// The block avoids such pairs of nodes, but somebody may start a guest afterwards.
+func (w *world) busyReplicaTargets(plans []rolling.Plan, b *module.Block) (busy []string) {
+	if b == nil {
+		return nil
+	}
+	for _, p := range plans {
+		if len(p.Blocks) == 0 {
+			continue
+		}
+		g, _ := w.Guest(p.ID)
+		target, found := lists.Find(b.Away, func(node string) bool {
+			_, replicated := g.JobTo(node)
+			return replicated
+		})
+		if !found {
+			return nil
+		}
+		busy = lists.AppendNew(busy, target)
+	}
+	return busy
 }
 
 // syncHAReplicas prepares the migrations that maintenance mode starts.

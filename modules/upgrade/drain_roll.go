@@ -32,6 +32,7 @@ func (d drainer) roll(ctx context.Context, t module.Target, r module.Roll) (modu
 		return courseWithoutClusterState(ctx, t, r, err)
 	}
 	w.assumeRejoined(nodesAwaitingRollback(t, r))
+	w.assumeRestarted(ctx, t, r)
 	if held := w.refuseAnyReserved(t.Run(), r); len(held) > 0 {
 		return module.Course{Refusals: held, Why: held.Error()}, nil
 	}

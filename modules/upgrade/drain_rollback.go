@@ -2,8 +2,10 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -20,7 +22,8 @@ import (
 // file says how its drains treat each kind of damage:
 //
 //  1. A drained node has dropped out of the cluster: assume that the rollback brings it back.
-//  2. A node with running guests has dropped out: refuse, because its guests cannot migrate.
+//  2. A node with running guests has dropped out: start its cluster services first. If they run, refuse, because
+//     its guests cannot migrate.
 //  3. A node's HA agent has stopped: start it first.
 //  4. A node has an incident, or its Ceph daemons are down: roll that node back first.
 //
@@ -51,6 +54,66 @@ func (w *world) isStillDrained(node string) bool {
 		return listed && !d.MayRun() && w.answers[node].Running[g.ID] != ""
 	})
 }
+
+// findStoppedMembers returns the nodes that answer, and have left the cluster with their guests because a service has stopped.
+func (w *world) findStoppedMembers(ctx context.Context, t module.Target, nodes []string) []string {
+	ask := transport.Command{Argv: []string{"systemctl", "is-active", "pve-cluster", "corosync"}, Timeout: askTimeout}
+	return lists.Filter(nodes, func(node string) bool {
+		if n := w.answers[node]; n == nil || n.Err != nil || w.Members.Online(node) || w.isStillDrained(node) {
+			return false
+		}
+		r, _ := members.Try(ctx, t, node, ask)
+		return lists.Overlap(strings.Fields(r.Out()), []string{"inactive", "failed"})
+	})
+}
+
+// assumeRestarted is assumeRejoined for the nodes whose cluster services the first drain will start.
+func (w *world) assumeRestarted(ctx context.Context, t module.Target, r module.Roll) {
+	stopped := w.findStoppedMembers(ctx, t, nodesAwaitingRollback(t, r))
+	for i, member := range w.Members.Nodes {
+		if !slices.Contains(stopped, member.Name) {
+			continue
+		}
+		w.Members.Nodes[i].Online, w.Nodes[member.Name] = true, w.answers[member.Name]
+		w.disconnected = append(w.disconnected, member.Name)
+		if r.Planning {
+			t.Warn(member.Name, "the node has left the cluster: the rollback first starts its services pve-cluster and corosync")
+		}
+	}
+}
+
+// rejoinLimit includes a boot, because the watchdog of a node with HA guests may expire before its services are back.
+const rejoinLimit = 5 * time.Minute
+
+// planRejoins returns changes that bring those nodes back into the cluster.
+func (w *world) planRejoins(ctx context.Context, t module.Target, nodes []string) (changes []module.Change) {
+	start := transport.Command{Argv: []string{"systemctl", "start", "pve-cluster", "corosync"}, Mutates: true, Timeout: 2 * time.Minute}
+	for _, node := range w.findStoppedMembers(ctx, t, nodes) {
+		isMember := func(ctx context.Context) error {
+			if len(members.FindOffline(ctx, t, []string{node})) > 0 {
+				return errors.New("the other nodes see it as offline")
+			}
+			return runOn(ctx, t, node, "check the quorum", transport.Command{Script: quorumOfPmxcfs, Timeout: askTimeout})
+		}
+		changes = append(changes, module.Change{
+			ID: node + "/rejoin", Host: t.Host().Name, Action: module.Run, Summary: "start the cluster services of " + node,
+			Implied: true, Invalidates: func() bool { return true },
+			Apply: func(ctx context.Context, t module.Target) error {
+				err := runOn(ctx, t, node, "start pve-cluster and corosync", start)
+				if err == nil {
+					err = t.WaitFor(ctx, module.Condition{Name: node + " is back in the cluster", Check: isMember, Timeout: rejoinLimit, Every: 2 * time.Second})
+				}
+				if err != nil {
+					return fmt.Errorf("%w\n  next: start the services manually. %s", err, undrainedRollbackAdvice(node))
+				}
+				return nil
+			},
+		})
+	}
+	return changes
+}
+
+const quorumOfPmxcfs = `[ "$(stat -c %a /etc/pve/local)" = 755 ] || { echo "no quorum" >&2; exit 1; }`
 
 // refuseDisconnectedNodes refuses nodes that answer, but have left the cluster with their guests. Those
 // cannot migrate, and would stop with the rollback's reboot.

@@ -36,9 +36,8 @@ var (
 )
 
 var (
-	guestRemains      = regexp.MustCompile(`guests are running on the node: (vm|ct):\d+`)
-	failedReturn      = regexp.MustCompile(`migrate ct \d+ \S+ back from (\w+): .* failed while returning to`)
-	rollbackLacksNode = regexp.MustCompile(`problem: offline:|the rollback of .* was refused: .*no route to host`)
+	guestRemains = regexp.MustCompile(`guests are running on the node: (vm|ct):\d+`)
+	failedReturn = regexp.MustCompile(`migrate ct \d+ \S+ back from (\w+): .* failed while returning to`)
 )
 
 var exceptions = []*exception{
@@ -93,17 +92,10 @@ var exceptions = []*exception{
 	{name: "users-migration-leaves-lock", stopsRun: func(_ shape, d deed, out string) bool {
 		return strings.Contains(d.output, "migration finished with problems") && strings.Contains(out, " unlock ")
 	}},
-	{name: "only-target-is-being-upgraded", stopsRun: func(s shape, d deed, out string) bool {
-		return s.out > 1 && d.has("TOOL start") && strings.Contains(out, "it is replicated to")
-	}},
 	{name: "guest-powers-off-during-its-migration", stopsRun: func(_ shape, d deed, out string) bool {
 		return d.has("guest-poweroff") && strings.Contains(out, "but is not running there")
 	}},
 
-	{name: "replica-of-disabled-job-ages", refuses: refusesDisabledJob, needsAdvice: refusesDisabledJob},
-	{name: "failed-node-has-left-the-cluster", needsAdvice: func(n *night, out string) bool {
-		return slices.Contains([]string{"corosync", "pve-cluster"}, n.oracle.symptom.value) && rejoins.MatchString(out)
-	}},
 	{name: "update-costs-the-quorum", needsAdvice: (*night).updateCostsQuorum},
 	{name: "update-closes-gate-of-rollback", needsAdvice: (*night).updateClosesGate},
 	{name: "paused-vm-cannot-be-shut-down", needsAdvice: func(n *night, out string) bool {
@@ -111,34 +103,9 @@ var exceptions = []*exception{
 	}},
 	{name: "paused-vm-closes-its-gate", needsAdvice: func(n *night, out string) bool { return n.pausedMember(out) != 0 }},
 	{name: "vm-has-started-on-newer-qemu", needsAdvice: func(n *night, out string) bool { return len(n.restartedOnNewerQEMU(out)) > 0 }},
-	{name: "resume-before-the-node-has-quorum", refuses: func(n *night, out string) bool {
-		return n.setting.absence == slowNode && strings.Contains(out, "is not quorate on this node")
-	}},
-	{name: "node-is-down-as-rollback-starts", needsAdvice: func(n *night, out string) bool {
-		return n.oracle.symptom.costsVote() && rollbackLacksNode.MatchString(out)
-	}},
-	{name: "second-node-fails-during-rollback", needsAdvice: func(n *night, out string) bool {
-		return n.rollback.wasHitSince() && strings.Contains(out, "stays open, because not all nodes were rolled back")
-	}},
 	{name: "update-breaks-replication", keepsUpdate: func(n *night) bool {
 		return slices.ContainsFunc(n.outputs, n.cannotSyncForRollback)
 	}},
-	{name: "resumed-rollback-keeps-its-drain", needsRelease: func(n *night, out string) bool {
-		return n.cannotSyncForRollback(out) && strings.Contains(out, "Resume rolling_upgrade")
-	}},
-	{name: "parallel-node-finishes-its-work", installs: func(n *night) bool {
-		return n.shape.out > 1 && n.setting.failure.kind != ""
-	}},
-	{name: "matching-hook-waits-after-revert", staysMuted: func(n *night, node string) bool {
-		return !n.setting.undo && !n.oracle.hasBegun(node)
-	}},
-}
-
-// refusesDisabledJob reports whether a drain, and not a return, was refused for a job that the site has not accepted.
-func refusesDisabledJob(n *night, out string) bool {
-	keepsOldDrain := strings.Contains(out, "Resume rolling_upgrade") && strings.Contains(out, "evacuate: refused")
-	isDrain := len(n.nodesOutOfService()) == 0 || keepsOldDrain
-	return n.setting.job.disabled && !n.hasFeature(acceptedJob) && isDrain && enablesJob.MatchString(out)
 }
 
 func (n *night) cannotSyncForRollback(out string) bool {
@@ -160,11 +127,6 @@ func (r *rollbackStart) Write(p []byte) (int, error) {
 		r.before.CompareAndSwap(nil, new(r.hits()))
 	}
 	return len(p), nil
-}
-
-func (r *rollbackStart) wasHitSince() bool {
-	before := r.before.Load()
-	return before != nil && r.hits() > *before
 }
 
 // except uses the first exception that applies to a guest, or with 0 to the symptom. It reports whether there is one.

@@ -41,7 +41,7 @@ hook "rolling_upgrade" "after_drain" {
   task "lua" "stop" { script = "stop.lua" }
 }
 hook "rolling_upgrade" "after_release" {
-  task "command" "pause" { run = "touch /root/released; sleep 5" }
+  task "command" "pause" { run = "touch /root/released; sleep 5; test ! -e /root/released.fail" }
   task "lua" "uncordon" {
     script = "plain.lua"
     args   = { word = "uncordon" }
@@ -81,17 +81,22 @@ func TestScenarioUndosOfHooks(t *testing.T) {
 		then  string
 	}{
 		"a good turn": {func(w *world, _ string) { w.controller().expect(done, apply(w)...) }, "uncordon unmute-pve1"},
-		"a failed node": {func(w *world, site string) {
+		"a failed node": {func(w *world, _ string) {
 			w.must("pve1", "touch /root/broken")
+			w.controller().expect(partly, apply(w)...)
+		}, "start uncordon unmute-pve1"},
+		"a failed after hook": {func(w *world, site string) {
+			w.must("pve1", "mkdir /root/released.fail")
 			w.controller().expect(partly, apply(w)...)
 			require.Contains(w.t, w.controller().expect(leftInPlace, "status", "-i", site), "but the hook after_release has not")
+			w.must("pve1", "rmdir /root/released.fail")
 			w.controller().expect(done, "release", "pve1", "-i", site)
-		}, "start unmute-pve1 uncordon"},
-		"a failed node, settled by hand": {func(w *world, site string) {
-			w.must("pve1", "touch /root/broken")
+		}, "unmute-pve1 start uncordon"},
+		"a failed after hook, settled by hand": {func(w *world, site string) {
+			w.must("pve1", "mkdir /root/released.fail")
 			w.controller().expect(partly, apply(w)...)
 			w.controller().expect(done, "release", "--forget", "pve1", "-i", site)
-		}, "start unmute-pve1"},
+		}, "unmute-pve1"},
 		"an interrupt and a new run": {func(w *world, site string) {
 			ann := w.controller()
 			ended := ann.start(upgradeWords(w)...)
@@ -99,7 +104,7 @@ func TestScenarioUndosOfHooks(t *testing.T) {
 			ann.interrupt()
 			ended()
 			w.controller().expect(done, append(upgradeWords(w), "--auto-approve", "-i", site)...)
-		}, "start unmute-pve1 mute cordon stop uncordon unmute-pve1"},
+		}, "start uncordon unmute-pve1 mute cordon stop uncordon unmute-pve1"},
 		"a kill and a release": {func(w *world, site string) {
 			killAt(w, "/root/stopped")
 			w.controller().expect(done, "release", "--all", "-i", site)

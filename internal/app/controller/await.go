@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/powercycle"
@@ -64,6 +65,28 @@ func (s *session) awaitNodes(ctx context.Context, runs []string, cut []event.Unf
 		}
 		if err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// awaitLateNodes lets a node rejoin its cluster that is back only after the time for its reboot has run out.
+func (s *session) awaitLateNodes(ctx context.Context, record *journal.Record) error {
+	own, known := s.doc.Site.Cluster(record.Meta.Cluster)
+	if !known {
+		return nil
+	}
+	rejoining := func(ctx context.Context, h inventory.Host) string {
+		if why := s.notBack(ctx, h); why == notRejoined {
+			return why
+		}
+		return ""
+	}
+	for _, n := range record.History.Nodes.List(own.Nodes) {
+		if h, known := s.doc.Site.Host(n.Name); known && n.State == nodestate.Rebooting {
+			if err := s.awaitNode(ctx, h, rejoinWithin, "was rebooting", record.History.Last, rejoining); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -129,6 +152,8 @@ func (s *session) together(h inventory.Host) []string {
 	return []string{h.Name}
 }
 
+const notRejoined = "has not rejoined its cluster yet"
+
 // stillAway is notBack by what the nodes of a cluster say.
 func stillAway(states []pve.NodeState, host string) string {
 	i := slices.IndexFunc(states, func(s pve.NodeState) bool { return s.Host == host })
@@ -142,11 +167,11 @@ func stillAway(states []pve.NodeState, host string) string {
 	case node.Conf == nil && node.LocalConf == nil:
 		return ""
 	case !node.Writable || node.Quorum == nil || !node.Quorum.Quorate:
-		return "has not rejoined its cluster yet"
+		return notRejoined
 	}
 	for _, s := range states {
 		if s.Err == nil && s.Writable && s.ClusterName() == node.ClusterName() && !s.Members.Online(node.Hostname) {
-			return "has not rejoined its cluster yet"
+			return notRejoined
 		}
 	}
 	return ""

@@ -274,6 +274,9 @@ func (s *session) awaitRecovery(ctx context.Context, id string, record *journal.
 	if err := s.awaitNodes(ctx, []string{id}, record.History.Rebooted, rejoinWithin); err != nil {
 		return err
 	}
+	if err := s.awaitLateNodes(ctx, record); err != nil {
+		return err
+	}
 	if err := s.awaitController(ctx, record.Meta, record.History); err != nil {
 		return err
 	}
