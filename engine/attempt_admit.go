@@ -30,10 +30,7 @@ func (a *attempt) admit(ctx context.Context, kind passKind) error {
 	if err := a.checkApproval(kind); err != nil {
 		return err
 	}
-	if err := a.checkIncidents(ctx, kind); err != nil {
-		return safeguardError{err}
-	}
-	if err := a.refuseAfterFailedUpdate(); err != nil {
+	if err := cmp.Or(a.checkIncidents(ctx, kind), a.refuseAfterFailedUpdate()); err != nil {
 		return safeguardError{err}
 	}
 	a.reportPass(ctx, kind)

@@ -42,6 +42,7 @@ func (r watchedRoller) Watch(module.Target, []any) module.Watch { return r.watch
 
 func (w *watcher) EndangersGuests(context.Context, module.Target, string) bool { return false }
 
+func (*watcher) KnowsHazardOn(string) bool                                 { return false }
 func (w *watcher) Suspects() map[string]string                             { return w.suspects }
 func (w *watcher) Remaining(context.Context, module.Target) error          { return w.remaining }
 func (w *watcher) Unfinished() bool                                        { return true }

@@ -39,6 +39,8 @@ type Watch interface {
 	Suspects() map[string]string
 	// EndangersGuests checks again during a rollback, and reports whether a host has a fault that endangers guests.
 	EndangersGuests(ctx context.Context, t Target, host string) bool
+	// KnowsHazardOn is EndangersGuests as of the latest check.
+	KnowsHazardOn(host string) bool
 	// Remaining returns refusals for the incidents that are still recorded in the cluster after End.
 	Remaining(ctx context.Context, t Target) error
 }

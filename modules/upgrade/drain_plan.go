@@ -23,7 +23,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
-	"github.com/pxrun/pxrun/modules/internal/incidents"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -366,7 +365,7 @@ func (e emptying) move(t module.Target, g guest.Guest, p rolling.Plan) module.Ch
 		c.Undo = &module.Undo{Host: e.w.actor, Summary: fmt.Sprintf("migrate %s back to %s", g, e.node), Command: transport.Command{
 			Script: bringBackScript, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID), p.To, e.node}, Mutates: true, Timeout: e.args.Move,
 		}, Anywhere: true, Apart: true, ByHand: homeByHand(g, p.To, e.node), Guest: &module.Moved{Guest: g.String(), From: p.To, To: e.node, Way: string(p.Way), Why: "put back"}}
-		if w, watched := t.Upgrade().BlockWatch().(*incidents.Watch); watched && w.KnowsHazardOn(e.node) { // for a later pxrun release
+		if w := t.Upgrade().BlockWatch(); w != nil && w.KnowsHazardOn(e.node) { // for a later pxrun release
 			c.Undo.Command.Argv = append(c.Undo.Command.Argv, e.node+" has an incident that endangers guests")
 		}
 	}

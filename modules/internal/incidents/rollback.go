@@ -119,7 +119,7 @@ func (w *Watch) EndangersGuests(ctx context.Context, t module.Target, host strin
 	return w.record.hasHazardOn(host)
 }
 
-// KnowsHazardOn is EndangersGuests as of the latest check.
+// KnowsHazardOn implements module.Watch.
 func (w *Watch) KnowsHazardOn(host string) bool {
 	defer w.lock()()
 	return w.record != nil && w.record.hasHazardOn(host)
