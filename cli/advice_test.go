@@ -39,7 +39,7 @@ var (
 )
 
 // afterPxrun are the words that follow "pxrun" where it is no command.
-var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then would choose")
+var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then would choose shut")
 
 // ofMigrations is advice that is replaced where the HA manager would make the move.
 const ofMigrations = "ignore_options target_storage with_local_disks"
@@ -58,11 +58,12 @@ var neverShown = map[string]string{
 	// Like vm and container, they use storage.CheckChange only for changes of backups.
 	"pool":       "allow_in_use",
 	"backup_job": "allow_in_use",
-	// policyAdvice and Move.Run replace the advice for a single migration; the release shows only what was seen.
-	"drain":   "restart target_storage with_local_disks allow", // allow as for power_off
-	"release": "restart target_storage with_local_disks ignore_options overcommit",
+	// policyAdvice and Move.Run replace the advice for a single migration; the closing step shows only what was seen.
+	"drain":          "restart target_storage with_local_disks allow", // allow as for power_off
+	"release":        "restart overcommit allow " + ofMigrations,
+	"guests_running": "restart overcommit allow " + ofMigrations,
 	// It uses the release's plan only to start guests, and drops its errors.
-	"reboot": "restart overcommit " + ofMigrations,
+	"reboot": "restart overcommit allow " + ofMigrations,
 	// It migrates only stopped guests, replaces the advice on storages, and shows no override of a migration.
 	"replacement": "restart target_storage ignore_options overcommit ensure",
 	// Each of its steps is given the arguments that it uses.

@@ -127,7 +127,7 @@ func TestAResumeIsNotRefusedForAReplica(t *testing.T) {
 
 func TestARollbackDrainsNoDisconnectedNode(t *testing.T) {
 	onDrainLab(t, func(t *testing.T, tgt *labkit.Target) {
-		tgt.Must("pve2", "systemctl stop corosync")
+		tgt.Fault(lab.Fault{Kind: "partition", Value: "pve1,pve3|pve2"})
 		tgt.Eventually("pve1", `grep pve2 /etc/pve/.members | grep -q '"online": 0'`)
 		tgt.InRollback = true
 		c := rollOn(t, tgt, asPlan(blockOver(t, "", "pve2")))
