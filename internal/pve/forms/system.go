@@ -17,7 +17,7 @@ func systemForms() []form {
 			reads: "node/id", program: "date +%s.%N", weight: Essential, shape: prefixed("time ", some(`^\d+`)),
 			partial: true, exit: 1, hides: "updates: ha:",
 		},
-		{reads: "ha_time i_now", program: "date +%s", weight: Essential, shape: value(`^\d+$`), hides: "ha:"},
+		{reads: "ha_time i_now", program: "date +%s", weight: Essential, shape: value(`^\d+(\.\d+)?$`), hides: "ha:"},
 		{reads: "h_storage_time", program: "stat -c %Y /etc/pve/storage.cfg", weight: Minor, shape: value(`^\d+$`)},
 		{reads: "node/fqdn", program: "hostname -f", weight: Minor, shape: value(`^\S+$`)},
 		{reads: "node/resolve", program: "getent ahosts $(hostname)", shape: some(`^[[:xdigit:]]*[.:]\S+\s| STREAM\b`), hides: "hostname:"},

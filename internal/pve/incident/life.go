@@ -87,7 +87,7 @@ func ReadLives(ctx context.Context, hosts []string, connect health.Connector, si
 		shell("i_tasks", tasksScript(since.Add(-lookBack).Unix())),
 		shell("i_packages", packagesScript(earliestLocalDay(since))),
 		shell("i_uptime", uptimeScript),
-		shell("i_now", "date +%s"),
+		shell("i_now", "date +%s.%N"),
 		shell("i_stop_notes", "grep -sH . "+pve.StopNotes+"*; true"),
 		// Unlike for a VM, that shutdown has no task (pve-manager 9, VZDump.pm).
 		shell("i_backup_stops", "grep -ls 'INFO: stopping virtual guest' /var/log/vzdump/lxc-*.log; true"),
@@ -232,7 +232,7 @@ func (n node) bootTimes() (times []time.Time) {
 }
 
 func (n node) addTasks(arrives func(task) bool, add func(string, Event)) {
-	tasks := slices.Clone(n.tasks)
+	tasks, boots := slices.Clone(n.tasks), n.bootTimes()
 	slices.SortStableFunc(tasks, func(a, b task) int {
 		return cmp.Or(a.Start.Compare(b.Start), cmp.Compare(a.ProcessStart, b.ProcessStart))
 	})
@@ -250,6 +250,11 @@ func (n node) addTasks(arrives func(task) bool, add func(string, Event)) {
 			e.Kind, e.Detail = StartFailed, t.Result
 		case t.starts():
 			e.Kind, e.Arrives = Started, arrives(t)
+			for _, boot := range boots {
+				if t.Start.Equal(boot.Truncate(time.Second)) { // A task's time is rounded down.
+					e.At = boot.Add(time.Millisecond)
+				}
+			}
 		case t.migrates():
 			e.Kind = Migrating
 		case (action == "reboot" || action == "rollback") && !t.Failed():

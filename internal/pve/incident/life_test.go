@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -161,4 +162,13 @@ func TestEventsOfStopNotes(t *testing.T) {
 		{name: "of an earlier life", want: "pve1 noted@10, pve1 started@50, pve1 stopped@95", happens: inOrder(notes("vm:100", 10), runs(50, "qmstart:100", "OK"), shutdown)},
 		{name: "of other guests", want: "pve1 stopped@95", happens: inOrder(notes("vm:102", 95), notes("ct:100", 95), shutdown)},
 	})
+}
+
+func TestAStartInTheSecondOfABootFollowsIt(t *testing.T) {
+	w := newWorld()
+	w.pve1.boot(100)
+	w.pve1.task(100, "qmstart:100", "OK")
+	lives := w.readLives()
+	lives.nodes[0].booted = lives.nodes[0].booted.Add(700 * time.Millisecond)
+	require.True(t, lives.Events()["vm100"][0].At.After(lives.nodes[0].booted))
 }
