@@ -138,7 +138,9 @@ func TestScenarioAnInhibitorIsSeenBeforeTheDrain(t *testing.T) {
 	inService(t, oneMember(), "", func(t *testing.T, v service) {
 		const program, list = "/usr/local/sbin/systemd-inhibit", "WHO UID USER PID COMM WHAT WHY MODE\ncopy 0 root 42 copy shutdown working block"
 		v.must("pve1", "mkdir -p /usr/local/sbin; echo '#!/bin/sh\necho \""+list+"\"' >"+program+" && chmod +x "+program)
+		began := v.lab.Clock().Elapsed()
 		require.Contains(t, v.fail(onPVE1), "busy:pve1:inhibitor")
+		require.Less(t, v.lab.Clock().Elapsed()-began, 4*time.Minute, "the wait of the other gates")
 		require.Empty(t, v.lab.Guests().Outages())
 		v.must("pve1", "rm "+program)
 		v.succeed(onPVE1)

@@ -108,7 +108,7 @@ type Judgement struct {
 // seen of the node before may be old.
 func Check(ctx context.Context, t module.Target, node string, o Options) (refused module.Refusals, waited bool, err error) {
 	var j Judgement
-	looks := 0
+	looks, began := 0, t.WallTime()
 	poll := gatePoll{Poller: NewPoller(t, node, o.readOptions()), gates: o}
 	look := func(ctx context.Context) error {
 		now := poll.refresh(ctx)
@@ -120,7 +120,8 @@ func Check(ctx context.Context, t module.Target, node string, o Options) (refuse
 		switch refusals := j.Refusals(o.Gate); {
 		case len(refusals) == 0:
 			return nil
-		case j.lasting() && (looks > 1 || !slices.ContainsFunc(j.Verdicts, func(v Verdict) bool { return v.recheck })):
+		case j.lasting() && (looks > 1 || !slices.ContainsFunc(j.Verdicts, func(v Verdict) bool { return v.recheck })),
+			j.isOnlyInhibited() && t.WallTime().Sub(began) > inhibitorWait:
 			return module.Fatal(refusals)
 		default:
 			return StillClosed(j.Verdicts, refusals)

@@ -2,6 +2,8 @@ package gates
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -28,4 +30,11 @@ func (f Facts) inhibitors() []Verdict {
 		return nil
 	}
 	return []Verdict{held.closing(Inhibitors, "no program that blocks a shutdown", "systemd-inhibit --list", "let the program finish, or stop it")}
+}
+
+// inhibitorWait suffices for a lock around one step. Other programs hold theirs for a whole job, which only a person can judge.
+const inhibitorWait = 90 * time.Second
+
+func (j Judgement) isOnlyInhibited() bool {
+	return !slices.ContainsFunc(j.Verdicts, func(v Verdict) bool { return v.Stops() && v.Gate != Inhibitors })
 }
