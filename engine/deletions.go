@@ -70,12 +70,6 @@ func announceDeletion(hp *HostPlan) []module.Change {
 	}}
 }
 
-// isAnnouncedDeletion reports whether a change comes from announceDeletion, and not from the task's module.
-func (h *HostPlan) isAnnouncedDeletion(c module.Change) bool {
-	id := c.Host + "/delete"
-	return c.ID == id || c.ID == id+"["+h.Item+"]"
-}
-
 // deletionOf returns the summary of the placeholder change, or "" if the task deletes nothing. In every module, a task
 // deletes with state = "absent" or ensure = "absent". The summary names the object if that is known and not secret.
 func (n *node) deletionOf(arguments cty.Value) string {

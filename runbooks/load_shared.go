@@ -48,7 +48,7 @@ type siteCache struct {
 
 // siteCacheKey is equal for the loads that can share a site.
 func siteCacheKey(paths []string, o Options) string {
-	return fmt.Sprintf("%q %q %q %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
+	return fmt.Sprintf("%q %q %#v %q", o.BaseDir, paths, o.Vars, o.VarFiles) +
 		fmt.Sprint(o.ResolveSecrets, o.notifyIsOptional(), o.WithoutGates, o.CommandLine, o.TaggedGuests)
 }
 

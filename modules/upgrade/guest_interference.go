@@ -5,13 +5,10 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"slices"
-	"strconv"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -58,19 +55,6 @@ func restartedInPlace(ctx context.Context, t module.Target, move *moves.Move, si
 	}
 	v := judgeSince(ctx, t, site, move.Guest, move.Guest.Node, since)
 	return v.Cause == "" && v.LastRan == move.Guest.Node && !v.Started.IsZero()
-}
-
-// isLockedByRunningTask reports whether a guest is locked by a task that is still running, such as a backup that has stopped it.
-func isLockedByRunningTask(ctx context.Context, t module.Target, g guest.Guest) bool {
-	if g.Lock == "" {
-		return false
-	}
-	return slices.ContainsFunc(gates.Read(ctx, t, g.Node, gates.ReadOptions{NoCeph: true}).Workers, func(w gates.Worker) bool {
-		if w.Type == "vzdump" { // a job for several guests names none
-			return g.Lock == "backup"
-		}
-		return w.ID == strconv.Itoa(g.ID) && w.Type != "vncproxy" // an open console holds no lock
-	})
 }
 
 // isShutDownByBackup reports whether a backup in the mode "stop" has shut a container down, and so will restart it.

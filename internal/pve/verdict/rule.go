@@ -118,16 +118,7 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 		v.Difference = isOwed || found.Moves && h.migration != nil && h.migration.Node == found.Home
 	default: // pxrun only mentions the guest
 	}
-	unjudged := found.Judged == 0 || h.started.Unix() > found.Judged
-	lastKnown := max(v.Since.Unix(), 0)
-	if v.Since.IsZero() {
-		lastKnown = f.Now.Unix()
-	}
-	if v.IsMeant() {
-		unjudged, lastKnown = true, f.Now.Unix()
-	}
-	afterTheRun := found.Inherited && unjudged && time.Unix(lastKnown, 0).Sub(f.Written) > asfound.Relevance
-	v.Forgotten = v.Cause == asfound.Unseen || afterTheRun && v.Cause != asfound.Pxrun && !found.Reported
+	v.Forgotten = v.isForgotten(f.Written)
 	if !v.Counted || v.Forgotten || v.Excuse != "" {
 		v.Starts, v.Difference = false, false
 	}
@@ -135,6 +126,17 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 	fresh := age < settlesWithin && (v.Cause == asfound.Restart || v.Cause == asfound.EarlyEnd)
 	v.Settling = v.Counted && (untraced || fresh || v.Cause == asfound.Busy && !found.Awaited)
 	return v
+}
+
+// isForgotten reports whether a guest was never seen running, or has stopped long after the record was written.
+func (v Verdict) isForgotten(written time.Time) bool {
+	found := v.Found
+	unjudged, lastKnown := found.Judged == 0 || v.Started.Unix() > found.Judged, v.Since
+	if v.IsMeant() || v.Since.IsZero() {
+		lastKnown = v.Now
+	}
+	afterTheRun := found.Inherited && (unjudged || v.IsMeant()) && lastKnown.Sub(written) > asfound.Relevance
+	return v.Cause == asfound.Unseen || afterTheRun && v.Cause != asfound.Pxrun && !found.Reported
 }
 
 // decide combines the history with the present. It returns "" for a guest that runs.
