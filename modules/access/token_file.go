@@ -61,10 +61,10 @@ func pathOf(a tokenArgs) filePath {
 
 // planFile writes the secret to its file. It destroys no other secret, such as that of another token or cluster.
 func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates bool) ([]module.Change, error) {
-	path := string(a.SecretFile)
-	if path == "" {
+	if a.SecretFile == "" {
 		return nil, nil
 	}
+	path := string(pathOf(a)) // A saved plan must read the same from any folder.
 	if s.Target.Outside().LeaveOut("write the secret of API token " + a.ID + " to " + path) {
 		s.Target.Warn(s.Node, "a rehearsal neither checks nor writes "+path)
 		return nil, nil
