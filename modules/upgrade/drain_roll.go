@@ -83,7 +83,7 @@ func (d drainer) planCourse(ctx context.Context, t module.Target, w *world, r mo
 		return module.Course{}, err
 	}
 	refusals = slices.Concat(refusals, stale, w.previewGates(t, r, p.Order), w.refuseStaleLocks(ctx, t, lockedGuests(p)), w.previewOtherClusters(ctx, t, p, s.Nodes))
-	c.Refusals = oncePerProblem(w.withoutEffectsOfAbsence(refusals, t.Run(), clean))
+	c.Refusals = oncePerProblem(w.withoutUnaskable(w.withoutEffectsOfAbsence(refusals, t.Run(), clean)))
 	return withReason(c, r, p), nil
 }
 
@@ -108,6 +108,10 @@ func (d drainer) chooseNextNodes(ctx context.Context, t module.Target, w *world,
 	if len(clean) > 0 {
 		// They take nothing away, and give back what the others need.
 		c.Next, c.Why = clean[:1], ""
+		return c, nil
+	}
+	if len(w.restarted) > 0 && len(r.Away) == 0 { // Its drain judges its guests, once it is back in the cluster.
+		c.Next, c.Why = w.restarted[:1], ""
 		return c, nil
 	}
 	if unread := w.refuseUnreadNodes(s, blocks); len(unread) > 0 {

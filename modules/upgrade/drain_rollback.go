@@ -10,12 +10,15 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // A drain normally requires a healthy cluster. A rollback, however, runs because an update has broken something. This
@@ -69,9 +72,9 @@ func (w *world) findStoppedMembers(ctx context.Context, t module.Target, nodes [
 
 // assumeRestarted is assumeRejoined for the nodes whose cluster services the first drain will start.
 func (w *world) assumeRestarted(ctx context.Context, t module.Target, r module.Roll) {
-	stopped := w.findStoppedMembers(ctx, t, nodesAwaitingRollback(t, r))
+	w.restarted = w.findStoppedMembers(ctx, t, nodesAwaitingRollback(t, r))
 	for i, member := range w.Members.Nodes {
-		if !slices.Contains(stopped, member.Name) {
+		if !slices.Contains(w.restarted, member.Name) {
 			continue
 		}
 		w.Members.Nodes[i].Online, w.Nodes[member.Name] = true, w.answers[member.Name]
@@ -80,6 +83,14 @@ func (w *world) assumeRestarted(ctx context.Context, t module.Target, r module.R
 			t.Warn(member.Name, "the node has left the cluster: the rollback first starts its services pve-cluster and corosync")
 		}
 	}
+}
+
+// withoutUnaskable drops what a plan says about the guests of such nodes. Those cannot answer yet, and their drains ask again.
+func (w *world) withoutUnaskable(refusals module.Refusals) module.Refusals {
+	return slices.DeleteFunc(refusals, func(r *module.Refusal) bool {
+		isOfTheirGuest := checks.CheckOf(r.Problem) == "guest" && slices.Contains(w.restarted, r.Host)
+		return isOfTheirGuest || len(w.restarted) > 0 && r.Problem == pve.CannotStartProblem("unknown").Name()
+	})
 }
 
 // rejoinLimit includes a boot, because the watchdog of a node with HA guests may expire before its services are back.
@@ -92,6 +103,12 @@ func (w *world) planRejoins(ctx context.Context, t module.Target, nodes []string
 		isMember := func(ctx context.Context) error {
 			if len(members.FindOffline(ctx, t, []string{node})) > 0 {
 				return errors.New("the other nodes see it as offline")
+			}
+			if site, err := moves.Read(ctx, t, w.actor); err == nil && site.HA != nil && site.HA.Manager != nil && len(site.HA.Resources) > 0 {
+				state, requested := site.HA.Manager.Nodes[node], slices.Contains(site.HA.Manager.Maintenance, node)
+				if state != "online" && (state != "maintenance" || !requested) { // It would ignore a request for maintenance.
+					return errors.New("the HA manager reports it as " + state)
+				}
 			}
 			return runOn(ctx, t, node, "check the quorum", transport.Command{Script: quorumOfPmxcfs, Timeout: askTimeout})
 		}

@@ -53,6 +53,8 @@ type world struct {
 	servers    infra.Servers
 	// disconnected are the nodes that only assumeRejoined counts as online.
 	disconnected []string
+	// restarted are those of them whose cluster services the rollback starts first.
+	restarted []string
 }
 
 // look reads the cluster. Nodes that are away are asked nothing; the actor is another than avoid if there is one. Everything is

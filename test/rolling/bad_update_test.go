@@ -47,7 +47,7 @@ var keptNights = map[uint64][]string{
 	// Its rollback begins while Ceph is recovering.
 	1035797495: {automaticRollback},
 	// Corosync crashes while guests return.
-	571820907: {automaticRollback, advisedRollback},
+	571820907: {automaticRollback},
 	571820966: {advisedRollback},
 	// An error pauses a VM on the canary, and the drain is reverted.
 	571821051: {automaticRollback},
