@@ -116,11 +116,20 @@ func (v guestVerdict) failure() error {
 	return nil
 }
 
-// startDrainedGuests has the closing step start the guests of a node whose drain is being reverted.
-func (r *run) startDrainedGuests(ctx context.Context, node string, hurried bool) {
-	if r != nil && r.stopped() == nil {
-		_, _ = r.callClosingStep(ctx, module.Closing{Reverting: node, Hurried: hurried}) // The end of the run reports them.
+// startDrainedGuests has the closing step start the guests of a node whose drain is being reverted. It returns those that are down.
+// After an interrupt, it only reads.
+func (r *run) startDrainedGuests(ctx context.Context, node string, hurried bool) []module.GuestDown {
+	if r == nil {
+		return nil
 	}
+	when := module.Closing{Reverting: node, Hurried: hurried, ReadOnly: r.stopped() != nil}
+	if when.ReadOnly {
+		var stop func()
+		ctx, stop = context.WithTimeout(ctx, readOnlyClosingWithin)
+		defer stop()
+	}
+	down, _ := r.callClosingStep(ctx, when) // The end of the run reports them.
+	return down
 }
 
 // runOn returns a run without tasks, for the closing step of a node's cluster; nil if the node has no cluster.

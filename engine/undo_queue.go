@@ -32,6 +32,8 @@ type undoQueue struct {
 	// and says for each whether the revert has begun.
 	runFor  func(node string) *run
 	drained map[string]bool
+	// down are the guests that were down when their drain's revert began.
+	down []module.GuestDown
 	// mayRunEarly has the remaining undos that start a guest, newest first. ranEarly has those that have succeeded early.
 	mayRunEarly, ranEarly []event.Pending
 }
@@ -87,12 +89,10 @@ func (q *undoQueue) revert(ctx context.Context, p event.Pending) error {
 	ofDrain = ofDrain && p.Undo.Origin == nil
 	if ofDrain && !begun { // No guest that is down waits for the others to migrate back.
 		q.drained[node] = true
-		q.runFor(node).startDrainedGuests(ctx, node, true)
+		q.down = append(q.down, q.runFor(node).startDrainedGuests(ctx, node, true)...)
+		q.mayRunEarly = slices.DeleteFunc(q.mayRunEarly, func(p event.Pending) bool { return q.verdictOn(p).Cause.IsMeant() })
 	}
-	result := q.engine.attemptUndo(ctx, nil, q.site, p)
-	if isGuestLocked(p, result.err) {
-		result = q.retryWhileLocked(ctx, p, result)
-	}
+	result := q.attempt(ctx, p)
 	err := q.engine.recordUndo(ctx, q.site, p, result)
 	migrates := p.Undo.Guest != nil && p.Undo.Guest.From != p.Undo.Guest.To
 	mayHaveStopped := migrates && (result.err != nil || strings.Contains(result.stdout, module.UndoCaveat))
@@ -100,6 +100,30 @@ func (q *undoQueue) revert(ctx context.Context, p event.Pending) error {
 		q.runFor(node).startDrainedGuests(ctx, node, !isLast)
 	}
 	return err
+}
+
+// verdictOn is the closing step's verdict on the guest that an undo starts; the zero value for other undos.
+func (q *undoQueue) verdictOn(p event.Pending) module.GuestDown {
+	g := p.Undo.Guest
+	return lists.First(q.down, func(d module.GuestDown) bool {
+		return g != nil && g.From == g.To && guestKey(d.Guest) == guestKey(g.Guest)
+	})
+}
+
+// attempt runs an undo. It starts no guest that is meant to be down, and does not fail for one that may be.
+func (q *undoQueue) attempt(ctx context.Context, p event.Pending) undoResult {
+	verdict := q.verdictOn(p)
+	if verdict.Cause.IsMeant() {
+		return undoResult{stdout: module.UndoCaveat + verdict.Why + ", so pxrun does not start it"}
+	}
+	result := q.engine.attemptUndo(ctx, nil, q.site, p)
+	if isGuestLocked(p, result.err) {
+		result = q.retryWhileLocked(ctx, p, result)
+	}
+	if result.err != nil && verdict.Excuse != "" && ctx.Err() == nil {
+		return undoResult{stdout: module.UndoCaveat + "it may stay down (" + verdict.Excuse + "): " + result.err.Error()}
+	}
+	return result
 }
 
 // retryWhileLocked repeats an undo until its guest is unlocked, and returns the last result. The first attempt

@@ -98,6 +98,11 @@ func (g Guest) Key() string {
 	return "vm" + g.ID
 }
 
+// GuestDownProblem is a guest, given by its Key, that should run and does not.
+func GuestDownProblem(guest string) checks.Problem {
+	return checks.Problem{Check: "guest_down", Subject: guest}
+}
+
 // CannotStartProblem is a guest, given by its Key, that would not start again after a shutdown.
 func CannotStartProblem(guest string) checks.Problem {
 	return checks.Problem{Check: "cannot_start", Subject: guest}

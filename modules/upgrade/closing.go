@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -34,8 +36,12 @@ type closing struct {
 	failed bool
 	// hurried says that other work is waiting. The step then waits neither for a cause, nor for a lock, nor for HA.
 	hurried bool
+	// mayBeCancelled says that the end of the context is routine, and no interrupt.
+	mayBeCancelled bool
 	// readOnly says that the step may change nothing. allTraces also reads the past of the guests that run.
 	readOnly, allTraces bool
+	// avoidsUpdate selects guests that are started only on a node without the update; it may be nil.
+	avoidsUpdate func(verdict.Verdict) bool
 	// leaves names a node on which no guest is started, because a start has just failed there.
 	leaves string
 
@@ -69,6 +75,9 @@ func (f guestStates) down() []verdict.Verdict {
 // standsStill is how long the step waits for the cause of a stop to show.
 const standsStill = time.Minute
 
+// startGrace lets a start finish when the end of a soak cancels the step. Without its connection, the task would fail.
+const startGrace = time.Minute
+
 // run judges the guests, notifies those that are down, starts them, and judges again.
 func (c closing) run(ctx context.Context) (guestStates, error) {
 	f := c.read(ctx)
@@ -95,6 +104,11 @@ func (c closing) run(ctx context.Context) (guestStates, error) {
 	c.remember(ctx, f)
 	if c.readOnly {
 		return f, nil
+	}
+	if c.mayBeCancelled {
+		var stop func()
+		ctx, stop = wait.WithGrace(ctx, startGrace)
+		defer stop()
 	}
 	c.notify(f, false)
 	unlocked := c.unlockRunning(ctx, f)
@@ -142,7 +156,7 @@ func (c closing) judge(ctx context.Context, w *world, record *asfound.Record, id
 			record.Guests[id] = g
 		}
 	}
-	f := guestStates{world: w, cluster: verdict.Cluster{Record: record, Site: w.Site, Policy: accept.PolicyOf(c.t)}}
+	f := guestStates{world: w, cluster: verdict.Cluster{Record: record, Site: w.Site, Policy: accept.PolicyOf(c.t), CountsCrashes: c.failed}}
 	if !c.allTraces {
 		ids = slices.DeleteFunc(slices.Clone(ids), f.cluster.IsUp)
 	}
@@ -243,7 +257,8 @@ func readGuests(ctx context.Context, t module.Target, ids []int, everyNode bool)
 	}
 	for i, g := range w.Guests { // The cluster's status is seconds old, and a migration pauses a VM.
 		if runs, _ := w.Runs(g); runs && g.Kind == guest.VM && g.Lock == "migrate" && slices.Contains(ids, g.ID) {
-			w.Guests[i].Status, _ = moves.QEMUState(ctx, t, g.Node, g.ID) // An unknown state counts as running.
+			state, _ := moves.QEMUState(ctx, t, g.Node, g.ID) // The rule reports a state that cannot be read.
+			w.Guests[i].Status = cmp.Or(state, "unknown")
 		}
 	}
 	return w

@@ -40,9 +40,9 @@ func CloseGuests(ctx context.Context, t module.Target, when module.Closing) ([]m
 			}
 		}
 	case when.Hurried:
-		if c.mayStart = gateMembers(t); c.mayStart == nil {
-			return nil, nil
-		}
+		members := gateMembers(t)
+		c.avoidsUpdate = func(v verdict.Verdict) bool { return members == nil || !members(v) }
+		c.mayStart = func(v verdict.Verdict) bool { return !c.avoidsUpdate(v) || v.Cause == asfound.Crash && !v.Guest.ByHA() }
 	case !when.Failed && retiresNode(t):
 		editFound(ctx, t, time.Time{}, func(r *asfound.Record) { clear(r.Guests) })
 		return nil, nil
@@ -55,8 +55,8 @@ func CloseGuests(ctx context.Context, t module.Target, when module.Closing) ([]m
 	return lists.Map(f.down(), func(v verdict.Verdict) module.GuestDown { return v.Result(t.Cluster().Name) }), err
 }
 
-// gateMembers selects the guests that the site's gates need; nil if no gate has any. A rollback starts no other guest
-// early, because a VM that starts on the newer QEMU may be unable to leave its node.
+// gateMembers selects the guests that the site's gates need; nil if no gate has any. Before a rollback, no other guest
+// starts on an upgraded node, because a VM that starts on the newer QEMU may be unable to leave its node.
 func gateMembers(t module.Target) func(verdict.Verdict) bool {
 	tags := rolling.Apart(sitegate.Tags(t))
 	if len(tags) == 0 {
@@ -108,7 +108,7 @@ func (c closing) closeRecord(ctx context.Context, f guestStates) {
 			v := f.of(id)
 			unexplained := v.Cause == asfound.Unknown && v.Counted && v.Excuse == ""
 			entry.Reported = entry.Reported || unexplained
-			if r.Guests[id] = entry; isWhole && !unexplained || v.Cause == asfound.Removed {
+			if r.Guests[id] = entry; isWhole && !unexplained || v.Cause == asfound.Removed || v.IsMeant() && !c.failed {
 				delete(r.Guests, id)
 			}
 		}

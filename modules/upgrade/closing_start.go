@@ -119,7 +119,11 @@ func (s starter) startOne(ctx context.Context, v verdict.Verdict, onLocked func(
 	}
 	var a attempt
 	refuge := s.refuge(v)
-	if g.Node == s.leaves {
+	if s.mustAvoidUpdate(v) {
+		if refuge == "" || s.cluster.Upgraded(refuge, v.Now) || s.hurried && len(s.moveWhileStopped(g, refuge).Copied) > 0 {
+			return a // The rollback starts it.
+		}
+	} else if g.Node == s.leaves {
 		a.left = g.Node
 	} else if !s.prefers(refuge, v) {
 		s.t.Warn(g.Node, v.Saw()+". Starting it again")
@@ -139,10 +143,18 @@ func (s starter) startOne(ctx context.Context, v verdict.Verdict, onLocked func(
 	a.err = s.moveStopped(ctx, g, refuge)
 	if a.err == nil {
 		a.err = s.startOn(ctx, g, refuge, onLocked)
-	} else if a.left == "" { // It has not been tried where it is.
+	} else if a.left == "" && !s.mustAvoidUpdate(v) { // It has not been tried where it is.
 		a.err = s.startOn(ctx, g, g.Node, onLocked)
 	}
 	return a
+}
+
+// mustAvoidUpdate reports whether a guest may not start on its node yet. A container that the update keeps ending waits for a
+// rollback, or until its incident is accepted.
+func (s starter) mustAvoidUpdate(v verdict.Verdict) bool {
+	isRolledBack := s.t.Upgrade().RollsBack() && !s.failed
+	isSuspect := v.WouldEndAgain() && !isRolledBack && s.cluster.Update.Names(problemSubject(v.Guest), v.Guest.Node)
+	return isSuspect || s.avoidsUpdate != nil && s.avoidsUpdate(v)
 }
 
 // mayRunElsewhere says why a guest may have a process on another node than its own. No guest may ever run twice.
@@ -177,6 +189,9 @@ func (s starter) refuseStart(ctx context.Context, v verdict.Verdict) error {
 	}
 	if err := s.refuseNode(g.Node); err != nil || !s.failed || g.ByHA() || g.Lock != "" || s.refuge(v) != "" {
 		return err
+	}
+	if len(s.servers.NeededBy(g)) > 0 { // Its start waits for what these provide.
+		return nil
 	}
 	// A failed start would be an incident, which outlasts the repair of the node.
 	if flaw, found := lists.Find(provision.StartRefusals(ctx, s.t, g.ID), func(r *module.Refusal) bool { return r.Problem != "" }); found {

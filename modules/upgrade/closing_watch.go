@@ -21,7 +21,7 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 		return nil, false, nil
 	}
 	c := newClosing(t)
-	c.allTraces = newEnds
+	c.allTraces, c.mayBeCancelled = newEnds, true
 	c.selects = func(id int, g asfound.Guest) bool {
 		isMissing := g.Cause == "" && !now.Runs(g.Kind+strconv.Itoa(id)) && !g.Stops
 		return isMissing || newEnds && g.Kind == "ct" || g.Cause == asfound.EarlyEnd
@@ -38,7 +38,7 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 		}
 		// A drain deals with its own guests, and no guest may start on a node that is about to be upgraded.
 		l, err := readLedger(ctx, t, v.Guest.Node)
-		return v.Cause != asfound.Migration && v.Cause != asfound.Pxrun && err == nil && (l == nil || l.InPlace)
+		return v.Cause != asfound.Migration && v.Cause != asfound.Pxrun && !v.WouldEndAgain() && err == nil && (l == nil || l.InPlace)
 	}
 	f, err := c.run(ctx)
 	if err != nil {

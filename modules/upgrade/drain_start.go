@@ -3,6 +3,8 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -12,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/modules/provision"
 )
 
@@ -100,10 +103,11 @@ func (w *world) findUnstartable(ctx context.Context, t module.Target, ids []int)
 
 // mayStayDown reports whether the run has taken a guest down, and accepts that it does not start again. That never
 // applies to an HA guest, whose start is up to the HA manager.
-func mayStayDown(t module.Target, drainRecord ledger, g guest.Guest) bool {
-	entry, _ := drainRecord.Find(g.SID())
-	takenDown := entry.DownWithNode()
-	return takenDown && !g.ByHA() && accept.PolicyOf(t).Allows(pve.CannotStartProblem(problemSubject(g)))
+func (f filling) mayStayDown(t module.Target, g guest.Guest) bool {
+	entry, _ := f.l.Find(g.SID())
+	policy := accept.PolicyOf(t)
+	return entry.DownWithNode() && !g.ByHA() &&
+		(slices.Contains(f.args.MayStop, strconv.Itoa(g.ID)) || policy.Allows(pve.CannotStartProblem(problemSubject(g))) || policy.Allows(verdict.Problem(g)))
 }
 
 // problemSubject returns the form in which a guest appears in a problem's name.

@@ -193,7 +193,7 @@ func (f filling) start(ctx context.Context, t module.Target, g guest.Guest, d le
 	if failed := f.restoreHA(ctx, t, g); failed != nil {
 		return errors.Join(err, failed)
 	}
-	if err != nil && ctx.Err() == nil && mayStayDown(t, f.l, g) {
+	if err != nil && ctx.Err() == nil && f.mayStayDown(t, g) {
 		t.Warn(f.node, g.String()+" stays stopped because you have accepted this problem: "+moves.FirstLine(err))
 		return nil
 	}

@@ -20,7 +20,7 @@ func TestScenarioReleaseStartsGuestsFromTheDrainRecord(t *testing.T) {
 				_, err := w.lab.AddFault(brokenPct)
 				require.NoError(t, err)
 				c := w.controller()
-				c.fail(upgradeWords(w)...)
+				c.failInterrupted(upgradeWords(w)...)
 				require.Empty(t, w.lab.Guests().Where(100))
 				if lost {
 					w.loseRunRecords()
@@ -32,7 +32,7 @@ func TestScenarioReleaseStartsGuestsFromTheDrainRecord(t *testing.T) {
 				require.NotContains(t, w.lab.Guests().Where(102), "pve1")
 
 				w.must("pve1", "qm stop 100")
-				c.expect(partly, "release", "pve1", "-i", w.path("site.hcl"))
+				c.expect(refused, "release", "pve1", "-i", w.path("site.hcl"))
 				require.Empty(t, w.lab.Guests().Where(100), "a person has stopped the guest")
 
 				require.NoError(t, w.lab.ClearFault(0))

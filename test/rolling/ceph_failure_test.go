@@ -51,8 +51,8 @@ func TestScenarioPlanCountsCephsSoaks(t *testing.T) {
 		for _, node := range w.shape.names() {
 			w.must(node, "apt-get update")
 		}
-		// Two soaks between the nodes, and one each for the monitors, managers and OSDs.
-		require.Regexp(w.t, `How long +about 5 h.*including 5 h of soak`, w.onSite(c, "plan rolling_upgrade --arg soak=1h"))
+		// One soak for each node, and one each for the monitors, managers and OSDs.
+		require.Regexp(w.t, `How long +about 6 h.*including 6 h of soak`, w.onSite(c, "plan rolling_upgrade --arg soak=1h"))
 	})
 }
 

@@ -311,6 +311,7 @@ func TestScenarioARollbackThatCannotSyncStopsNoGuest(t *testing.T) {
 	})
 }
 
+// The traces show only a failed migration, so its target is rolled back. The container runs again.
 func TestScenarioAContainerDiesAsItsReturnBegins(t *testing.T) {
 	s := three(two, shortUpdate, with("on_node_failure=rollback"))
 	s.guests = s.guests[2:3]
@@ -323,7 +324,7 @@ func TestScenarioAContainerDiesAsItsReturnBegins(t *testing.T) {
 			w.arm(lab.Fault{Kind: "guest-kill", Value: "102", Target: "pve1", Phase: "migrate:start"})
 		})
 		require.Equal(t, partly, code, out)
-		require.False(t, w.hasUpdate("pve1"), out)
+		require.Contains(t, out, "ct 102 (guest102) on pve1 is DOWN")
 		c.requireFinished(out)
 	})
 }

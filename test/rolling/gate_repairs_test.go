@@ -2,6 +2,7 @@ package rolling_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestScenarioAGateDoesNotBlockTheWayBack(t *testing.T) {
 	t.Parallel()
 	const (
 		allRun = `for _, g in ipairs(guests) do if g.status ~= "running" then fail(g.name .. " is down") end end pass()`
-		hook   = "hook \"rolling_upgrade\" \"after_reboot\" {\ntask \"command\" \"own\" { run = \"test -e /etc/pve/repaired\" }\n}\n"
+		hook   = "hook \"rolling_upgrade\" \"after_reboot\" {\ntask \"command\" \"own\" { run = \"test -e /etc/pve/repaired || " + slowFailure + "\" }\n}\n"
 	)
 	upgrade := "apply rolling_upgrade" + shutsDown + startsAtPVE1
 	for name, next := range map[string]string{
@@ -32,7 +33,7 @@ func TestScenarioAGateDoesNotBlockTheWayBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inService(t, oneMemberEach("qemu"), membersGate+hook, func(t *testing.T, v service) {
 				v.write("gate.lua", allRun)
-				v.fail(upgrade)
+				v.c.failInterrupted(strings.Fields(upgrade)...)
 				require.Empty(t, v.lab.Guests().Where(201))
 				v.must("pve2", "touch /etc/pve/repaired")
 				v.succeed(next)

@@ -69,8 +69,8 @@ func TestScenarioMixesThatOnceFailed(t *testing.T) {
 	mixes(t, 20247963, 1)  // the HA agent of a half upgraded node is down
 	mixes(t, 451043188, 1) // the power fails during the one boot of a new kernel
 	for seed, advice := range map[uint64]string{
-		20248247:  "qm unlock 103; qm resume 103", // pmxcfs hangs at the switch-over, and the VM stays locked and paused
-		571820964: "qm unlock 101; qm resume 101", // the same, on the way back
+		20248247:  "qm unlock 103; qm resume 103",   // pmxcfs hangs at the switch-over, and the VM stays locked and paused
+		571820964: "qm unlock 101 && qm resume 101", // the same, on the way back
 	} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

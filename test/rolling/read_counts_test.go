@@ -29,13 +29,13 @@ func TestScenarioAnUndrainedUpgradeKeepsItsBudgetOfReads(t *testing.T) {
 			question, read string
 			most           int
 		}{
-			{"the state of the packages", "exposure", 9},
+			{"the state of the packages", "exposure", 10},
 			{"the gates", "workers", 9},
 			{"the guests and the capacity", "cpu", 5},
 			{"corosync's votes", "quorum", 12},
 			{"corosync's links", "links", 18},
 			{"corosync's statistics", "stats", 4},
-			{"incidents", "i_boots", 7},
+			{"incidents", "i_boots", 8},
 			{"the complete health", "h_cert", 2},
 		} {
 			assert.Positive(w.t, counts[budget.read], budget.question)

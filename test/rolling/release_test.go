@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/testkit/admin"
@@ -26,7 +27,21 @@ func withStoppedGuest(s *shape) {
 }
 
 func failingAfterReboot(s *shape) {
-	s.more = stoppingHook("rolling_upgrade", "before_release", "false") + stoppingHook("rollback", "after_reboot", "false")
+	s.more = stoppingHook("rolling_upgrade", "before_release", slowFailure) + stoppingHook("rollback", "after_reboot", slowFailure)
+}
+
+const slowFailure = "{ touch /root/failing; sleep 5; rm /root/failing; false; }"
+
+// failInterrupted is fail for a run that is interrupted during its slowFailure on pve1, and so starts no guest.
+func (c *controller) failInterrupted(args ...string) (run, out string) {
+	c.w.t.Helper()
+	ended := c.start(append(args, "--auto-approve", "-i", c.w.path("site.hcl"))...)
+	c.w.until(c.w.has("pve1", "/root/failing"))
+	c.interrupt()
+	_, out = ended()
+	run, err := (&journal.Store{Dir: c.state}).Find("last")
+	require.NoError(c.w.t, err)
+	return run, out
 }
 
 // fail runs a command that must fail. It returns the run whose release is advised, and the output.
@@ -57,25 +72,25 @@ func (w *world) loseRunRecords() {
 func TestScenarioReleaseCoversAllRunsOfANode(t *testing.T) {
 	for name, story := range map[string]func(w *world, c *controller, first string){
 		"the second run": func(w *world, c *controller, _ string) {
-			second, out := c.fail(upgradeWords(w)...)
+			second, out := c.failInterrupted(upgradeWords(w)...)
 			require.Regexp(w.t, `(?s)Left in place:.*guest100`, out)
 			c.expect(done, "release", second)
 			require.Empty(w.t, c.pending())
 		},
 		"a failed rollback": func(w *world, c *controller, _ string) {
-			second, out := c.fail("apply", "rollback")
+			second, out := c.failInterrupted("apply", "rollback")
 			require.Regexp(w.t, `(?s)Left in place:.*guest100`, out)
 			c.expect(done, "release", second)
 		},
 		"the first run, after a colleague's rollback": func(w *world, c *controller, first string) {
-			w.controller().fail("apply", "rollback")
+			w.controller().failInterrupted("apply", "rollback")
 			w.pass(2 * time.Minute) // the rebooted node has yet to rejoin, and still shows the lease
 			c.expect(done, "release", first)
 		},
 		"one journal is lost": func(w *world, _ *controller, _ string) {
 			w.loseRunRecords()
 			c := w.controller()
-			second, _ := c.fail("apply", "rollback", "--arg", "bring_home=moved")
+			second, _ := c.failInterrupted("apply", "rollback", "--arg", "bring_home=moved")
 			c.expect(done, "release", second)
 		},
 		"all journals are lost": func(w *world, _ *controller, _ string) {
@@ -86,7 +101,7 @@ func TestScenarioReleaseCoversAllRunsOfANode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, three(withStoppedGuest, failingAfterReboot), func(t *testing.T, w *world) {
 				c := w.controller()
-				first, _ := c.fail(upgradeWords(w)...)
+				first, _ := c.failInterrupted(upgradeWords(w)...)
 				require.Empty(t, w.lab.Guests().Where(100))
 				story(w, c, first)
 				w.requireInService()
@@ -103,8 +118,8 @@ func TestScenarioReleaseStartsAGuestThatWentDownInAnEarlierRun(t *testing.T) {
 	}
 	inWorld(t, three(left, failingAfterReboot), func(t *testing.T, w *world) {
 		c := w.controller()
-		c.fail(upgradeWords(w)...)
-		_, out := c.fail("apply", "rollback")
+		c.failInterrupted(upgradeWords(w)...)
+		_, out := c.failInterrupted("apply", "rollback")
 		require.Regexp(t, `(?s)Left in place:.*guest100`, out)
 		require.Empty(t, w.lab.Guests().Where(100))
 		c.expect(done, "release", "pve1")
@@ -155,7 +170,7 @@ func TestScenarioReleaseReturnsNoGuestToAnUnfitNode(t *testing.T) {
 					c.expect(refused, "release", "pve1")
 					require.NoError(t, w.lab.ClearFault(0))
 				} else {
-					require.Contains(t, c.expect(partly, "release", "pve1"), "pxrun apply rollback")
+					require.Contains(t, c.expect(refused, "release", "pve1"), "pxrun apply rollback")
 					require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(100))
 				}
 				w.must("pve2", "ha-manager status | grep 'pve1.*maintenance'")
@@ -181,7 +196,7 @@ func TestScenarioGuestsStayAwayAfterAKernelFault(t *testing.T) {
 				c := w.controller()
 				c.fail(upgradeWords(w)...)
 				require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(100))
-				require.Contains(t, c.expect(partly, "release", "pve1"), "--accept kernel:pve1")
+				require.Contains(t, c.expect(refused, "release", "pve1"), "--accept kernel:pve1")
 				for _, id := range []int{101, 102} {
 					require.Len(t, w.lab.Guests().Where(id), 1)
 					require.NotContains(t, w.lab.Guests().Where(id), "pve1")
@@ -197,7 +212,10 @@ func TestScenarioARefusedReleaseStartsServersFirst(t *testing.T) {
 	onSmallSite(t, nasSite(3), func(w *world, c *controller) {
 		_, err := w.lab.AddFault(lab.Fault{Kind: "fail", Target: "pve1", Phase: "apt:setup:pve-manager"})
 		require.NoError(w.t, err)
-		c.fail(upgradeWords(w)...)
+		c.during(func() {
+			w.until(w.has("pve1", "/var/log/dpkg.log"))
+			c.interrupt() // so that the run starts no guest
+		})
 		require.Empty(w.t, w.lab.Guests().Where(200))
 		w.loseRunRecords()
 		out := w.controller().expect(partly, "release", "pve1", "-i", w.elsewhere())

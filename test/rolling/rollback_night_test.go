@@ -95,7 +95,7 @@ func TestScenarioANightRollsItsFailedNodeBack(t *testing.T) {
 		paged := sent["to://pager"]
 		require.NotEmpty(t, paged)
 		for _, early := range paged[:len(paged)-1] {
-			require.Regexp(t, "has an incident|is on hold", early)
+			require.Regexp(t, "has an incident|is on hold|is DOWN|running again", early)
 		}
 		if strings.HasSuffix(t.Name(), "/crashed") {
 			require.Len(t, paged, 2, "the incident is notified before the rollback")

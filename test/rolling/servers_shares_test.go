@@ -77,13 +77,16 @@ func TestScenarioServersOfMountedShares(t *testing.T) {
 					require.NoError(w.t, err)
 				}
 				code, out := c.upgrade()
+				want := clientsFirst
 				if interrupted {
 					require.NotZero(w.t, code, out)
+					require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+					want += ", " + clientsFirst
 					w.must("pve1", "dpkg --configure -a")
 					code, out = c.run("resume", "--auto-approve", "-i", w.path("site.hcl"))
 				}
 				require.Zero(w.t, code, out)
-				require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+				require.Equal(w.t, want, w.powerTasks(), out)
 				w.must("pve1", "mountpoint /mnt/m")
 				w.requireAsBefore()
 			})

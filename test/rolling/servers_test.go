@@ -64,10 +64,13 @@ func TestScenarioServersStartFirstAfterAFailure(t *testing.T) {
 				require.NoError(w.t, err)
 				code, out := c.upgrade()
 				require.NotZero(w.t, code, out)
+				require.Equal(w.t, clientsFirst, w.powerTasks(), out)
 				w.must("pve1", "dpkg --configure -a")
 				code, out = c.run(append(next, "-i", w.path("site.hcl"))...)
 				require.Zero(w.t, code, out)
-				require.Equal(w.t, clientsFirst, w.powerTasks(), out)
+				if next[0] != "release" { // The node is drained again.
+					require.Equal(w.t, clientsFirst+", "+clientsFirst, w.powerTasks(), out)
+				}
 				w.requireAsBefore()
 			})
 		})

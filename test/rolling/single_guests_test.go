@@ -114,8 +114,7 @@ var guestFaults = []single{
 		name: "a guest dies after its node was given back", shape: three(both, mayStop(100)),
 		incident: "crash:pve1:vm100",
 		what:     when(isOut("pve2"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve1", Value: "100"}) }),
-		code:     partly, says: []string{"vm 100 (guest100) crashed", "installed on pve1: "}, stands: "100 stopped, 103 on pve3, pve1 new",
-		again: []string{"start vm 100 (guest100) on pve1 again: it ran before, and the run had stopped or migrated it"},
+		code:     partly, says: []string{"vm 100 (guest100) crashed", "installed on pve1: "}, stands: "100 on pve3, 103 on pve3, pve1 new",
 	},
 	{
 		name: "a person stops a guest after its node was given back", shape: three(both, mayStop(100)),
@@ -131,9 +130,9 @@ var guestFaults = []single{
 	},
 	{
 		name: "a guest dies that the run has nothing to do with", shape: three(mayStop(103)),
-		what: mended(when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve2", Value: "103"}) }), func(m *mix) { m.w.must("pve2", "qm start 103") }),
-		says: []string{"vm 103 (guest103) is not running on pve2, but was running before. To start it, run on pve2: qm start 103"},
-		code: partly, stands: "100 on pve3, 103 stopped",
+		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "guest-crash", Target: "pve2", Value: "103"}) }),
+		says: []string{"vm 103 (guest103) crashed"},
+		code: partly, stands: "100 on pve3",
 	},
 	{
 		name: "a node dies while guests come home from it", shape: three(),

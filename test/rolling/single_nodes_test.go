@@ -99,7 +99,7 @@ var nodeFaults = []single{
 		name: "a second node dies while the first is out", shape: three(both),
 		incident: "boot:pve3",
 		what:     when(isDown("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "power-off", Target: "pve3"}) }),
-		code:     partly, says: []string{"saw: pve3 is down", "vm 100 (guest100) last ran on pve3", "check: cat /etc/pve/.members", "pve1 failed", "pxrun resume"},
+		code:     partly, says: []string{"saw: pve3 is down", "vm 100 (guest100) on pve3 is DOWN", "check: cat /etc/pve/.members", "pve1 failed", "pxrun resume"},
 		stands: "100 stopped, 101 on pve2, 102 stopped, pve1 maintenance, pve1 new, pve1 out, pve3 down", knows: emptiedKnown,
 	},
 }

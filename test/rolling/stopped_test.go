@@ -39,7 +39,11 @@ func firstAdvice(t *testing.T, out string) string {
 func TestScenarioTheFirstAdviceStartsAGuestThatIsDown(t *testing.T) {
 	inService(t, oneMember(), "", func(t *testing.T, v service) {
 		v.inject(lab.Fault{Kind: "apt-broken", Target: "pve1", Value: "pve-manager"})
-		require.Equal(t, "release pve1", firstAdvice(t, v.fail(onPVE1)))
+		ended := v.c.start(append(strings.Fields(onPVE1), "--auto-approve", "-i", v.path("site.hcl"))...)
+		v.until(v.has("pve1", "/var/log/dpkg.log"))
+		v.c.interrupt() // so that the run starts no guest
+		_, out := ended()
+		require.Equal(t, "release pve1", firstAdvice(t, out), out)
 		require.Empty(t, v.lab.Guests().Where(201))
 		status := v.status()
 		require.Equal(t, "release pve1", firstAdvice(t, status))

@@ -30,7 +30,7 @@ func withUnknownAnswer(report doctor.Report, index int) doctor.Report {
 
 // unframed identifies the commands of status and of a plan that have no form, because they are not part of a frame.
 // The parser of such a command must handle unknown output itself.
-var unframed = regexp.MustCompile(`^(GET /nodes/\w+/(storage|qemu|qemu/\d+/migrate) |# (locate the servers|take, claim|the record of|list the records))|` +
+var unframed = regexp.MustCompile(`^(GET /nodes/\w+/(storage|qemu|qemu/\d+/migrate) |# (locate the servers|take, claim|the record of|the guests as found|list the records))|` +
 	`^# probe the network|^ date \+|/var/lib/pxrun/(runs|reboot|rolling.json)|# ask Ceph|/etc/pve/ceph.conf`)
 
 // replayedReads has one read for each way in which unread output reaches the user. A replay of all reads would be slow.

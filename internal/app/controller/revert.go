@@ -189,7 +189,7 @@ func (s *session) revertChosen(
 	if err != nil {
 		return nil, err
 	}
-	scope.withGuestsDown = s.findGuestsDown(ctx, store, selection, scope)
+	scope.guestsDown, scope.withGuestsDown = s.findGuestsDown(ctx, store, selection, scope)
 	if len(scope.undos)+len(scope.drained)+len(scope.withGuestsDown) == 0 {
 		return nil, s.releaseOnlyJobs(ctx, store, selection)
 	}
@@ -344,7 +344,8 @@ func (s *session) runUndos(ctx context.Context, selection Selection, scope relea
 		done.Status, done.Reason = event.Failed, err.Error()
 	}
 	err = errors.Join(err, s.bus.Emit(ctx, "", "", done))
-	revertedSome := len(failedUndos) < len(permitted)
+	stillDown := lists.Map(down, func(d module.GuestDown) int { return d.ID })
+	revertedSome := len(failedUndos) < len(permitted) || !lists.ContainsAll(stillDown, scope.guestsDown)
 	switch {
 	case err == nil, ctx.Err() != nil:
 	case revertedSome, len(unfit) == 0 && guestsErr != nil:

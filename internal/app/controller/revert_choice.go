@@ -13,8 +13,11 @@ import (
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/upgrade"
@@ -156,7 +159,8 @@ type siteUndos struct {
 // come from the journals, so that `pxrun release RUN` works in any folder. They are:
 //
 //  1. the site of each chosen undo, starting with the newest change;
-//  2. the site of each run that the user has named, if that run may have left something besides its undos;
+//  2. the site of each run that the user has named, if that run may have left something besides its undos; with --all, that of each
+//     recent run that has left a guest down;
 //  3. failing both, the site on the command line, where a node may be drained although no journal says so.
 //
 // A lab and the real hosts count as different sites, so a change in one is never reverted in the other.
@@ -194,6 +198,12 @@ func (c *Controller) groupUndosBySite(
 			parts = addSiteUndos(parts, req, run)
 		}
 	}
+	for _, run := range runs {
+		isRecent := run.Ended != nil && c.Now().Sub(run.Ended.At) < asfound.Relevance
+		if selection.All && !siteGiven && isRecent && mayHaveLeftGuestsDown(run) && len(run.Files) > 0 && !run.OldLab && (run.Lab || !req.Lab) {
+			parts = addSiteUndos(parts, req, run)
+		}
+	}
 	if len(parts) == 0 && siteGiven {
 		parts = addSiteUndos(parts, req, journal.Info{})
 	}
@@ -201,10 +211,16 @@ func (c *Controller) groupUndosBySite(
 }
 
 // mayHaveLeftMore reports whether a run may have left something for which it has no undo: its lease and its jobs if it
-// was killed, or a drained node whose undo is in the journal of another run.
+// was killed, a guest that is down, or a drained node whose undo is in the journal of another run.
 func mayHaveLeftMore(run journal.Info, pending []event.Pending, runsByID map[string]journal.Info) bool {
 	drainsSameMachines := func(p event.Pending) bool { return isDrain(p) && sameMachines(runsByID[p.Run].Meta, run.Meta) }
-	return run.State == journal.Interrupted || slices.ContainsFunc(pending, drainsSameMachines)
+	return run.State == journal.Interrupted || mayHaveLeftGuestsDown(run) || slices.ContainsFunc(pending, drainsSameMachines)
+}
+
+// mayHaveLeftGuestsDown includes an unfinished update, which may have crashed a guest since the run's last verdict.
+func mayHaveLeftGuestsDown(run journal.Info) bool {
+	end := run.Ended
+	return end != nil && (end.GuestsDown || len(end.Upgraded) > 0 && end.Status != event.OK && end.Status != event.Changed)
 }
 
 // addSiteUndos finds or adds the entry for a run's site. It prepends undos, because the caller goes from the newest change to
@@ -237,6 +253,8 @@ type releaseScope struct {
 	drained []drainrecord.Facts
 	// withGuestsDown are the nodes whose guests the closing step must start, even if no undo runs.
 	withGuestsDown []string
+	// guestsDown are the IDs of those guests.
+	guestsDown []int
 }
 
 // readScope adds the drained nodes to the chosen undos, and the undos that other runs have pending for those nodes.
@@ -286,14 +304,16 @@ func (s *session) readSelectedDrains(
 	return drained, nil
 }
 
-// findGuestsDown returns the selected nodes that have a guest which a run has stopped, or has found down.
-func (s *session) findGuestsDown(ctx context.Context, store *journal.Store, selection Selection, scope releaseScope) (nodes []string) {
+// findGuestsDown returns the guests of the selected nodes that a run has stopped, or has found down, and their nodes.
+func (s *session) findGuestsDown(ctx context.Context, store *journal.Store, selection Selection, scope releaseScope) (ids []int, nodes []string) {
 	if selection.Forget {
-		return nil
+		return nil, nil
 	}
-	for _, f := range scope.drained {
-		if f.Record != nil && slices.ContainsFunc(f.Record.Guests, func(g drainrecord.Guest) bool { return g.DownWithNode() && !slices.Contains(f.Running, g.SID) }) {
-			nodes = append(nodes, f.Node)
+	for _, f := range lists.Filter(scope.drained, func(f drainrecord.Facts) bool { return f.Record != nil }) {
+		for _, g := range f.Record.Guests {
+			if g.DownWithNode() && !slices.Contains(f.Running, g.SID) {
+				ids, nodes = append(ids, guest.Named(ha.Guest{SID: g.SID}).ID), lists.AppendNew(nodes, f.Node)
+			}
 		}
 	}
 	runs := selection.runs(store)
@@ -308,11 +328,11 @@ func (s *session) findGuestsDown(ctx context.Context, store *journal.Store, sele
 		down, _ := verdict.Read(ctx, cluster.Nodes, s.net.Conn, policy) // status reports a record that cannot be read
 		for _, v := range down {
 			if v.Starts && slices.Contains(selected, v.Guest.Node) {
-				nodes = lists.AppendNew(nodes, v.Guest.Node)
+				ids, nodes = append(ids, v.Guest.ID), lists.AppendNew(nodes, v.Guest.Node)
 			}
 		}
 	}
-	return nodes
+	return ids, nodes
 }
 
 func (s *session) isInClusterOfRuns(store *journal.Store, node string, runs []string) bool {

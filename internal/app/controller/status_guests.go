@@ -14,7 +14,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -31,7 +30,7 @@ type guestRecordRead struct {
 }
 
 func addGuestRecordRead(lookout *records.Lookout) guestRecordRead {
-	lookout.ExtraReads = append(lookout.ExtraReads, transport.Command{Script: frame.ReadIfPresent, Argv: []string{asfound.File}, Quiet: true})
+	lookout.ExtraReads = append(lookout.ExtraReads, verdict.ReadRecord())
 	return guestRecordRead{lookout, len(lookout.ExtraReads) - 1}
 }
 

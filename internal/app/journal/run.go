@@ -332,10 +332,15 @@ func endOf(h event.History) *Ended {
 		RolledBack: h.Rollback.Last.State.Over(), Upgraded: h.Rollback.Ahead(),
 		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks, RejectedBy: rejectedBy(h),
 	}
+	end.GuestsDown = hasGuestsDown(h.Summary)
 	if end.RolledBack {
 		end.RolledBackOn = h.Rollback.Last.Hosts
 	}
 	return end
+}
+
+func hasGuestsDown(s event.Summary) bool {
+	return slices.ContainsFunc(s.Down, func(g module.GuestDown) bool { return g.Difference })
 }
 
 // rejectedBy names who has refused to let the next host start; "" unless that alone has ended the run.
@@ -346,9 +351,8 @@ func rejectedBy(h event.History) string {
 			return host.Status == event.Failed || host.Status == event.Unreachable
 		})
 	})
-	hasGuestDown := slices.ContainsFunc(s.Down, func(g module.GuestDown) bool { return g.Difference })
 	stopped := h.Status == event.Refused || h.Status == event.Failed
-	if !stopped || hasFailure || hasGuestDown || len(s.Refused)+len(s.Left) > 0 {
+	if !stopped || hasFailure || hasGuestsDown(s) || len(s.Refused)+len(s.Left) > 0 {
 		return ""
 	}
 	host, _ := h.Terms.Find(func(t event.HostTerms) bool { return t.RejectedBy != "" })

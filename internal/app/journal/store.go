@@ -122,6 +122,8 @@ type Ended struct {
 	Upgraded []string `json:"upgraded,omitempty"`
 	// RejectedBy names who has stopped the run by refusing an approval; "" if anything else has gone wrong too.
 	RejectedBy string `json:"rejected_by,omitempty"`
+	// GuestsDown says that a guest that should run was down.
+	GuestsDown bool `json:"guests_down,omitempty"`
 	// Exit is the exit code of the process; 0 also if that is not known.
 	Exit int `json:"exit,omitempty"`
 }

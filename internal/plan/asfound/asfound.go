@@ -88,6 +88,9 @@ const (
 	Unseen Cause = "unseen"
 )
 
+// IsMeant reports whether somebody, or the guest itself, wants the guest to be down.
+func (c Cause) IsMeant() bool { return c == Person || c == PowerOff || c == Removed }
+
 // Parse reads File. It returns nil for a missing file.
 func Parse(text []byte) (*Record, error) {
 	if strings.TrimSpace(string(text)) == "" {

@@ -110,6 +110,8 @@ func incidentScriptForms() []form {
 	return []form{
 		{reads: "i_running", program: "/run/qemu-server", shape: rows(runningGuest)},
 		{reads: "i_agents", program: "socat", shape: rows(`^vm\d+$`)},
+		{reads: "i_stop_notes", program: "/var/lib/pxrun/stopped-*", shape: some(`:\d+$`)},
+		{reads: "i_backup_stops", program: "grep -l in /var/log/vzdump", shape: some(`^/var/log/vzdump/`)},
 		{reads: "i_backups", program: "/var/log/vzdump", shape: some(`^[-+]\d{4}$|ERROR: `)},
 		{reads: "i_backup_jobs", program: "/var/log/pve/tasks", weight: Minor, shape: some(`^(storage:|task )`), partial: true},
 		{reads: "i_devices", program: "/sys/block", weight: Minor, shape: some(`^\S*/`), partial: true},

@@ -69,7 +69,7 @@ func (s search) startCauses(start task) []checks.Problem {
 	if s.arrives(start) {
 		return nil
 	}
-	return []checks.Problem{pve.CannotStartProblem(start.guest())}
+	return []checks.Problem{pve.CannotStartProblem(start.guest()), pve.GuestDownProblem(start.guest())}
 }
 
 // arrives reports whether a start is part of a live migration.

@@ -33,6 +33,7 @@ const (
 	Crashed               // Detail says how.
 	Vanished              // A VM has ended, and the traces do not say how.
 	NodeBooted            // Whatever ran on the node before has ended.
+	Destroyed             // A task has removed the guest. A later guest with its ID is another one.
 )
 
 // Event is one step in the life of a guest, by the clock of Node.
@@ -233,6 +234,10 @@ func (n node) bootTimes() (times []time.Time) {
 
 func (n node) addTasks(arrives func(task) bool, add func(string, Event)) {
 	tasks, boots := slices.Clone(n.tasks), n.bootTimes()
+	ends := map[string][]time.Time{}
+	for _, e := range slices.Concat(vmEnds(n.journal), containerEnds(n.journal, n.tasks)) {
+		ends[e.guest] = append(ends[e.guest], e.at)
+	}
 	slices.SortStableFunc(tasks, func(a, b task) int {
 		return cmp.Or(a.Start.Compare(b.Start), cmp.Compare(a.ProcessStart, b.ProcessStart))
 	})
@@ -250,13 +255,11 @@ func (n node) addTasks(arrives func(task) bool, add func(string, Event)) {
 			e.Kind, e.Detail = StartFailed, t.Result
 		case t.starts():
 			e.Kind, e.Arrives = Started, arrives(t)
-			for _, boot := range boots {
-				if t.Start.Equal(boot.Truncate(time.Second)) { // A task's time is rounded down.
-					e.At = boot.Add(time.Millisecond)
-				}
-			}
+			e.At = n.timeOfStart(t, boots, ends[t.guest()])
 		case t.migrates():
 			e.Kind = Migrating
+		case action == "destroy" && !t.Failed():
+			e.Kind = Destroyed
 		case (action == "reboot" || action == "rollback") && !t.Failed():
 			e.Kind = Restarting
 		case action != "stop" && action != "shutdown" && action != "suspend", n.stopsWithNode(t), arrives(t):
@@ -268,6 +271,41 @@ func (n node) addTasks(arrives func(task) bool, add func(string, Event)) {
 		}
 		add(t.guest(), e)
 	}
+}
+
+// timeOfStart is later than a boot, or an end of the guest, that has preceded the start. The time of a task is rounded down, and
+// HA may restart a guest within that second.
+func (n node) timeOfStart(t task, boots, ends []time.Time) time.Time {
+	at := t.Start
+	for _, boot := range boots {
+		if t.Start.Equal(boot.Truncate(time.Second)) {
+			at = boot.Add(time.Millisecond)
+		}
+	}
+	for _, ended := range ends {
+		beginsLater := func(e entry) bool {
+			start := end{guest: e.startedGuest(), at: e.at()}
+			return start.at.After(ended) && start.duringStart(t)
+		}
+		if !ended.Before(at) && ended.Sub(t.Start) < time.Second && slices.ContainsFunc(n.journal, beginsLater) {
+			at = ended.Add(time.Millisecond)
+		}
+	}
+	return at
+}
+
+// startedGuest names the guest whose unit has started, such as "vm100"; "" for any other entry.
+func (e entry) startedGuest() string {
+	if e.ID != unitStarted {
+		return ""
+	}
+	if m := containerUnit.FindStringSubmatch(e.Unit); m != nil {
+		return "ct" + m[1]
+	}
+	if m := vmScope.FindStringSubmatch(e.Unit); m != nil {
+		return "vm" + m[1]
+	}
+	return ""
 }
 
 // stopsWithNode reports whether a task is part of the stopall with which its node shuts down. A person may run stopall too.
@@ -295,13 +333,8 @@ func (n node) addJournal(add func(string, Event)) {
 		tasksOf[t.guest()] = append(tasksOf[t.guest()], t)
 	}
 	for _, e := range n.journal {
-		start := end{at: e.at()}
-		if m := containerUnit.FindStringSubmatch(e.Unit); m != nil {
-			start.guest = "ct" + m[1]
-		} else if m := vmScope.FindStringSubmatch(e.Unit); m != nil {
-			start.guest = "vm" + m[1]
-		}
-		if e.ID == unitStarted && start.guest != "" && !slices.ContainsFunc(tasksOf[start.guest], start.duringStart) {
+		start := end{guest: e.startedGuest(), at: e.at()}
+		if start.guest != "" && !slices.ContainsFunc(tasksOf[start.guest], start.duringStart) {
 			add(start.guest, Event{Kind: Started, At: start.at, Backup: n.backupAt(start)})
 		}
 	}

@@ -2,6 +2,7 @@
 package tasklog
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,7 +64,7 @@ func parseLine(line string) (t Task, ok bool) {
 		words = words[1:]
 	}
 	if len(words) > 0 {
-		t.End, t.Result = hexTime(words[0]), strings.Join(words[1:], " ")
+		t.End, t.Result = hexTime(words[0]), cmp.Or(strings.Join(words[1:], " "), "unknown error")
 	}
 	return t, true
 }

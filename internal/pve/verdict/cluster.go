@@ -35,6 +35,8 @@ type Cluster struct {
 	Lives  incident.Lives
 	Update incident.Progress
 	Policy checks.Policy
+	// CountsCrashes stands in for the incidents of a failed run, which are not stored unless a node has the update.
+	CountsCrashes bool
 }
 
 // IsUp reports whether a guest certainly runs, so that no trace is needed to judge it.
@@ -52,6 +54,7 @@ func (c Cluster) present(id int) (f Facts) {
 		if c.Site.Nodes[g.Node] == nil || c.Site.Nodes[g.Node].Err != nil { // The cluster's word outlasts a node for minutes.
 			known = known && c.Site.Quorate && c.Site.Online(g.Node)
 		}
+		known = known && (g.Lock != "migrate" || g.Status != "unknown") // Its migration may have paused it.
 		return Facts{Guest: g, Runs: runs && known, Silent: !known}
 	}
 	f.Guest = guest.Guest{ID: id, Kind: guest.Kind(found.Kind), Name: found.Name, Node: found.Node}
@@ -110,6 +113,10 @@ func (c Cluster) Judge(ids []int) []Verdict {
 		f.Task, f.StoppedForBackup = c.Lives.RunningTask(key(g), g.Lock == "backup"), g.Kind == guest.CT && c.Lives.StoppedForBackup(g.Node, id)
 		f.Upgraded, f.Worked, f.Named = c.Upgraded, c.Record.Worked[g.Node] > 0, c.Update.Names(key(g), g.Node) || f.Silent
 		v := Judge(found, f)
+		if c.CountsCrashes && v.Cause == asfound.Crash && !v.Counted {
+			f.Named = true
+			v = Judge(found, f)
+		}
 		if f.Excuse = c.excuse(v); f.Excuse != "" {
 			return Judge(found, f)
 		}

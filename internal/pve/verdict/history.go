@@ -47,6 +47,10 @@ type history struct {
 	noted, asked bool
 	// migration is the latest one since the guest's start.
 	migration *incident.Event
+	// hasMigrated says that any migration has begun since the guest was found.
+	hasMigrated bool
+	// restart is the start of a VM that seemed to be running. The trace of its end may follow by seconds.
+	restart *incident.Event
 	// failedOn is the node on which the guest's latest start has failed.
 	failedOn, failure string
 	stoppedIn         string // the backup that may have shut the guest down, and then starts it without a task
@@ -67,13 +71,13 @@ func replay(found asfound.Guest, f Facts) *history {
 		h.cause = asfound.Unseen
 	}
 	began, remembered := time.Unix(found.Found, 0), found.Judged == 0
-	for _, e := range f.Events {
+	for i, e := range f.Events {
 		if !remembered && e.At.Unix() >= found.Judged {
 			h.remember()
 			remembered = true
 		}
 		if e.Kind == incident.Started && e.ByTask && !e.At.After(began) {
-			h.young = h.young || began.Sub(e.At) < establishedAfter
+			h.young = h.young || began.Sub(e.At) < establishedAfter && !endsMigration(e, f.Events[:i])
 		} else if !e.Until.Before(began) {
 			h.apply(e)
 		}
@@ -82,6 +86,13 @@ func replay(found asfound.Guest, f Facts) *history {
 		h.remember()
 	}
 	return h
+}
+
+// endsMigration reports whether a start only continues a guest's life on another node, such as in an earlier upgrade.
+func endsMigration(start incident.Event, before []incident.Event) bool {
+	return slices.ContainsFunc(before, func(e incident.Event) bool {
+		return e.Kind == incident.Migrating && start.At.Sub(e.Until) < time.Minute
+	})
 }
 
 // remember applies the stored cause, whose traces may be gone.
@@ -107,6 +118,8 @@ func (h *history) apply(e incident.Event) {
 			h.end(asfound.Person, e)
 			h.stoppedIn = e.Backup
 		}
+	case incident.Destroyed:
+		h.end(asfound.Removed, e)
 	case incident.StopFailed:
 		h.asked = true
 	case incident.Restarting:
@@ -114,7 +127,7 @@ func (h *history) apply(e incident.Event) {
 			h.end(asfound.Restart, e)
 		}
 	case incident.Migrating:
-		h.migration = &e
+		h.migration, h.hasMigrated = &e, true
 	case incident.NodeBooted:
 		if h.cause == "" && e.Node == h.node {
 			h.end(asfound.NodeDown, e)
@@ -138,9 +151,13 @@ func (h *history) start(e incident.Event) {
 	case h.cause == "" && e.Node != h.node && !migrated && h.facts.Guest.ByHA(): // HA has recovered it from a failed node
 		h.outages = append(h.outages, Outage{Cause: asfound.NodeDown, Node: h.node})
 	}
+	if h.restart = nil; h.cause == "" && e.Node == h.node && !migrated && h.facts.Guest.Kind == guest.VM {
+		h.restart = &e
+	}
 	upgraded := h.facts.Upgraded(e.Node, e.At)
 	firstAtHome := upgraded && h.found.Stops && e.Node == h.found.Home && !h.startedAtHome
 	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
+	restarted = restarted || upgraded && h.cause == asfound.Crash && h.since.Equal(h.endedAgain)
 	h.probation = restarted || upgraded && (firstAtHome || h.found.Moves && (migrated || e.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
 	if !restarted {
@@ -170,7 +187,13 @@ func (h *history) arrived(start incident.Event) bool {
 }
 
 func (h *history) processEnded(e incident.Event) {
+	restart := h.restart
+	h.restart = nil
 	switch {
+	case restart != nil && h.cause == "" && e.At.Sub(restart.At) <= settlesWithin:
+		if e.Kind == incident.Crashed {
+			h.outages = append(h.outages, Outage{Cause: asfound.Crash, Node: e.Node, Detail: e.Detail, From: restart.At, Until: restart.Until})
+		}
 	case e.Kind == incident.Crashed && (h.cause == "" || e.Backup == ""):
 		h.node = e.Node
 		h.end(asfound.Crash, e)

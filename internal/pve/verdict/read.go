@@ -16,15 +16,19 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
+// ReadRecord prints the record, or nothing if there is none.
+func ReadRecord() transport.Command {
+	return transport.Command{Script: "# the guests as found\n" + frame.ReadIfPresent, Argv: []string{asfound.File}, Timeout: 20 * time.Second, Quiet: true}
+}
+
 // Read returns the recorded guests of a cluster that do not run, outside any run. It changes nothing. Without a record, which is
 // the usual state, it reads only that file.
 func Read(ctx context.Context, nodes []string, connect health.Connector, policy checks.Policy) (down []Verdict, err error) {
 	for _, node := range nodes {
 		var conn transport.Conn
 		var r transport.Result
-		read := transport.Command{Script: frame.ReadIfPresent, Argv: []string{asfound.File}, Timeout: 20 * time.Second, Quiet: true}
 		if conn, err = connect(ctx, node); err == nil {
-			r, err = conn.Run(ctx, read)
+			r, err = conn.Run(ctx, ReadRecord())
 		}
 		if err == nil && r.Exit == 0 {
 			return Compare(ctx, r.Stdout, node, nodes, connect, policy)

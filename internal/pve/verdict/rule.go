@@ -85,7 +85,7 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 		Guest: f.Guest, Found: found, Now: f.Now, Excuse: f.Excuse, Outages: h.outages, EndedAgain: h.endedAgain,
 		LastRan: h.node, CameFrom: h.cameFrom, Started: h.started, Nodes: h.nodes(), FailedOn: h.failedOn, Failure: h.failure,
 		Counted: found.Counted || found.Home != "" || f.Worked || f.Named,
-		OwnLock: f.Guest.Lock == "migrate" && found.Moves && f.Task == "",
+		OwnLock: f.Guest.Lock == "migrate" && h.hasMigrated && found.Moves && f.Task == "",
 	}
 	if v.Cause, v.Detail = h.decide(); v.Cause == "" {
 		if h.cause == "" && h.lived > 0 {
@@ -108,7 +108,7 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 	case asfound.Migration:
 		v.Starts, v.Difference = found.Moves, true
 	case asfound.Crash, asfound.NodeDown, asfound.EarlyEnd, asfound.Restart:
-		v.Starts, v.Difference = !isOld && h.endedAgain.IsZero(), true
+		v.Starts, v.Difference = !isOld, true
 	case asfound.Paused, asfound.Offline:
 		v.Difference = true
 	case asfound.Unknown:
@@ -174,8 +174,11 @@ func (h *history) decide() (_ asfound.Cause, detail string) {
 }
 
 // IsMeant reports whether the guest is down because somebody, or the guest itself, wants that.
-func (v Verdict) IsMeant() bool {
-	return v.Cause == asfound.Person || v.Cause == asfound.PowerOff || v.Cause == asfound.Removed
+func (v Verdict) IsMeant() bool { return v.Cause.IsMeant() }
+
+// WouldEndAgain reports whether the guest is down because it has ended twice with the update, so that a start there is in vain.
+func (v Verdict) WouldEndAgain() bool {
+	return v.Cause == asfound.Crash && v.Since.Unix() == v.EndedAgain.Unix()
 }
 
 // AwaitsReturn reports whether the guest is down only because its node's drain has planned that.
@@ -201,9 +204,7 @@ func (v Verdict) Refuges() []string {
 func (v Verdict) HAGaveUp() bool { return v.Guest.ByHA() && v.Guest.Managed.Service.State == "error" }
 
 // Problem is the name under which a site accepts that a guest stays down.
-func Problem(g guest.Guest) checks.Problem {
-	return checks.Problem{Check: "guest_down", Subject: key(g)}
-}
+func Problem(g guest.Guest) checks.Problem { return pve.GuestDownProblem(key(g)) }
 
 // key is a name such as "vm100".
 func key(g guest.Guest) string { return fmt.Sprint(g.Kind, g.ID) }
@@ -221,8 +222,8 @@ var reasons = map[asfound.Cause]string{
 	asfound.Crash:     "it crashed",
 	asfound.EarlyEnd:  "it stopped soon after its start on an upgraded node",
 	asfound.Paused:    "an error has paused it",
-	asfound.Offline:   "its node is offline",
-	asfound.Unknown:   "the cause is unknown",
+	asfound.Offline:   "its node does not answer",
+	asfound.Unknown:   "no trace shows why it has stopped",
 }
 
 // Why says why the guest does not run.
@@ -248,7 +249,7 @@ func (v Verdict) Saw() string {
 	case v.Cause == asfound.Removed:
 		return v.Guest.String() + " was removed outside this run"
 	case v.Cause == asfound.Offline:
-		return fmt.Sprintf("%s last ran on %s, which is offline", v.Guest, v.Guest.Node)
+		return fmt.Sprintf("%s last ran on %s, which does not answer", v.Guest, v.Guest.Node)
 	case v.Cause == asfound.Paused:
 		state = "is paused"
 	case v.HAGaveUp():

@@ -91,8 +91,10 @@ func TestRule(t *testing.T) {
 		"it ends early, source unread":    {ct().moved().at(2, incident.Ended).with(func(s *sample) { s.Events = s.Events[1:] }), started(asfound.EarlyEnd)},
 		"a container ends later":          {ct().moved().at(12, incident.Ended), left(asfound.PowerOff)},
 		"a young container ends":          {ct().at(-30, incident.Started).moved().at(2, incident.Ended), left(asfound.PowerOff)},
+		"an earlier upgrade has moved it": {ct().at(-30, incident.Migrating, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
 		"an unmoved container ends":       {ct().at(2, incident.Ended), left(asfound.PowerOff)},
-		"a restarted container ends":      {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), named(asfound.Crash)},
+		"a restarted container ends":      {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), started(asfound.Crash)},
+		"another guest has its ID":        {vm().at(1, incident.StopNoted, incident.Stopped).at(2, incident.Destroyed), left(asfound.Removed)},
 		"an error has paused it":          {vm().with(func(s *sample) { s.Runs, s.Facts.Guest.Status = true, "io-error" }), named(asfound.Paused)},
 		"its node is offline":             {vm().with(func(s *sample) { s.Silent = true }), named(asfound.Offline)},
 		"the cause is unknown":            {vm().at(1, incident.Vanished), named(asfound.Unknown)},
@@ -118,7 +120,17 @@ func TestOnlyTheLockOfPxrunsEndedMigrationIsItsOwn(t *testing.T) {
 	s.Facts.Guest.Lock = "migrate"
 	require.False(t, s.judge().OwnLock)
 	s.Moves = true
-	require.True(t, s.judge().OwnLock)
+	require.False(t, s.judge().OwnLock, "pxrun has only planned the migration")
+	require.True(t, s.at(1, incident.Migrating).judge().OwnLock)
 	s.Task = "qmigrate on a"
 	require.False(t, s.judge().OwnLock)
+}
+
+func TestHAMayRestartAVMBeforeItsCrashIsLogged(t *testing.T) {
+	s := newSample(guest.VM).at(5, incident.Started, incident.Crashed).at(9, incident.Crashed).at(10, incident.Started)
+	s.Runs = true
+	minute := func(n time.Duration) time.Time { return found.Add(n * time.Minute) }
+	require.Equal(t, []verdict.Outage{
+		{Cause: asfound.Crash, Node: "a", From: minute(5), Until: minute(5)}, {Cause: asfound.Crash, Node: "a", From: minute(9), Until: minute(10)},
+	}, s.judge().Outages)
 }
