@@ -64,14 +64,14 @@ ARITHMETIC := crypto/internal/fips140/edwards25519/field crypto/internal/fips140
 UNWATCHED := $(foreach packages,$(ARITHMETIC),'-gcflags=$(packages)=-race=false -dwarf=false')
 # Most of the scheduler and the controller runs only in stories.
 CONCURRENT_STORIES := TestOneFiringIsOneRun|TestLaterWavesInstallWhat|TestATakeoverDoesNotRepeat|TestAScheduledRunCanBe|TestAnUpgradeByHandGoesOn
-# Tests with the detector get one processor each (-cpu 1). Go 1.26 runs all timers of a synctest bubble in one context of the detector,
-# and crashes when two threads use it at once.
+# Tests with the detector get one processor each (-cpu 1). Go runs all timers of a synctest bubble in one context of the detector,
+# and has crashed when two threads used it at once.
 RACE := CGO_ENABLED=1 GOGC=800 GOMEMLIMIT=1GiB GORACE=atexit_sleep_ms=0
 
 # The linter looks at packages that have changed since the first release, and tells of the lines that have.
 RELEASED = $(shell awk '/new-from-rev:/ { print $$2 }' .golangci.yml)
 CHANGED = $(addprefix ./,$(sort $(dir $(shell git diff --name-only --diff-filter=d $(RELEASED) -- '*.go' ':!bench'))))
-LINTER_VERSION := 2.12.2
+LINTER_VERSION := 2.16.0
 # It keeps more than a GiB, and below that limit spends half its time on collecting garbage.
 LINTING := CGO_ENABLED=0 GOGC=300 GOMEMLIMIT=5GiB
 # Above its default limit, git stops detecting moved files, and the linter takes their old lines for new ones.

@@ -25,7 +25,7 @@ jobs:
         part: [test, stories, simulations, e2e, race, kubernetes, lint, verify]
     # The tests need Debian's packages, and root for mounts and network namespaces.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

@@ -16,6 +16,7 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
 	"github.com/pxrun/pxrun/internal/base/input"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // destination is a URL that has been read.
@@ -67,12 +68,25 @@ func resolve(text string) (destination, error) {
 	return to, nil
 }
 
+// unsupportedOptions are those that shoutrrr reads, and pxrun's own senders would ignore.
+var unsupportedOptions = map[string][]string{
+	"discord": {"mentions", "thread_name"}, "generic": {"skiptlsverify"}, "matrix": {"skiptlsverify"}, "mattermost": {"skiptlsverify"},
+	"ntfy": {"markdown", "token"}, "pagerduty": {"title"}, "pushover": {"encryptionkey", "key", "expire", "retry", "timestamp"},
+	"smtp": {"clientid", "clientsecret", "refreshtoken", "scopes", "tokenurl"}, "telegram": {"apiurl", "skiptlsverify"},
+}
+
 func (s service) read(u *url.URL) (send sendFunc, err error) {
 	defer func() {
 		if recover() != nil {
 			err = errors.New("a part of the URL is empty or in the wrong position")
 		}
 	}()
+	scheme, _, _ := strings.Cut(u.Scheme, "+")
+	for key := range u.Query() {
+		if slices.Contains(unsupportedOptions[scheme], strings.ToLower(key)) {
+			return nil, fmt.Errorf("pxrun does not support the option %q", key)
+		}
+	}
 	copied := *u
 	copied.RawQuery = joinLists(u.RawQuery, s.recipients)
 	if send, err = s.open(&copied); err != nil {
@@ -85,16 +99,16 @@ func (s service) read(u *url.URL) (send sendFunc, err error) {
 
 // joinLists makes one list with commas of an option that is repeated, or has semicolons. shoutrrr would lose entries.
 func joinLists(query string, names []string) string {
-	var pairs, lists []string
+	var pairs, entries []string
 	for pair := range strings.SplitSeq(query, "&") {
 		if key, list, _ := strings.Cut(pair, "="); slices.Contains(names, strings.ToLower(key)) {
-			lists = append(lists, strings.ReplaceAll(list, ";", ","))
+			entries = append(entries, strings.ReplaceAll(list, ";", ","))
 		} else {
 			pairs = append(pairs, pair)
 		}
 	}
-	if len(lists) > 0 {
-		pairs = append(pairs, names[0]+"="+strings.Join(lists, ","))
+	if len(entries) > 0 {
+		pairs = append(pairs, names[0]+"="+strings.Join(entries, ","))
 	}
 	return strings.Join(pairs, "&")
 }
@@ -117,6 +131,9 @@ func initialize(s types.Service, u *url.URL) error {
 		return nil
 	}
 	if field := reflect.ValueOf(s).Elem().FieldByName("Config"); field.IsValid() {
+		if field.Kind() == reflect.Pointer && field.IsNil() { // Some services keep only a valid one.
+			field = reflect.New(field.Type().Elem())
+		}
 		if config, ok := reflect.TypeAssert[types.ServiceConfig](field); ok {
 			return explain(err, config, u)
 		}
@@ -138,7 +155,7 @@ func explain(err error, config types.ServiceConfig, u *url.URL) error {
 		case !optionName.MatchString(key): // may be the rest of a password
 			return errors.New("an option is malformed: percent-encode ? and & in a password or value")
 		case errors.Is(wrong, format.ErrInvalidConfigKey):
-			return fmt.Errorf("unknown option %q. Supported options: %s", key, strings.Join(options.QueryFields(), ", "))
+			return fmt.Errorf("unknown option %q. Supported options: %s", key, strings.Join(lists.Without(options.QueryFields(), unsupportedOptions[u.Scheme]...), ", "))
 		case errors.Is(wrong, format.ErrInvalidEnumValue), errors.Is(wrong, format.ErrInvalidBoolValue):
 			_, values, _ := strings.Cut(wrong.Error(), "accepted values are ")
 			return fmt.Errorf("the option %q has an invalid value: must be one of %s", key, strings.Trim(values, "[]"))

@@ -14,7 +14,6 @@ import (
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/discord"
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/mattermost"
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/slack"
-	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/teams"
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/chat/telegram"
 )
 
@@ -131,13 +130,13 @@ func openMattermost(u *url.URL) (sendFunc, error) {
 func openDiscord(u *url.URL) (sendFunc, error) {
 	var s discord.Service
 	u.Path = strings.TrimSuffix(u.Path, "/")
+	if _, err := strconv.ParseUint(u.Host, 10, 64); err != nil {
+		return nil, errors.New("the numeric webhook ID must follow the @")
+	}
 	if err := initialize(&s, u); err != nil {
 		return nil, err
 	}
 	o := s.Config
-	if _, err := strconv.ParseUint(o.WebhookID, 10, 64); err != nil {
-		return nil, errors.New("the numeric webhook ID must follow the @")
-	}
 	query := url.Values{"wait": {"true"}} // without it Discord confirms a message that it may yet drop
 	if o.ThreadID != "" {
 		query.Set("thread_id", o.ThreadID)
@@ -188,12 +187,11 @@ func teamsAddress(u *url.URL) (*url.URL, error) {
 		address.Scheme = scheme
 		return &address, nil
 	}
-	var s teams.Service
-	if err := initialize(&s, u); err != nil {
-		return nil, err
+	parts, host := strings.Split(strings.Trim(u.Path, "/"), "/"), u.Query().Get("host") // teams://GROUP@TENANT/ID/OWNER/EXTRA?host=HOST
+	if u.User == nil || len(parts) != 3 || !strings.HasSuffix(host, ".webhook.office.com") {
+		return nil, errors.New("the host or path is missing or invalid")
 	}
-	o := s.Config
-	return url.Parse(teams.BuildWebhookURL(o.Host, o.Group, o.Tenant, o.AltID, o.GroupOwner, o.ExtraID))
+	return url.Parse("https://" + host + "/webhookb2/" + u.User.Username() + "@" + u.Host + "/IncomingWebhook/" + strings.Join(parts, "/"))
 }
 
 func openTeams(u *url.URL) (sendFunc, error) {

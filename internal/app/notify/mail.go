@@ -35,10 +35,21 @@ var authLogin = lazy.Compile(`(?i)(^|&)auth=login(&|$)`)
 func openMail(u *url.URL) (sendFunc, error) {
 	var s mailurl.Service
 	u.RawQuery = authLogin.ReplaceAllString(u.RawQuery, "${1}auth=plain$2")
-	if err := initialize(&s, u); err != nil {
+	// shoutrrr refuses a local mailbox such as root, so it gets stand-ins for the addresses.
+	query, addresses := u.Query(), map[string]string{}
+	for key, values := range query {
+		if name := strings.ToLower(key); slices.Contains([]string{"from", "fromaddress", "to", "toaddresses"}, name) {
+			addresses[name[:2]] = values[0]
+			query.Set(key, "a@b")
+		}
+	}
+	withStandIns := *u
+	withStandIns.RawQuery = query.Encode()
+	if err := initialize(&s, &withStandIns); err != nil {
 		return nil, err
 	}
 	m := mailer{Config: s.Config}
+	m.FromAddress, m.ToAddresses = addresses["fr"], strings.Split(addresses["to"], ",")
 	if m.Host == "" {
 		return nil, errNoHost
 	}
@@ -147,25 +158,28 @@ func (m mailer) auth(offered []string) smtp.Auth {
 	case m.Auth == mailurl.AuthCRAMMD5:
 		return smtp.CRAMMD5Auth(m.Username, m.Password)
 	case m.Auth == mailurl.AuthOAuth2:
-		return mailurl.OAuth2Auth(m.Username, m.Password)
+		// After a refusal, the server sends its reason and wants an empty line.
+		return &otherAuth{plain, "XOAUTH2", []byte("user=" + m.Username + "\x01auth=Bearer " + m.Password + "\x01\x01"), []string{""}}
 	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
-		return &loginAuth{plain, []string{m.Username, m.Password}}
+		return &otherAuth{plain, "LOGIN", nil, []string{m.Username, m.Password}}
 	}
 	return plain
 }
 
-// loginAuth is AUTH LOGIN, which Exchange offers instead of PLAIN.
-type loginAuth struct {
+// otherAuth is a mechanism that net/smtp lacks: XOAUTH2, or LOGIN, which Exchange offers instead of PLAIN.
+type otherAuth struct {
 	plain   smtp.Auth
+	name    string
+	first   []byte
 	answers []string
 }
 
-func (a *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
+func (a *otherAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
 	_, _, err := a.plain.Start(server) // it refuses a connection that is not encrypted
-	return "LOGIN", nil, err
+	return a.name, a.first, err
 }
 
-func (a *loginAuth) Next(_ []byte, more bool) (answer []byte, err error) {
+func (a *otherAuth) Next(_ []byte, more bool) (answer []byte, err error) {
 	if more && len(a.answers) == 0 {
 		return nil, errors.New("the mail server requires more than a user name and password")
 	} else if more {

@@ -12,14 +12,16 @@ import (
 
 func openMatrix(u *url.URL) (sendFunc, error) {
 	var o matrix.Config
+	switch password, _ := u.User.Password(); {
+	case u.Host == "":
+		return nil, errNoHost
+	case password == "":
+		return nil, errors.New("the access token or password is missing; if you use a token, write a colon before the token in the URL")
+	case u.Query().Has("rooms") && u.Query().Get("rooms") == "": // The message would go to all rooms.
+		return nil, errors.New(`the option "rooms" is empty`)
+	}
 	if err := o.SetURL(u); err != nil {
 		return nil, explain(err, &o, u)
-	}
-	switch {
-	case o.Host == "":
-		return nil, errNoHost
-	case o.Password == "":
-		return nil, errors.New("the access token or password is missing; if you use a token, write a colon before the token in the URL")
 	}
 	return func(ctx context.Context, c *call) error {
 		s := matrixSession{call: c, base: origin(o.Host, o.DisableTLS) + "/_matrix/client/v3/"}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,7 +36,7 @@ func openNtfy(u *url.URL) (sendFunc, error) {
 	}
 	address.User = u.User
 	return func(ctx context.Context, c *call) error {
-		c.tls().InsecureSkipVerify = o.DisableTLSVerification
+		c.tls().InsecureSkipVerify = o.SkipTLSVerify
 		off := map[bool]string{false: "no"}
 		r := request{url: address.String(), body: c.body, accepted: isJSON, skipVerify: "disabletlsverification"}
 		r.header = map[string]string{
@@ -53,16 +54,19 @@ func openGotify(u *url.URL) (sendFunc, error) {
 	if u.Query().Has("token") {
 		return nil, errors.New("the token must be in the path")
 	}
+	folder, token := path.Split(strings.TrimSuffix(u.Path, "/"))
+	switch {
+	case u.Host == "":
+		return nil, errNoHost
+	case token == "":
+		return nil, errors.New("the application's token is missing")
+	}
+	u.Path = folder + "Aaaaaaaaaaaaaaa" // The server judges the token, whose form changes between its releases.
 	if err := initialize(&s, u); err != nil {
 		return nil, err
 	}
 	o := s.Config
-	switch {
-	case o.Host == "":
-		return nil, errNoHost
-	case o.Token == "":
-		return nil, errors.New("the application's token is missing")
-	}
+	o.Token = token
 	r := request{url: origin(o.Host, o.DisableTLS) + strings.TrimSuffix(o.Path, "/") + "/message", accepted: isJSON}
 	r.skipVerify = "insecureskipverify"
 	if o.UseHeader {
@@ -70,10 +74,9 @@ func openGotify(u *url.URL) (sendFunc, error) {
 	} else {
 		r.url += "?token=" + url.QueryEscape(o.Token)
 	}
-	date, _ := new(gotify.DefaultValidator).ValidateDate(o.Date) // an invalid one is left out
 	return func(ctx context.Context, c *call) error {
-		c.tls().InsecureSkipVerify = o.InsecureSkipVerify
-		body := object{"title": c.subject, "message": c.body, "priority": o.Priority, "date": date}
+		c.tls().InsecureSkipVerify = o.SkipTLSVerify
+		body := object{"title": c.subject, "message": c.body, "priority": o.Priority}
 		if o.Extras != nil {
 			body["extras"] = o.Extras
 		}

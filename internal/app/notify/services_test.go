@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/outbox"
 	"github.com/pxrun/pxrun/internal/base/secret"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -216,6 +217,8 @@ func TestTheAdviceOnTLSWorks(t *testing.T) {
 		require.ErrorContains(t, send(t.Context(), secret.New(address), "a", "b"), c.option)
 		require.NoError(t, send(t.Context(), secret.New(address+"?"+c.option), "a", "b"), c.scheme)
 	}
+	send := notify.Through(&http.Transport{DialContext: dialOnly(plain.Listener.Addr())})
+	require.NoError(t, send(t.Context(), secret.New("ntfy://a.test/t?scheme=http"), "a", "b"))
 }
 
 func TestEveryServiceUsesTheProxy(t *testing.T) {
@@ -242,46 +245,47 @@ func TestAWrongURLIsRefusedWithItsCause(t *testing.T) {
 		"SECRET":                      "a service's scheme",
 		"slak://SECRET":               "slack, smtp",
 		"https://example.test/SECRET": "generic+",
-		"https://hooks.slack.com/services/T/B/SECRET":         "slack://hook:",
-		"https://discord.com/api/webhooks/1/SECRET":           "discord://TOKEN@ID",
-		"https://a.test/workflows/b?sig=SECRET":               "teams+https://",
-		"ntfy+https://a.test/SECRET":                          "does not support a suffix",
-		"ntfy://SECRET":                                       "topic is required",
-		"ntfy://a.test/SECRET?prio=1":                         `unknown option "prio". Supported options: actions`,
-		"ntfy://a.test/t?priority=SECRET":                     `"priority" has an invalid value`,
-		"smtp://a.test/?encryption=SECRET":                    "ImplicitTLS",
-		"ntfy://a.test/t?cache=SECRET":                        "must be one of 1, true, yes",
-		"smtp://a.test/?from=a@b;to=SECRET@d":                 "join options with &",
-		"slack://xoxb-123456789-123456789-" + token + "@#ops": "without #",
-		"gotify://a.test":                                     "token is missing",
-		"gotify://a.test/message?token=SECRET":                "must be in the path",
-		"smtp://u:SECRET#x@a.test/?from=a@b&to=c@d":           "percent-encode",
-		"smtp://u:1?SECRET@a.test/?from=a@b&to=c@d":           "percent-encode",
-		"smtp://u:SECRET@a.test/?to=c@d":                      "fromAddress missing",
-		"smtp://a.test/?from=a@b&to=c@d%0D%0ABcc:e":           "not a valid email address",
-		"telegram://SECRET@telegram?chats=1":                  "invalid telegram token",
-		"telegram://1:SECRET@telegram":                        "no channels",
-		"slack://SECRET@webhook":                              "token",
-		"discord://42@SECRET":                                 "must follow the @",
-		"teams+https://a.test/workflows/SECRET?v=1":           `"sig" is missing`,
-		"teams:?host=https://a.test/workflows/SECRET":         `"sig" is missing`,
-		"teams:?host=ftp://a.test/SECRET":                     "teams+https://",
-		"teams:?host=https%3A%2F%2F%zzSECRET":                 "teams+https://",
-		"teams:?host=":                                        "teams+https://",
-		"pagerduty:/SECRET":                                   "32 letters and digits",
-		"teams://SECRET":                                      "teams+https://",
-		"matrix://SECRET@a.test":                              ", write a colon",
-		"matrix://:SECRET@a.test?rooms=":                      "empty or in the wrong position",
-		"mattermost://a.test/hooks/SECRET":                    "without /hooks",
-		"pushover://SECRET":                                   "token missing",
-		"pagerduty://a.test/SECRET":                           "32 letters and digits",
-		"pagerduty:///" + token + "?severity=high":            "critical, error",
-		"generic+ftp://a.test/SECRET":                         "+https or +http",
-		"generic://a.test/SECRET?template=slack":              `"template" must be json`,
-		"bark://:SECRET@a.test?colour=1":                      `unknown option "colour"`,
+		"https://hooks.slack.com/services/T/B/SECRET":          "slack://hook:",
+		"https://discord.com/api/webhooks/1/SECRET":            "discord://TOKEN@ID",
+		"https://a.test/workflows/b?sig=SECRET":                "teams+https://",
+		"ntfy+https://a.test/SECRET":                           "does not support a suffix",
+		"ntfy://SECRET":                                        "topic is required",
+		"ntfy://a.test/SECRET?prio=1":                          `unknown option "prio". Supported options: actions`,
+		"ntfy://a.test/t?priority=SECRET":                      `"priority" has an invalid value`,
+		"smtp://a.test/?encryption=SECRET":                     "ImplicitTLS",
+		"ntfy://a.test/t?cache=SECRET":                         "must be one of 1, true, yes",
+		"smtp://a.test/?from=a@b;to=SECRET@d":                  "join options with &",
+		"slack://xoxb-123456789-123456789-" + token + "@#ops":  "without #",
+		"gotify://a.test":                                      "token is missing",
+		"pushover://shoutrrr:SECRET@user?encryptionkey=SECRET": "does not support",
+		"gotify://a.test/message?token=SECRET":                 "must be in the path",
+		"smtp://u:SECRET#x@a.test/?from=a@b&to=c@d":            "percent-encode",
+		"smtp://u:1?SECRET@a.test/?from=a@b&to=c@d":            "percent-encode",
+		"smtp://u:SECRET@a.test/?to=c@d":                       "fromAddress missing",
+		"smtp://a.test/?from=a@b&to=c@d%0D%0ABcc:e":            "not a valid email address",
+		"telegram://SECRET@telegram?chats=1":                   "invalid telegram token",
+		"telegram://1:SECRET@telegram":                         "no channels",
+		"slack://SECRET@webhook":                               "token",
+		"discord://42@SECRET":                                  "must follow the @",
+		"teams+https://a.test/workflows/SECRET?v=1":            `"sig" is missing`,
+		"teams:?host=https://a.test/workflows/SECRET":          `"sig" is missing`,
+		"teams:?host=ftp://a.test/SECRET":                      "teams+https://",
+		"teams:?host=https%3A%2F%2F%zzSECRET":                  "teams+https://",
+		"teams:?host=":                                         "teams+https://",
+		"pagerduty:/SECRET":                                    "32 letters and digits",
+		"teams://SECRET":                                       "teams+https://",
+		"matrix://SECRET@a.test":                               ", write a colon",
+		"matrix://:SECRET@a.test?rooms=":                       `"rooms" is empty`,
+		"mattermost://a.test/hooks/SECRET":                     "without /hooks",
+		"pushover://SECRET":                                    "token missing",
+		"pagerduty://a.test/SECRET":                            "32 letters and digits",
+		"pagerduty:///" + token + "?severity=high":             "'critical', 'error'",
+		"generic+ftp://a.test/SECRET":                          "+https or +http",
+		"generic://a.test/SECRET?template=slack":               `"template" must be json`,
+		"bark://:SECRET@a.test?colour=1":                       `unknown option "colour"`,
 	} {
 		err := notify.Target{URL: secret.New(address)}.Validate()
-		require.ErrorContains(t, err, want, address)
+		assert.ErrorContains(t, err, want, address)
 		require.NotContains(t, err.Error(), "SECRET")
 	}
 }

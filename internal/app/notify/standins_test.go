@@ -72,7 +72,7 @@ var standIns = map[string]standIn{
 	}},
 	"gotify": {"gotify://gotify.test/sub/gtfya." + token + "?priority=8", 200, `{"id":1}`, func(p posted) (string, bool) {
 		return p.at("title") + "\n" + p.at("message"), p.is("POST gotify.test/sub/message") && p.at("message") != "" &&
-			p.URL.Query().Get("token") == "gtfya."+token && p.at("priority") == "8" && len(p.at("message")) < 1<<16
+			p.Header.Get("X-Gotify-Key") == "gtfya."+token && p.at("priority") == "8" && len(p.at("message")) < 1<<16
 	}},
 	"telegram": {"telegram://123:" + token + "@telegram?chats=-100:7", 200, `{"ok":true}`, func(p posted) (string, bool) {
 		return p.at("text"), p.is("POST api.telegram.org/bot123:"+token+"/sendMessage") && units(p.at("text")) <= 4096 &&
@@ -89,7 +89,7 @@ var standIns = map[string]standIn{
 	}},
 	"discord": {"discord://" + token + "@42?thread_id=9", 200, `{"id":"1"}`, func(p posted) (string, bool) {
 		title, text := p.at("embeds.0.title"), p.at("embeds.0.description")
-		return title + "\n" + text, p.is("POST discord.com/api/webhooks/42/"+token) && p.URL.RawQuery == "thread_id=9&wait=true" &&
+		return title + "\n" + text, p.is("POST discord.com/api/v10/webhooks/42/"+token) && p.URL.RawQuery == "thread_id=9&wait=true" &&
 			chars(title) <= 256 && chars(text) <= 4096 && p.at("allowed_mentions.parse") == "[]"
 	}},
 	"teams workflow": {"teams+https://flow.test/workflows/a/invoke?sp=%2Frun&sig=" + token, 202, "", func(p posted) (string, bool) {

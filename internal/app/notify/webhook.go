@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -18,7 +19,7 @@ func openWebhook(u *url.URL) (sendFunc, error) {
 	var s generic.Service
 	at, err := u, error(nil)
 	if u.Scheme != generic.Scheme {
-		at, err = s.GetConfigURLFromCustom(u)
+		at, err = s.GetServiceURLFromCustom(u)
 	}
 	if err == nil {
 		err = s.Initialize(at, nil)
@@ -27,7 +28,8 @@ func openWebhook(u *url.URL) (sendFunc, error) {
 		return nil, rootCause(err, u)
 	}
 	o := s.Config
-	header := map[string]string{"Content-Type": o.ContentType, "Accept": o.ContentType}
+	contentType := cmp.Or(o.ContentType, "application/json")
+	header := map[string]string{"Content-Type": contentType, "Accept": contentType}
 	switch {
 	case u.Host == "":
 		return nil, errNoHost

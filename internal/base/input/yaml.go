@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // YAML reads one document into the same types as JSON. Keys are strings as written. Unquoted yes, no, on and off are booleans,

@@ -3,7 +3,7 @@ package generator
 import (
 	"fmt"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 type mapping = map[string]any

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/input"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // parseYAML keeps the nodes, because the order of hosts matters. The document is finite once its aliases are expanded.
