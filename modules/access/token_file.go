@@ -61,10 +61,10 @@ func pathOf(a tokenArgs) filePath {
 
 // planFile writes the secret to its file. It destroys no other secret, such as that of another token or cluster.
 func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates bool) ([]module.Change, error) {
-	if a.SecretFile == "" {
+	path := string(a.SecretFile)
+	if path == "" {
 		return nil, nil
 	}
-	path := string(pathOf(a)) // A saved plan must read the same from any folder.
 	if s.Target.Outside().LeaveOut("write the secret of API token " + a.ID + " to " + path) {
 		s.Target.Warn(s.Node, "a rehearsal neither checks nor writes "+path)
 		return nil, nil
@@ -95,7 +95,7 @@ func planFile(s *reconcile.Session, a tokenArgs, current secret.String, rotates 
 	node := s.Node
 	c := module.Change{
 		ID: fileID(a), Host: node, Action: module.Update, Setting: true, Predicted: s.Forecast, Intent: pathOf(a),
-		Summary: fmt.Sprintf("write the secret of API token %s to %s, with mode 0600", a.ID, path),
+		Summary: fmt.Sprintf("write the secret of API token %s to %s, with mode 0600", a.ID, pathOf(a)), // A saved plan must read the same from any folder.
 		Apply:   func(ctx context.Context, t module.Target) error { return writeFile(ctx, t, node, a) },
 	}
 	if !file.text.Empty() && !file.holds(current) {
