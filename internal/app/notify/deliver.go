@@ -89,6 +89,7 @@ func (t Target) attempt(ctx context.Context, send Sender, m Message) error {
 	if t.URL.Empty() {
 		return t.missingURL()
 	}
+	progressOf(ctx).moment = m.Event
 	within := sendWithin
 	if t.UsesRelay() {
 		within = relayWithin

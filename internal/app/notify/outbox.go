@@ -155,7 +155,7 @@ func (o *Outbox) drain(ctx context.Context, t Target, share bool) (notices bool)
 		if item == nil {
 			return notices
 		}
-		sent, m := *item, Message{Subject: item.Subject, Body: item.Body}
+		sent, m := *item, Message{Event: item.Moment, Subject: item.Subject, Body: item.Body}
 		if o.Now().Sub(sent.Created) > lateAfter {
 			m.Body += "\nDelayed: this message is from " + sent.Created.Format("Mon 2 Jan 15:04 MST") + "."
 		}

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -35,7 +37,8 @@ func WithRelay(send Sender, relay Relay) Sender {
 		if !(Target{URL: url}).UsesRelay() {
 			return send(ctx, url, title, body)
 		}
-		text, _ := json.Marshal(map[string]string{"subject": oneLine(title), "body": body}) // cannot fail for strings
+		severity := severityOf(progressOf(ctx).moment)
+		text, _ := json.Marshal(map[string]string{"severity": severity, "subject": oneLine(title), "body": body}) // cannot fail for strings
 		result, err := relay(ctx, transport.Command{
 			Argv: []string{"perl", "-e", proxmoxScript}, Stdin: text, Mutates: true,
 			Env: map[string]string{"TMPDIR": "/run"}, // /run has free space even if the root disk is full
@@ -43,15 +46,26 @@ func WithRelay(send Sender, relay Relay) Sender {
 		if err != nil {
 			return err
 		}
-		return judgeProxmoxLog(result)
+		return judgeProxmoxLog(result, severity)
 	}
+}
+
+// severityOf is "info" for a moment that needs nobody. The test message has no moment, and takes the way of an alert.
+func severityOf(moment string) string {
+	good := []string{
+		event.MomentStarted, event.MomentDone, string(event.OK), string(event.Changed), event.MomentRecovered, event.MomentSkipped, event.MomentDigest,
+	}
+	if slices.Contains(good, moment) {
+		return "info"
+	}
+	return "error"
 }
 
 // targetConfirmed is the line that proxmox-notify logs for each target that has accepted a message.
 var targetConfirmed = lazy.Compile(`(?m)^.*notified via target .*$`)
 
 // judgeProxmoxLog decides from the output of proxmoxScript whether the message was sent.
-func judgeProxmoxLog(r transport.Result) error {
+func judgeProxmoxLog(r transport.Result, severity string) error {
 	log := string(r.Stderr)
 	confirmed := targetConfirmed.MatchString(log)
 	cause := secrets{}.quote(targetConfirmed.ReplaceAllString(log, ""))
@@ -60,7 +74,7 @@ func judgeProxmoxLog(r transport.Result) error {
 		return refusal{fmt.Errorf("to one of the targets of Proxmox VE: %s; %w", cause, errPartly)}
 	case failed:
 		return fmt.Errorf("no target of Proxmox VE accepted the message: %s", cause)
-	case confirmed, strings.Contains(string(r.Stdout), "unlogged"):
+	case confirmed, strings.Contains(string(r.Stdout), "unlogged"), severity == "info": // The matchers may want only errors.
 		return nil
 	}
 	return refusal{errors.New("no matcher under Datacenter > Notifications sends severity error, type pxrun to an enabled target")}

@@ -1,7 +1,8 @@
 # send a notification
 #
-# Standard input is JSON with "subject" and "body". The exit status is 0 once Proxmox VE has been given the message.
-# PVE::Notify returns no result: proxmox-notify only logs a line for each target, to standard error.
+# Standard input is JSON with "severity", "subject" and "body". The exit status is 0 once Proxmox VE has been given the message.
+# The method send delivers at once, also where other calls queue. It returns no result: proxmox-notify only logs a line for each
+# target, to standard error.
 use strict;
 use File::Temp;
 use JSON::PP;
@@ -32,7 +33,7 @@ print "unlogged\n" if $version =~ /^0\.(8\.1\d|9\.[0-2])$/;
 my $child = fork // die "cannot fork: $!\n";
 if (!$child) {
     alarm 12;
-    PVE::Notify::error(@template, $text, { type => 'pxrun', hostname => PVE::INotify::nodename() }, $config);
+    $config->send($text->{severity}, @template, $text, { type => 'pxrun', hostname => PVE::INotify::nodename() });
     exit;
 }
 waitpid($child, 0);

@@ -63,7 +63,7 @@ func TestProxmoxGetsTheTextUnchanged(t *testing.T) {
 		require.NoError(t, send(t.Context(), secret.New("proxmox://"), "é\r\nBcc: x", body))
 		var got map[string]any
 		require.NoError(t, json.Unmarshal(node.stdout.Bytes(), &got))
-		want := map[string]any{"subject": "é Bcc: x", "body": body, "type": "pxrun", "hostname": "pve1", "arguments": templateArguments}
+		want := map[string]any{"subject": "é Bcc: x", "body": body, "severity": "error", "type": "pxrun", "hostname": "pve1", "arguments": templateArguments}
 		require.Equal(t, want, got, version)
 	}
 }
@@ -96,5 +96,20 @@ func TestAMessageThatNoProxmoxTargetHasAcceptedStaysInTheOutbox(t *testing.T) {
 			require.Equal(t, tt.waits, len(box.Waiting(outbox.Box{})) > 0)
 			require.Equal(t, tt.reported, reported)
 		})
+	}
+}
+
+func TestProxmoxGetsNoSuccessAsAnError(t *testing.T) {
+	needPerl(t)
+	for moment, severity := range map[string]string{"done": "info", "digest": "info", "failed": "error", "attention": "error"} {
+		node := &perlNode{t: t, version: "0.10.10"} // No matcher wants the message.
+		box := &notify.Outbox{
+			Targets: []notify.Target{{Name: "pve", URL: secret.New("proxmox://")}},
+			Send:    notify.WithRelay(nil, node.run), Now: time.Now, Trouble: func(string) {},
+		}
+		box.Post(box.Items(notify.Message{ID: "a", Event: moment, Subject: "subject"}, box.Targets)...)
+		box.Flush(t.Context())
+		require.Contains(t, node.stdout.String(), `"severity":"`+severity+`"`, moment)
+		require.Equal(t, severity == "error", len(box.Waiting(outbox.Box{})) > 0, moment)
 	}
 }

@@ -27,6 +27,7 @@ var errPartly = errors.New("the other recipients received the message")
 type progress struct {
 	id      string // lets a service recognize a repetition
 	reached string // digests of the recipients that have the message
+	moment  string // the message's Event
 }
 
 type progressKey struct{}
