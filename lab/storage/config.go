@@ -129,7 +129,7 @@ func checkContent(k kind, values map[string]string, warn io.Writer) error {
 	}
 	var kept []string
 	for _, c := range perl.List(text) {
-		if !slices.Contains(k.content, c) {
+		if !slices.Contains(k.content, c) && !slices.Contains(k.content, pvecfg.GenericContent[c]) {
 			fmt.Fprintf(warn, "storage does not support content type '%s'\n", c)
 			continue
 		}

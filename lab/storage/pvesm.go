@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/internal/perl"
+	"github.com/pxrun/pxrun/lab/internal/pvecfg"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
@@ -370,6 +371,11 @@ func isBlockSize(text string) bool {
 
 // knows rejects the options and values that the node's version does not accept.
 func (n *Node) knows(values map[string]string) error {
+	for _, c := range perl.List(values["content"]) {
+		if pvecfg.GenericContent[c] != "" && !n.n.Release().Has("pve-manager", "9.2.29") {
+			return fmt.Errorf("content: invalid format - invalid content type '%s'", c)
+		}
+	}
 	if values["maxfiles"] != "" && n.n.Release().Major() >= 9 {
 		return errors.New("unknown option: maxfiles")
 	}

@@ -64,7 +64,7 @@ var sensitive = []string{"password", "encryption-key", "master-pubkey", "keyring
 
 var booleans = []string{"disable", "shared", "mkdir", "create-base-path", "create-subdirs", "sparse", "saferemove", "tagged_only", "krbd", "fuse", "snapshot-as-volume-chain"}
 
-var contentTypes = []string{"backup", "images", "import", "iso", "none", "rootdir", "snippets", "vztmpl"}
+var contentTypes = []string{"backup", "ct-vol", "images", "import", "iso", "none", "rootdir", "snippets", "vm-state", "vm-vol", "vztmpl"}
 
 // createOptions are the options of `pvesm add`: those of all types together. Which of them a type has is checked later.
 func createOptions() map[string]pvetool.Option {

@@ -54,7 +54,7 @@ func (e entry) bytes() int64 { return int64(max(e.Size, e.Approximate)) }
 
 // isDisk reports whether an entry is a volume with a guest's data.
 func (e entry) isDisk() bool {
-	return (e.Content == "images" || e.Content == "rootdir") && !scratchVolume.MatchString(e.Volid)
+	return storage.IsOfGuests(e.Content) && !scratchVolume.MatchString(e.Volid)
 }
 
 func (e entry) String() string {

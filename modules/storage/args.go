@@ -46,7 +46,7 @@ type storageArgs struct {
 	Fingerprint   string                   `hcl:"fingerprint,optional" doc:"For pbs: a self-signed certificate's fingerprint."`
 	EncryptionKey secret.String            `hcl:"encryption_key,optional" doc:"For pbs: the key file's JSON content."`
 	Keyring       secret.String            `hcl:"keyring,optional" doc:"External Ceph's keyring (rbd) or secret (cephfs)."`
-	Content       []string                 `hcl:"content,optional" oneof:"backup images import iso none rootdir snippets vztmpl" doc:"Allowed content types (default at creation: Proxmox VE's default)." example:"[\"images\", \"iso\"]"`
+	Content       []string                 `hcl:"content,optional" oneof:"backup ct-vol images import iso none rootdir snippets vm-state vm-vol vztmpl" doc:"Allowed content types (default at creation: Proxmox VE's default)." example:"[\"images\", \"iso\"]"`
 	Nodes         inventory.NodeRefs       `hcl:"nodes,optional" pve:"nodes" doc:"Nodes that may use the storage (default at creation: all)." example:"cluster.lab.nodes"`
 	Shared        *bool                    `hcl:"shared,optional" doc:"Declare that a dir or lvm storage is already shared."`
 	Disable       *bool                    `hcl:"disable,optional" doc:"Whether the storage is disabled."`

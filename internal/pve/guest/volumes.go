@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	pvestorage "github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // copyable are the types of local storages whose volumes Proxmox VE can copy to another node (reference §6.2).
@@ -100,6 +101,8 @@ func (d *decision) stored(v Volume) {
 	content := "images"
 	if d.g.Kind == CT {
 		content = "rootdir"
+	} else if v.Key == "vmstate" {
+		content = "vm-state"
 	}
 	from, ok := d.usable(v.Storage, d.g.Node, v.File)
 	if !ok {
@@ -124,8 +127,8 @@ func (d *decision) stored(v Volume) {
 	if !ok {
 		return
 	}
-	if held := d.content(to); len(held) > 0 && !slices.Contains(held, content) && !v.Unused {
-		d.no(StorageContent, fmt.Sprintf("storage %s does not allow the content type %s, which %s needs", name, content, v.File),
+	if pvestorage.Lacks(d.content(to), content) && !v.Unused {
+		d.no(StorageContent, fmt.Sprintf("storage %s does not allow the content type %s, which %s needs", name, pvestorage.Generic(content), v.File),
 			"a storage that allows this content type", "cat /etc/pve/storage.cfg", "set another target_storage")
 	}
 	if shared {

@@ -43,11 +43,26 @@ func Content(s config.Section) []string {
 	return k.Normal
 }
 
-// Rejects reports whether a storage is known not to hold a kind of content.
-func Rejects(s config.Section, content string) bool {
-	held := Content(s)
-	return len(held) > 0 && !slices.Contains(held, content)
+// Generic is the content type that includes a volume type of Proxmox VE 9.3 (pve-storage, Common.pm, generic_vtype); otherwise content itself.
+func Generic(content string) string {
+	switch content {
+	case "vm-vol", "vm-state":
+		return "images"
+	case "ct-vol":
+		return "rootdir"
+	}
+	return content
 }
+
+// Lacks reports whether a list of content types is known to exclude one. For "images", that means a VM's disks.
+func Lacks(held []string, content string) bool {
+	return len(held) > 0 && !slices.ContainsFunc(held, func(h string) bool {
+		return h == content || h == Generic(content) || Generic(h) == content && h != "vm-state"
+	})
+}
+
+// Rejects reports whether a storage is known not to hold a kind of content.
+func Rejects(s config.Section, content string) bool { return Lacks(Content(s), content) }
 
 // Shared reports whether all nodes are known to see the same on a storage.
 func Shared(s config.Section) bool {

@@ -47,7 +47,7 @@ func (k Kind) Takes(option string) bool {
 }
 
 // Holds reports whether the type can hold a kind of content.
-func (k Kind) Holds(content string) bool { return slices.Contains(k.Content, content) }
+func (k Kind) Holds(content string) bool { return slices.Contains(k.Content, Generic(content)) }
 
 // Secret files, by type and option: where Proxmox keeps what never stands in storage.cfg, and what is put around it.
 type secretFile struct{ path, before, after string }

@@ -92,6 +92,8 @@ func (r Reference) Content() string {
 		return "snippets"
 	case "rootfs", "mp":
 		return "rootdir"
+	case "vmstate":
+		return "vm-state"
 	}
 	return "images"
 }

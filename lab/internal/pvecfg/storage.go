@@ -52,8 +52,12 @@ func Shared(s pvetool.Section) bool {
 
 // Holds reports whether a storage takes a type of content.
 func Holds(s pvetool.Section, content string) bool {
-	return slices.Contains(perl.List(s.Values["content"]), content)
+	specific := map[string]string{"images": "vm-vol", "rootdir": "ct-vol"}[content]
+	return slices.ContainsFunc(perl.List(s.Values["content"]), func(c string) bool { return c == content || c == specific })
 }
+
+// GenericContent has the content type that includes each volume type (pve-storage, Common.pm).
+var GenericContent = map[string]string{"vm-vol": "images", "vm-state": "images", "ct-vol": "rootdir"}
 
 // Allowed reports whether a storage may be used on a node.
 func Allowed(s pvetool.Section, node string) bool {
