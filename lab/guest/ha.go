@@ -103,6 +103,9 @@ func (w *World) Migrate(ctx context.Context, node, sid, target string, online bo
 	if err != nil {
 		return err
 	}
+	if err := a.identityRefusal(k, id, target); err != nil { // before the guest stops (pve-ha-manager, assert_migration_target)
+		return err
+	}
 	if k == ct || !online {
 		online = false
 		_ = w.Shutdown(ctx, node, sid, haShutdown) // its task has the error, and the migration is refused

@@ -140,6 +140,9 @@ func (m *migration) refusal(warn func(string)) error {
 	if err := locked(m.k, conf); err != nil {
 		return err
 	}
+	if err := m.identityRefusal(m.k, m.id, m.target); err != nil {
+		return err
+	}
 	switch running := m.runs(m.id); {
 	case running && m.k == vm && !m.online:
 		return &statusError{"can't migrate running VM without --online", 25}

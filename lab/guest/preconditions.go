@@ -29,9 +29,22 @@ func (h *Host) preconditions(r pvetool.Request, k *kind) (any, error) {
 	}
 	a := h.byProgram(r.Proc)
 	running := perl.Bool(h.runs(id))
+	tooOld := func(node string) pvetool.Object {
+		if version := a.dropsIdentity(k, id, conf, node); version != "" {
+			return pvetool.Object{"guest-identity-unsupported": pvetool.Object{"version": version, "required-version": identitySince}}
+		}
+		return pvetool.Object{}
+	}
 	if k == ct {
-		allowed := slices.DeleteFunc(h.node.Members(), func(n string) bool { return n == h.name })
-		return pvetool.Object{"allowed-nodes": allowed, "not-allowed-nodes": pvetool.Object{}, "running": running}, nil
+		not := pvetool.Object{}
+		allowed := slices.DeleteFunc(h.node.Members(), func(n string) bool {
+			why := tooOld(n)
+			if len(why) > 0 {
+				not[n] = why
+			}
+			return n == h.name || len(why) > 0
+		})
+		return pvetool.Object{"allowed-nodes": allowed, "not-allowed-nodes": not, "running": running}, nil
 	}
 	rules := a.affinity(fmt.Sprintf("%s:%d", k.sid, id))
 	local, mapped := localDevices(conf, running == 1)
@@ -41,7 +54,7 @@ func (h *Host) preconditions(r pvetool.Request, k *kind) (any, error) {
 		if node == h.name {
 			continue
 		}
-		why := pvetool.Object{}
+		why := tooOld(node)
 		if missing := lackingStorages(storages, drives, node); len(missing) > 0 {
 			why["unavailable_storages"] = missing
 		}

@@ -216,7 +216,10 @@ func (a *actor) load(k *kind, id int) (*Config, error) {
 }
 
 // store writes a guest's config as Proxmox does: beside it, then renamed.
-func (a *actor) store(k *kind, id int, c *Config) error { return a.storeText(k, id, c.String()) }
+func (a *actor) store(k *kind, id int, c *Config) error {
+	a.settleIdentity(k, id, c)
+	return a.storeText(k, id, c.String())
+}
 
 func (a *actor) storeText(k *kind, id int, text string) error {
 	name := configPath(k, a.name, id)

@@ -72,7 +72,8 @@ func (s starter) resetHA(ctx context.Context, g guest.Guest, node string) error 
 		return err
 	}
 	err := request(g.Node, haStepLimit, "set", g.SID(), "--state", "disabled")
-	if err == nil && node != "" && request(node, 5*haStepLimit, "migrate", g.SID(), node) == nil { // Otherwise it starts where it is.
+	mayMove := err == nil && node != "" && moves.RemoveUIDFor(ctx, s.t, s.Site, g, node) == nil
+	if mayMove && request(node, 5*haStepLimit, "migrate", g.SID(), node) == nil { // Otherwise it starts where it is.
 		s.t.Record(g.Node, module.Moved{Guest: g.String(), From: g.Node, To: node, Way: "ha", Why: "put back"})
 		g.Node = node
 	}

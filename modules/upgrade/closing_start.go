@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/provision"
 	"github.com/sourcegraph/conc"
@@ -279,7 +280,10 @@ func (s starter) moveStopped(ctx context.Context, g guest.Guest, to string) erro
 	if len(move.Copied) == 0 {
 		reassignTo = to
 	}
-	if err := unlock(ctx, s.t, g, reassignTo); err != nil {
+	removeUID := func(ctx context.Context, t module.Target) error { return moves.RemoveUIDFor(ctx, t, s.Site, g, to) }
+	unlocking := func(ctx context.Context, t module.Target) error { return unlock(ctx, t, g, reassignTo) }
+	// unlock may move the config, and its write adds a uid.
+	if err := members.InOrder(removeUID, unlocking, removeUID)(ctx, s.t); err != nil {
 		return err
 	}
 	isMoved := func() bool {

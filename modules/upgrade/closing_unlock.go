@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -11,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // unlockRunning removes the locks that failed migrations of pxrun have left on guests that still run. Such a lock prevents
@@ -55,7 +55,7 @@ func unlock(ctx context.Context, t module.Target, g guest.Guest, reassignTo stri
 	case reassignTo != "":
 		return reassignGuest(ctx, t, g, reassignTo)
 	}
-	return deleteMigrationLock(ctx, t, g)
+	return moves.DeleteLock(ctx, t, g)
 }
 
 func unlockGuest(ctx context.Context, t module.Target, g guest.Guest) error {
@@ -77,20 +77,4 @@ func reassignGuest(ctx context.Context, t module.Target, g guest.Guest, to strin
 	}
 	g.Node = to
 	return unlockGuest(ctx, t, g)
-}
-
-// deleteLockScript deletes a migration's lock from the configuration $1, under the lock file $2, as remove_lock of
-// PVE::AbstractConfig does. The API cannot unlock a container: PUT config refuses a locked one, and has no skiplock.
-const deleteLockScript = `mkdir -p "${2%/*}" && flock -w 10 "$2" sh -c '
-sed "/^lock: migrate\$/d" "$1" >"$1.tmp.$$" && mv "$1.tmp.$$" "$1" || { rm -f "$1.tmp.$$"; exit 1; }' sh "$1"`
-
-// deleteMigrationLock unlocks a guest without using the tools of its node.
-func deleteMigrationLock(ctx context.Context, t module.Target, g guest.Guest) error {
-	lockFile := fmt.Sprintf("/var/lock/qemu-server/lock-%d.conf", g.ID)
-	if g.Kind == guest.CT {
-		lockFile = fmt.Sprintf("/run/lock/lxc/pve-config-%d.lock", g.ID)
-	}
-	return runOn(ctx, t, g.Node, "delete the lock of "+g.String(), transport.Command{
-		Script: deleteLockScript, Argv: []string{guest.ConfigFile(g.Node, g), lockFile}, Mutates: true, Timeout: askTimeout,
-	})
 }

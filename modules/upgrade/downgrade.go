@@ -188,6 +188,9 @@ func (plan rollback) describe(c *module.Change) {
 	if _, found := plan.Packages.Find("pve-qemu-kvm"); found {
 		c.Impact.Effects = append(c.Impact.Effects, "running VMs keep the newer QEMU until they are migrated or restarted")
 	}
+	if plan.dropsUIDs() {
+		c.Impact.Effects = append(c.Impact.Effects, "the node's guests lose their uid, which the older version cannot read")
+	}
 	c.Impact.Warnings = lists.Map(plan.Stay.Texts(), func(text string) string { return "not rolled back: " + text })
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/apt"
 	"github.com/pxrun/pxrun/modules/internal/members"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/rejected"
 )
 
@@ -57,6 +58,11 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 		if err := rejected.Record(ctx, t, host, plan.Rejected()); err != nil {
 			return module.Untouched(err)
 		}
+		if plan.dropsUIDs() && pmxcfsWasWritable {
+			if err := moves.RemoveUIDs(ctx, t, host); err != nil {
+				return module.Untouched(err)
+			}
+		}
 		if remaining, err = plan.install(ctx, t); err != nil {
 			return err
 		}
@@ -66,6 +72,11 @@ func (a downgradeArgs) apply(ctx context.Context, t module.Target) error {
 	startDaemons(ctx, t, host)
 	if err := backAgain(ctx, t, pmxcfsWasWritable); err != nil {
 		return err
+	}
+	if plan.dropsUIDs() { // A guest may have got one during the installation.
+		if err := moves.RemoveUIDs(ctx, t, host); err != nil {
+			t.Warn(host, err.Error())
+		}
 	}
 
 	// Step 4: the kernel.

@@ -329,7 +329,9 @@ func (e emptying) maintain(plans []rolling.Plan, enter bool, guests leavingGuest
 	f := &evacuation{node: e.node, actor: actor, drain: e, enter: enter, expected: plans}
 	c.Apply = f.run
 	if enter {
-		c.Apply = members.InOrder(func(ctx context.Context, t module.Target) error { return e.w.syncHAReplicas(ctx, t, plans, e.args) }, f.run)
+		c.Apply = members.InOrder(
+			func(ctx context.Context, t module.Target) error { return e.w.syncHAReplicas(ctx, t, plans, e.args) },
+			func(ctx context.Context, t module.Target) error { return e.w.removeUIDsForHA(ctx, t, plans) }, f.run)
 	}
 	if len(guests.moving) > 0 && len((&ledger{Guests: guests.decided}).Servers()) == 0 {
 		f.overlap = newOverlap(&c, "from "+e.node, e.workers, len(guests.moving))

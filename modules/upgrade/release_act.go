@@ -36,6 +36,9 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *
 		if err := f.syncHAReplica(ctx, t, g); err != nil {
 			return module.Untouched(err)
 		}
+		if err := moves.RemoveUIDFor(ctx, t, f.w.Site, g, f.node); err != nil {
+			return module.Untouched(err)
+		}
 		if g.Kind == guest.CT {
 			v.expected = append(v.expected, rolling.Plan{ID: g.ID, Kind: g.Kind, Name: g.Name, Way: guest.Restart})
 		}

@@ -250,10 +250,10 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 						// Such an answer is no reason to stop the VM. pxrun's own checks decide, and the migration repeats this one.
 						continue
 					}
-					if managed[id] {
-						p.Not = nil // whom its rules keep it apart from moves too: where it may go then is foretold by the rules
+					if managed[id] { // whom its rules keep it apart from moves too: where it may go then is foretold by the rules
+						p = p.Without(guest.HARule, guest.StorageMissing, guest.MappingMissing)
 					}
-					out[id] = p
+					out[id] = p.Without(guest.OlderTarget) // The answer is for today's versions, and the simulation knows those to come.
 				} else {
 					out[id] = guest.Preconditions{Refused: err.Error()}
 				}

@@ -90,10 +90,7 @@ func (e *setting) drawPackages(r *rand.Rand, s *shape) {
 		e.packages = []string{newRelease, newKernel, newManager, newQEMU}
 		return
 	}
-	manager := "pve-manager=9.1.9"
-	if s.onEight() {
-		manager = "pve-manager=8.4.2"
-	}
+	manager := "pve-manager=" + map[string]string{eight: "8.4.2", nine: "9.1.9", lastNineTwo: firstNine, firstNine: "9.3.2"}[s.pve]
 	words := map[string]string{newKernel: "kernel", newManager: manager, newQEMU: "qemu"}
 	for len(e.packages) == 0 {
 		e.packages = lists.Filter([]string{newKernel, newManager, newQEMU}, func(string) bool { return r.IntN(5) < 3 })
@@ -157,10 +154,13 @@ func (n *night) suspects() (packages []string) {
 }
 
 func (s shape) kernelPackage() string {
-	if s.onEight() {
+	switch {
+	case s.onEight():
 		return "proxmox-kernel-6.8"
+	case s.pve == nine:
+		return "proxmox-kernel-6.17"
 	}
-	return "proxmox-kernel-6.17"
+	return "proxmox-kernel-7.0"
 }
 
 // The hooks and the gate's scripts keep a file on the witness while a node is out of service.

@@ -91,11 +91,14 @@ var keptNights = map[uint64][]string{
 	20578:  {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
-// playDrawnNight returns the features of the night. The kept nights were drawn without the acts of owners.
+// playDrawnNight returns the features of the night. The kept nights were drawn without the acts of owners, and before 9.2.
 func playDrawnNight(t *testing.T, seed uint64, withOwners bool) (had []string) {
 	r := rand.New(rand.NewPCG(seed, 3))
 	forSetting := rand.New(rand.NewPCG(seed, 4))
 	s := drawBusy(r)
+	if withOwners && s.pve == nine {
+		s.pve = oneOf(rand.New(rand.NewPCG(seed, 6)), nine, nine, lastNineTwo, lastNineTwo, firstNine)
+	}
 	e := drawSetting(forSetting, &s)
 	playNight(t, s, seed, func(n *night) {
 		n.setting = e

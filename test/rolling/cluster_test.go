@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -74,6 +75,7 @@ const (
 	nine, nineNext       = "9.1.8", "9.2.2"
 	eight, eightNext     = "8.4.1", "8.4.14"
 	lastEight, firstNine = "8.4.21", "9.3.1" // of a major upgrade
+	lastNineTwo          = "9.2.11"          // its next release gives guests a uid
 	subscription         = "pve1c-0123456789"
 	lunID                = "360000000000000000e00000000010001"
 )
@@ -96,10 +98,7 @@ func (s shape) next() string {
 	if s.updates != nil {
 		return s.pve
 	}
-	if s.pve == eight {
-		return eightNext
-	}
-	return nineNext
+	return cmp.Or(map[string]string{eight: eightNext, lastNineTwo: "9.3.2", firstNine: "9.4.2"}[s.pve], nineNext)
 }
 
 func nodeName(i int) string { return fmt.Sprintf("pve%d", i) }

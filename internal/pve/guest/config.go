@@ -166,7 +166,7 @@ func (g *Guest) plain(values map[string]string) {
 		g.Name = values["hostname"]
 	}
 	g.Tags = config.SplitList(values["tags"])
-	g.Lock = values["lock"]
+	g.Lock, g.HasUID = values["lock"], strings.Contains(values["meta"], "uid=")
 	g.Template, g.OnBoot = config.Bool(values["template"]), config.Bool(values["onboot"])
 	g.Startup = parseStartup(values["startup"])
 	const standard = 512 // MiB, of both kinds

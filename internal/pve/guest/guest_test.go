@@ -200,7 +200,7 @@ func TestPreconditionsAsRecorded(t *testing.T) {
 	require.Equal(t, []string{"local:100/vm-100-disk-0.raw"}, p.LocalDisks)
 	p = ParsePreconditions(answers[3], 0)
 	require.Equal(t, []Obstacle{
-		{Saw: "an HA rule with vm:101 excludes that node (resource-affinity)"},
+		{HARule, "an HA rule with vm:101 excludes that node (resource-affinity)"},
 		{StorageMissing, "storage local-zfs is not available on that node"},
 		{MappingMissing, "the mapped device gpu1 is not available on that node"},
 	}, p.Not["pve3"])

@@ -69,6 +69,8 @@ type Guest struct {
 	Machine string
 	// UUID is the identity that a machine sees as that of its board, in lower case; "" for containers.
 	UUID string
+	// HasUID says that its option meta has a uid: see Versions.DropsUID.
+	HasUID bool `json:",omitempty"`
 	// MACs are the hardware addresses of a container, in lower case.
 	MACs    []string
 	Cards   []Card

@@ -33,6 +33,7 @@ const (
 	StateUnknown      Code = "unknown"      // something could not be read
 	InHAError         Code = "ha-error"     // the HA manager does nothing with it
 	HADisarmed        Code = "ha-disarmed"  // nor with any
+	HARule            Code = "ha-rule"      // only in an Obstacle
 	LocalDevice       Code = "device"       // passthrough
 	MappingMissing    Code = "mapping"      // the target has no such device
 	LocalDisk         Code = "local-disk"   // it may only be copied if asked for
@@ -102,6 +103,8 @@ type Options struct {
 	Ignore []string
 	// Returning says that the guest goes back to its own node, so an option that binds it to one is no reason.
 	Returning bool
+	// RollsBack says that the move is part of a rollback. Such a move, and a return, first remove a uid that the target cannot read.
+	RollsBack bool
 	// Released says that the end of the target's maintenance has been requested.
 	Released bool
 	// Allowance is the memory that may be committed on the target even if it has less, in bytes.
@@ -174,6 +177,7 @@ func canMove(s *Site, x *Index, g Guest, to string, o Options) Move {
 	}
 	d.identity()
 	d.target()
+	d.uid()
 	d.managed()
 	d.devices()
 	d.ties()

@@ -27,15 +27,15 @@ const driveParts = `file volume media snapshot cache format size backup replicat
 	serial shared iothread product vendor model queues ro scsiblock ssd wwn efitype pre-enrolled-keys ms-cert version
 	cyls heads secs trans bps* mbps* iops*`
 
-// knownOptions lists every option of qemu-server 9.2.6 and pve-container 6.1.10. What is not in it is refused as unknown; that
+// knownOptions lists every option of qemu-server 9.2.6 and pve-container 6.1.10. What is not in it counts as unknown; that
 // includes the raw keys that LXC 3 removed.
 var knownOptions = map[Kind]optionTable{
 	VM: newOptionTable(
 		option{keys: `acpi agent allow-ksm autostart balloon bios boot bootdisk cipassword citype ciupgrade ciuser cpulimit
-			cpuunits description freeze hotplug ipconfig# keephugepages keyboard localtime meta migrate_downtime migrate_speed
+			cpuunits description freeze hotplug ipconfig# keephugepages keyboard localtime migrate_downtime migrate_speed
 			nameserver numa ostype parent protection reboot running-nets-host-mtu runningcpu runningmachine scsihw searchdomain
 			shares snapstate snaptime spice_enhancements sshkeys startdate tablet tdf vcpus vmgenid vmstatestorage watchdog`},
-		option{keys: "name tags lock template onboot startup smbios1 vmstate delete", read: true},
+		option{keys: "name tags lock template onboot startup smbios1 meta vmstate delete", read: true},
 
 		// The target needs as many CPUs, the same architecture, KVM, memory, and a QEMU that is not older.
 		option{keys: "cores sockets smp kvm arch", read: true},
@@ -68,7 +68,7 @@ var knownOptions = map[Kind]optionTable{
 		option{keys: `cmode console cpulimit cpuunits debug description entrypoint env nameserver ostype parent protection
 			searchdomain snapstate snaptime swap timezone tty unprivileged`},
 		// A container takes the cores that a node has.
-		option{keys: "hostname tags lock template onboot startup memory cores arch delete", read: true},
+		option{keys: "hostname tags lock template onboot startup memory cores arch meta delete", read: true},
 		option{keys: "features", parts: "mount nesting keyctl fuse mknod force_rw_sys"},
 		option{keys: "rootfs mp# unused#", ties: drive, parts: "volume mp size acl mountoptions idmap ro quota replicate shared backup keepattrs"},
 		option{keys: "net#", ties: cardMTU, parts: "name type bridge hwaddr mtu ip gw ip6 gw6 firewall tag trunks rate link_down host-managed"},

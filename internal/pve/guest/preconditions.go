@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
@@ -28,7 +29,7 @@ type Preconditions struct {
 	NotUnderstood error
 }
 
-// Obstacle is why Proxmox VE does not allow a node. Code is set if pxrun looks for the same itself.
+// Obstacle is why Proxmox VE does not allow a node. Code is set if pxrun knows the reason.
 type Obstacle struct {
 	Code Code
 	Saw  string
@@ -37,16 +38,10 @@ type Obstacle struct {
 // ParsePreconditions reads what pvesh printed: JSON, or what the call failed with. Noise before the JSON is skipped.
 func ParsePreconditions(body string, exit int) Preconditions {
 	var raw struct {
-		Running json.RawMessage `json:"running"`
-		Not     map[string]*struct {
-			Storages  []string `json:"unavailable_storages"`
-			Resources []string `json:"unavailable-resources"`
-			HA        []struct {
-				SID   string `json:"sid"`
-				Cause string `json:"cause"`
-			} `json:"blocking-ha-resources"`
-		} `json:"not_allowed_nodes"`
-		Disks []struct {
+		Running json.RawMessage                       `json:"running"`
+		Not     map[string]map[string]json.RawMessage `json:"not_allowed_nodes"`
+		Allowed []string                              `json:"allowed_nodes"`
+		Disks   []struct {
 			Volume string          `json:"volid"`
 			CDROM  json.RawMessage `json:"cdrom"`
 		} `json:"local_disks"`
@@ -71,22 +66,14 @@ func ParsePreconditions(body string, exit int) Preconditions {
 		Running: strings.Trim(string(raw.Running), `"`) == "1", Not: map[string][]Obstacle{},
 		LocalResources: raw.Resources,
 	}
-	for node, why := range raw.Not {
-		if why == nil {
-			continue
+	for node, reasons := range raw.Not {
+		obstacles := obstaclesOf(reasons)
+		if len(obstacles) == 0 && raw.Allowed != nil && !slices.Contains(raw.Allowed, node) {
+			obstacles = []Obstacle{{Saw: "it is not among the allowed nodes"}}
 		}
-		for _, s := range why.Storages {
-			p.Not[node] = append(p.Not[node], Obstacle{StorageMissing, "storage " + s + " is not available on that node"})
+		if len(obstacles) > 0 {
+			p.Not[node] = obstacles
 		}
-		for _, r := range why.Resources {
-			p.Not[node] = append(p.Not[node],
-				Obstacle{MappingMissing, "the mapped device " + r + " is not available on that node"})
-		}
-		for _, h := range why.HA {
-			saw := fmt.Sprintf("an HA rule with %s excludes that node (%s)", h.SID, h.Cause)
-			p.Not[node] = append(p.Not[node], Obstacle{Saw: saw})
-		}
-		slices.SortFunc(p.Not[node], func(a, b Obstacle) int { return cmp.Compare(a.Saw, b.Saw) })
 	}
 	for _, disk := range raw.Disks {
 		p.LocalDisks = append(p.LocalDisks, disk.Volume)
@@ -94,6 +81,51 @@ func ParsePreconditions(body string, exit int) Preconditions {
 			p.LocalMedia = append(p.LocalMedia, disk.Volume)
 		}
 	}
+	return p
+}
+
+// obstaclesOf reads the reasons against one node. A reason that pxrun does not know counts too, under its own name.
+func obstaclesOf(reasons map[string]json.RawMessage) (all []Obstacle) {
+	for name, value := range reasons {
+		var names []string
+		var services []struct {
+			SID   string `json:"sid"`
+			Cause string `json:"cause"`
+		}
+		switch {
+		case slices.Contains([]string{"null", "[]", "0", `""`}, string(value)):
+		case name == "unavailable_storages" && json.Unmarshal(value, &names) == nil:
+			for _, s := range names {
+				all = append(all, Obstacle{StorageMissing, "storage " + s + " is not available on that node"})
+			}
+		case name == "unavailable-resources" && json.Unmarshal(value, &names) == nil:
+			for _, r := range names {
+				all = append(all, Obstacle{MappingMissing, "the mapped device " + r + " is not available on that node"})
+			}
+		case name == "blocking-ha-resources" && json.Unmarshal(value, &services) == nil:
+			for _, s := range services {
+				all = append(all, Obstacle{HARule, fmt.Sprintf("an HA rule with %s excludes that node (%s)", s.SID, s.Cause)})
+			}
+		case name == "guest-identity-unsupported":
+			all = append(all, Obstacle{OlderTarget, "that node is too old to keep the guest's uid (" + name + ")"})
+		default:
+			all = append(all, Obstacle{Saw: "its reason is " + name})
+		}
+	}
+	slices.SortFunc(all, func(a, b Obstacle) int { return cmp.Compare(a.Saw, b.Saw) })
+	return all
+}
+
+// Without returns the answer without the obstacles of some codes.
+func (p Preconditions) Without(codes ...Code) Preconditions {
+	if len(p.Not) == 0 {
+		return p
+	}
+	kept := map[string][]Obstacle{}
+	for node, all := range p.Not {
+		kept[node] = lists.Filter(all, func(o Obstacle) bool { return !slices.Contains(codes, o.Code) })
+	}
+	p.Not = kept
 	return p
 }
 

@@ -30,3 +30,13 @@ func testOwnPreconditions(t *testing.T) {
 		102: {Refused: "exit 255 without a message"}, 104: {Refused: "VM is locked (backup)"},
 	}, got)
 }
+
+func TestEachNoOfProxmoxCounts(t *testing.T) {
+	p := ParsePreconditions(`{"running":1,"allowed_nodes":["a"],"not_allowed_nodes":{"a":{"unavailable_storages":[]},"b":{"later":{"x":1}},"c":{}}}`, 0)
+	for target, want := range map[string]int{"a": 0, "b": 1, "c": 1} {
+		m := Move{Target: target}
+		m.Add(p, Options{})
+		require.Len(t, m.Reasons, want, target)
+	}
+	require.Contains(t, p.Not["b"][0].Saw, "later")
+}

@@ -28,7 +28,7 @@ type need int
 
 const (
 	// No other node will do.
-	needUnknown   need = iota // nothing is known of the option
+	needUnknown   need = iota // nothing is known of the option; what: newOption, unless it may do anything
 	needOwnDevice             // what: a device, which is another one on another node even under the same name
 	needOwnFolder             // what: data of the node
 	needStop                  // what: why it does not move live
@@ -63,6 +63,9 @@ func (s setting) amount(n need, what string, first, count int) {
 
 func (s setting) unknown() { s.tie(needUnknown, "") }
 
+// newOption marks a name that is not in the table, and so is probably from a later release.
+const newOption = "new"
+
 // ties judges the options with which the guest would run on another node. A container is started there, which applies its
 // pending changes. A VM keeps them pending, but takes their volumes along.
 func (g *Guest) ties(c sections) {
@@ -82,7 +85,7 @@ func (g *Guest) ties(c sections) {
 		}
 	}
 	for _, name := range c.unknown {
-		setting{g: g, key: "[" + name + "]"}.unknown()
+		setting{g: g, key: "[" + name + "]"}.tie(needUnknown, newOption)
 	}
 }
 
@@ -90,7 +93,11 @@ func (g *Guest) ties(c sections) {
 func (g *Guest) judge(key, value string, pending bool) {
 	table, s := knownOptions[g.Kind], setting{g: g, key: key, value: value, pending: pending}
 	i := table.find(key)
-	if i < 0 || table.rows[i].opaque {
+	if i < 0 {
+		s.tie(needUnknown, newOption)
+		return
+	}
+	if table.rows[i].opaque {
 		s.unknown()
 		return
 	}
@@ -99,7 +106,7 @@ func (g *Guest) judge(key, value string, pending bool) {
 		s.parts = config.ParseProperties(value, bare)
 		for _, part := range slices.Sorted(maps.Keys(s.parts)) {
 			if !table.parts[i].MatchString(part) {
-				setting{g: g, key: key + "." + part}.unknown()
+				setting{g: g, key: key + "." + part}.tie(needUnknown, newOption)
 			}
 		}
 	}

@@ -20,6 +20,8 @@ func (d *decision) ties() {
 		r := d.check(t)
 		switch {
 		case r.Saw == "":
+		case t.need == needUnknown && t.what == newOption && d.g.Kind == VM: // A failed live migration leaves it running.
+			d.note(r.Code, r.Saw)
 		case d.running || t.need == needOwnDevice || t.need == needOwnFolder:
 			r.Look, r.Override = d.show(), permit.List("ignore_options", own)
 			r.Ignorable = true

@@ -55,9 +55,6 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{vm("cdrom: local:iso/x.iso,media=cdrom"), "ide2 contains local:iso/x.iso"},
 		{vm("hostusb: 1-2"), "local devices: hostusb"},
 		{vm("args: -device x"), unknown + "args"},
-		{vm("later0: 1"), unknown + "later0"},
-		{vm("scsi0: ceph:vm-100-disk-0,later=1"), unknown + "scsi0.later"},
-		{vm("[special:later]", "a: b"), unknown + "[special:later]"},
 		{vm("[special:cloudinit]", "added: x", "[PENDING]", "vga: virtio-gl", "[old]", "args: -x"), ""},
 		{vm("[PENDING]", "scsi1: gone:vm-100-disk-1"), "has no storage gone"},
 
@@ -98,6 +95,17 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 			o.Ignore = []string{strings.TrimSuffix(name, `"]`)}
 			require.Empty(t, CanMove(s, tt.guest, "pve2", o).Reasons, "the override that is named lets it pass")
 		}
+	}
+}
+
+func TestAnOptionOfALaterReleaseStopsOnlyAContainer(t *testing.T) {
+	for name, lines := range map[string][]string{
+		"later0": {"later0: 1"}, "net0.later": {"net0: bridge=vmbr0,later=1"}, "[special:later]": {"[special:later]", "a: b"},
+	} {
+		m := CanMove(equipped(vm(lines...)), vm(lines...), "pve2", Options{})
+		require.Equal(t, Live, m.Way, name)
+		require.Contains(t, m.Notes[0].Saw, name)
+		require.Equal(t, []Code{UnknownOption}, codes(CanMove(equipped(ct(lines...)), ct(lines...), "pve2", Options{Restart: true})), name)
 	}
 }
 

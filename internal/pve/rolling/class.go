@@ -134,11 +134,11 @@ func (m *sim) findObstacles(r *resident, to int, o guest.Options) guest.Move {
 	if r.transient() {
 		g.Managed.Service.State = "started"
 	}
-	o.Overcommit, o.Ignore = true, m.s.Policies.IgnoreOptions
+	o.Overcommit, o.Ignore, o.RollsBack = true, m.s.Policies.IgnoreOptions, m.s.Rollback
 	move := m.x.CanMove(g, m.places[to].name, o)
 	if said, asked := m.s.Preconditions[r.ID]; asked && !(said.Refused != "" && r.Lock != "") {
 		if m.s.ejected[r.ID] {
-			said.LocalMedia, said.Not = nil, nil // the answer counts the storages of the media
+			said.LocalMedia, said.Not = nil, said.Without(guest.StorageMissing).Not // the answer counts the storages of the media
 		}
 		move.Add(said, o)
 	}

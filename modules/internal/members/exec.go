@@ -63,12 +63,14 @@ func Query(ctx context.Context, t module.Target, host string, c api.Call, answer
 // Step is the Apply of a change, or a part of it.
 type Step = func(context.Context, module.Target) error
 
-// InOrder runs the second step once the first has succeeded.
-func InOrder(first, second Step) Step {
+// InOrder runs each step once the one before it has succeeded.
+func InOrder(steps ...Step) Step {
 	return func(ctx context.Context, t module.Target) error {
-		if err := first(ctx, t); err != nil {
-			return err
+		for _, step := range steps {
+			if err := step(ctx, t); err != nil {
+				return err
+			}
 		}
-		return second(ctx, t)
+		return nil
 	}
 }

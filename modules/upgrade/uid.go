@@ -1,0 +1,52 @@
+package upgrade
+
+import (
+	"context"
+
+	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/rolling"
+	"github.com/pxrun/pxrun/modules/internal/moves"
+)
+
+// A guest that has a uid cannot go back to older versions (guest.Versions.DropsUID). moves.Move removes it before a migration
+// of pxrun. This file does so for the ways back that others take: the HA manager, the undos of a drain, and apt.
+
+func (plan rollback) dropsUIDs() bool {
+	manager, _ := plan.Packages.Find("pve-manager")
+	return guest.Versions{Manager: manager.From}.DropsUID(guest.Versions{Manager: manager.To})
+}
+
+// removeUIDsForHA precedes the maintenance mode of a rollback's drain.
+func (w *world) removeUIDsForHA(ctx context.Context, t module.Target, plans []rolling.Plan) error {
+	for _, p := range plans {
+		if g, _ := w.Guest(p.ID); p.ByHA && t.Upgrade().RollsBack() {
+			if err := moves.RemoveUIDFor(ctx, t, w.Site, g, p.To); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeUIDsForRevert precedes the undos of a node's drain. If it fails, they report the guests that stay away.
+func removeUIDsForRevert(ctx context.Context, t module.Target, node string, l *ledger) {
+	site, err := moves.Read(ctx, t, node)
+	if err != nil {
+		return
+	}
+	away := lists.Filter(site.Guests, func(g guest.Guest) bool {
+		_, drained := l.Find(g.SID())
+		return drained && g.HasUID && g.Node != node && (g.Kind == guest.CT || g.ByHA()) // A revert leaves other VMs on a newer node.
+	})
+	if len(away) == 0 {
+		return
+	}
+	moves.AskNodes(ctx, t, site, append(lists.Map(away, func(g guest.Guest) string { return g.Node }), node))
+	for _, g := range away {
+		if err := moves.RemoveUIDFor(ctx, t, site, g, node); err != nil {
+			t.Warn(g.Node, err.Error())
+		}
+	}
+}
