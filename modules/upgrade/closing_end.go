@@ -91,7 +91,7 @@ func (c closing) recordOutages(f guestStates) {
 			}
 			if o.Cause == asfound.NodeDown {
 				d.Took = o.Until.Sub(cmp.Or(lastSeenOn(c.t, o.Node, v.Guest.ID, o.Until), time.Unix(v.Found.Found, 0)))
-				c.t.Warn(o.Node, fmt.Sprintf("%s went down with %s, for at most %s", v.Guest, o.Node, humanize.Span(d.Took)))
+				c.t.Warn(o.Node, fmt.Sprintf("%s went down with %s, for at most %s", v.Guest, o.Node, humanize.Span(d.Took.Round(time.Second))))
 			}
 			c.t.Record(o.Node, d)
 		}

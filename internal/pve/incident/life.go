@@ -332,19 +332,27 @@ func (n node) addJournal(add func(string, Event)) {
 	for _, t := range n.tasks {
 		tasksOf[t.guest()] = append(tasksOf[t.guest()], t)
 	}
+	starts := map[string][]time.Time{}
 	for _, e := range n.journal {
 		start := end{guest: e.startedGuest(), at: e.at()}
+		starts[start.guest] = append(starts[start.guest], start.at)
 		if start.guest != "" && !slices.ContainsFunc(tasksOf[start.guest], start.duringStart) {
 			add(start.guest, Event{Kind: Started, At: start.at, Backup: n.backupAt(start)})
 		}
 	}
+	explained := map[string]time.Time{} // by UPID: the first end that the task has caused
 	for _, e := range slices.Concat(vmEnds(n.journal), containerEnds(n.journal, n.tasks)) {
 		own := tasksOf[e.guest]
-		explains := func(t task) bool {
+		causes := lists.Filter(own, func(t task) bool {
+			first, isUsed := explained[t.UPID]
+			isLaterLife := isUsed && slices.ContainsFunc(starts[e.guest], func(at time.Time) bool { return at.After(first) && at.Before(e.at) })
 			stoppedToMigrate := t.Kind == "vzmigrate" && e.quiet && e.during(t)
-			return (e.askedBy(t) || stoppedToMigrate) && !e.ranAgainAfter(t, own) && !e.followsStartDuring(t, own)
+			return (e.askedBy(t) || stoppedToMigrate) && !isLaterLife && !e.ranAgainAfter(t, own) && !e.followsStartDuring(t, own)
+		})
+		for _, t := range causes {
+			explained[t.UPID] = cmp.Or(explained[t.UPID], e.at)
 		}
-		if !e.rebooted && !e.entry.inShutdown && !slices.ContainsFunc(own, explains) {
+		if !e.rebooted && !e.entry.inShutdown && len(causes) == 0 {
 			add(e.guest, n.eventOf(e))
 		}
 	}

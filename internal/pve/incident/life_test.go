@@ -118,6 +118,15 @@ func TestEventsAtTheEndOfAContainer(t *testing.T) {
 		{name: "another container lacks memory", want: "pve1 started@96, pve1 ended@160", happens: inOrder(lives(60), starves(159, 2001))},
 		{name: "a short life, while the clock is set forward", want: "pve1 started@100, pve1 crashed@704", happens: livesAcross(600, 4)},
 		{name: "a long life, while the clock is set back", want: "pve1 started@100, pve1 ended@104", happens: livesAcross(-600, 604)},
+		{
+			name: "a task explains the end of one life", want: "pve1 stopped@95, pve1 started@97, pve1 crashed@98",
+			happens: inOrder(runs(95, "vzshutdown:200", "OK"), func(w *world) {
+				w.pve1.container(96, unitEnded)
+				w.pve1.task(97, "vzstart:200", "OK")
+				w.pve1.container(97, unitStarted)
+				w.pve1.container(98, unitEnded)
+			}),
+		},
 		{name: "a reboot from inside", want: "pve1 started@96, pve1 started@161", happens: inOrder(lives(60), func(w *world) { w.pve1.container(161, unitStarted) })},
 	})
 }

@@ -76,7 +76,8 @@ func replay(found asfound.Guest, f Facts) *history {
 			h.remember()
 			remembered = true
 		}
-		if e.Kind == incident.Started && e.ByTask && !e.At.After(began) {
+		isEarlier := e.At.Before(began) || e.At.Equal(began) && e.Node == found.Node // Both times are whole seconds.
+		if e.Kind == incident.Started && e.ByTask && isEarlier {
 			h.young = h.young || began.Sub(e.At) < establishedAfter && !endsMigration(e, f.Events[:i])
 		} else if !e.Until.Before(began) {
 			h.apply(e)

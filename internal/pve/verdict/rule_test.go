@@ -92,6 +92,7 @@ func TestRule(t *testing.T) {
 		"a container ends later":          {ct().moved().at(12, incident.Ended), left(asfound.PowerOff)},
 		"a young container ends":          {ct().at(-30, incident.Started).moved().at(2, incident.Ended), left(asfound.PowerOff)},
 		"an earlier upgrade has moved it": {ct().at(-30, incident.Migrating, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
+		"it has left in its first second": {vm().at(0, incident.Migrating).with(func(s *sample) { s.Facts.Guest.Node = "b" }).at(0, incident.Started).at(1, incident.Crashed), started(asfound.Crash)},
 		"an unmoved container ends":       {ct().at(2, incident.Ended), left(asfound.PowerOff)},
 		"a restarted container ends":      {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), started(asfound.Crash)},
 		"another guest has its ID":        {vm().at(1, incident.StopNoted, incident.Stopped).at(2, incident.Destroyed), left(asfound.Removed)},
