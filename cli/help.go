@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // long is a command's help text with its exit codes. The codes 3 and 130 are possible everywhere.
@@ -46,12 +47,28 @@ func (a *app) addHelp(root *cobra.Command, groups []commandGroup) {
 		if cmd, a.helpErr = findCommand(cmd, cmd.Flags().Args()); a.helpErr != nil {
 			return
 		}
-		text := cmd.Long + "\n\n" + cmd.UsageString()
+		text := cmd.Long + "\n\n" + usageOf(cmd)
 		if cmd == root {
 			text = overview(root, groups)
 		}
 		_, _ = io.WriteString(a.Out, a.look().Reflow(text))
 	})
+}
+
+func usageOf(cmd *cobra.Command) string {
+	showAsSwitches(cmd.LocalFlags())
+	showAsSwitches(cmd.InheritedFlags())
+	return cmd.UsageString()
+}
+
+// showAsSwitches hides the method IsBoolFlag, for which pflag would append "[=true|false]" to a flag's name.
+func showAsSwitches(flags *pflag.FlagSet) *pflag.FlagSet {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "bool" {
+			f.Value = struct{ pflag.Value }{f.Value}
+		}
+	})
+	return flags
 }
 
 func newHelpCommand(a *app, group string) *cobra.Command {
@@ -60,7 +77,7 @@ func newHelpCommand(a *app, group string) *cobra.Command {
 		Long: long(`Shows the help of a command, the same as COMMAND --help. "pxrun help all" lists all commands and the global flags.
 "pxrun help exit-codes" explains each exit status.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			topics := map[string]string{"all": cmd.Root().UsageString(), "exit-codes": exitHelp() + "\n"}
+			topics := map[string]string{"all": usageOf(cmd.Root()), "exit-codes": exitHelp() + "\n"}
 			if text, ok := topics[strings.Join(args, " ")]; ok {
 				_, err := fmt.Fprint(a.Out, a.look().Reflow(text))
 				return err

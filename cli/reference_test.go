@@ -70,7 +70,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	shared := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(runOptions).flags(shared)
 	useInputParsers(commandWith(shared))
-	fmt.Fprintf(&b, "\n## Shared flags\n\nEach command lists which of these flags it takes.\n\n```text\n%s```\n", shared.FlagUsages())
+	fmt.Fprintf(&b, "\n## Shared flags\n\nEach command lists which of these flags it takes.\n\n```text\n%s```\n", showAsSwitches(shared).FlagUsages())
 	everyCommand(t, func(cmd *cobra.Command) { b.WriteString(referenceSection(cmd, shared)) })
 	path := filepath.Join("..", "docs", "reference", "cli.md")
 	if *update {
@@ -114,7 +114,7 @@ func referenceSection(cmd *cobra.Command, shared *pflag.FlagSet) string {
 	help = strings.TrimSpace(strings.TrimSuffix(help, "Exit status:"))
 	text := fmt.Sprintf("\n## %s\n\n```text\n%s\n\n%s\n", cmd.CommandPath(), cmd.UseLine(), help)
 	if own.HasFlags() {
-		text += "\nFlags:\n" + own.FlagUsages()
+		text += "\nFlags:\n" + showAsSwitches(own).FlagUsages()
 	}
 	links := "[Exit status](#exit-status): " + list(codes) + ".\n"
 	if len(sharedNames) > 0 {

@@ -34,7 +34,7 @@ func newAPIClient(t *testing.T, l *lab.Lab, dial func(context.Context) (net.Conn
 	require.True(t, roots.AppendCertsFromPEM([]byte(onNode(t, l, "pve1", "cat /etc/pve/pve-root-ca.pem").out)))
 	c := &apiClient{t: t, l: l, transport: &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-		TLSClientConfig:   &tls.Config{RootCAs: roots, Time: l.TimeOfDay, MinVersion: tls.VersionTLS12},
+		TLSClientConfig:   &tls.Config{RootCAs: roots, Time: l.TimeOfDay, MinVersion: tls.VersionTLS12, CurvePreferences: []tls.CurveID{tls.X25519}},
 		DisableKeepAlives: true,
 	}}
 	c.login()

@@ -69,7 +69,7 @@ func TestTwoHundredBrowsersOfOnePersonFitTheLimits(t *testing.T) {
 		h.open(client, 429, "GET /events", bearer(token))
 		h.open(client, 200, "GET /events", h.as(access.Look))
 		last.Close()
-		synctest.Wait()
+		synctest.Sleep(time.Second) // The client first tries to drain the body.
 		h.open(client, 200, "GET /events", bearer(token))
 	})
 }

@@ -167,6 +167,8 @@ func (p *proxy) tunnel(ctx context.Context, s *session, idle time.Duration) (t *
 		VerifyConnection:   s.verify, MinVersion: tls.VersionTLS12,
 
 		DynamicRecordSizingDisabled: true, // see requestLimit
+		// SSH protects the connection already. Go's first choices cost more, and a server without them needs another round trip.
+		CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256},
 	})
 	ctx, cancel := context.WithTimeout(ctx, handshakeLimit)
 	defer cancel()
