@@ -1,11 +1,7 @@
 package cli
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/diag"
@@ -113,10 +109,6 @@ func flagError(cmd *cobra.Command, err error) error {
 		if name := diag.Suggest(given, flagNames(cmd)); name != "" && given != "no-"+name {
 			hint = "\nDid you mean: --" + name
 		}
-	}
-	if bad, ok := errors.AsType[*strconv.NumError](err); ok {
-		want := map[string]string{"ParseBool": "true or false", "ParseFloat": "a number"}[bad.Func]
-		err = fmt.Errorf("%sit must be %s", strings.TrimSuffix(err.Error(), bad.Error()), cmp.Or(want, "a whole number"))
 	}
 	return invalid("%w%s\nSee: %s --help", err, hint, cmd.CommandPath())
 }

@@ -190,8 +190,9 @@ func (h *history) arrived(start incident.Event) bool {
 func (h *history) processEnded(e incident.Event) {
 	restart := h.restart
 	h.restart = nil
+	livesOn := h.facts.Runs || slices.ContainsFunc(h.facts.Events, func(later incident.Event) bool { return later.At.After(e.At) && later.Node == e.Node })
 	switch {
-	case restart != nil && h.cause == "" && e.At.Sub(restart.At) <= settlesWithin:
+	case restart != nil && livesOn && h.cause == "" && e.At.Sub(restart.At) <= settlesWithin:
 		if e.Kind == incident.Crashed {
 			h.outages = append(h.outages, Outage{Cause: asfound.Crash, Node: e.Node, Detail: e.Detail, From: restart.At, Until: restart.Until})
 		}
