@@ -31,9 +31,9 @@ if [ -e /etc/pve/ceph.conf ]; then
 fi
 true`
 	// hostState is what each machine has of its own. What a job printed that nobody was there to hear stays in /run until
-	// the next restart, and is left out.
+	// the next restart, and is left out. So is /var/lib/pxrun: which hosts have held a run's record depends on timing.
 	hostState = `echo == packages; dpkg-query -W | cut -f 1
-echo == files; ls -A /etc /etc/corosync /etc/apt/sources.list.d /var/lib /root /root/.ssh /tmp /run/lock/pxrun || true
+echo == files; ls -A /etc /etc/corosync /etc/apt/sources.list.d /var/lib /root /root/.ssh /tmp /run/lock/pxrun | grep -vx pxrun
 wc -l /root/.ssh/authorized_keys
 if [ -e /root/.ssh/known_hosts ]; then wc -l /root/.ssh/known_hosts; fi
 if [ -e /var/lib/ceph ]; then echo == daemons; ls /var/lib/ceph/mon /var/lib/ceph/mgr /var/lib/ceph/mds; ls /var/lib/ceph/osd | wc -l; fi
