@@ -137,8 +137,8 @@ func TestReadingToleratesWhatItDoesNotKnow(t *testing.T) {
 	for text, want := range map[string]string{
 		`[]`:         "the file is not a snapshot",
 		`{"run": 1}`: `"pxrun_snapshot" is missing`,
-		`{"pxrun_snapshot": 2, "nodes": [{"name": "a"}]}`:                                                       "the snapshot has format 2",
-		`{"pxrun_snapshot": 1}`:                                                                                 "the snapshot has no nodes",
+		`{"pxrun_snapshot": 2, "nodes": [{"name": "a"}]}`: "the snapshot has format 2",
+		`{"pxrun_snapshot": 1}`:                           "the snapshot has no nodes",
 		`{"pxrun_snapshot": 1, "nodes": [{"name": "a"}], "files": {"corosync.conf": "}"}}`:                      "without a block",
 		`{"pxrun_snapshot": 1, "nodes": [{"name": "a"}], "guests": [{"id": 100, "kind": "vm", "node": "b"}]}`:   `guest 100 is on "b"`,
 		`{"pxrun_snapshot": 1, "nodes": [{"name": "a"}], "guests": [{"id": 100, "kind": "jail", "node": "a"}]}`: `guest 100 has the invalid kind "jail"`,
