@@ -109,7 +109,7 @@ func haRule() module.Module {
 			w.ask(ctx, t, lists.Filter(unmanaged, w.runbook.manages), "keep")
 			steps, refusal := w.rule(args, slices.DeleteFunc(unmanaged, w.runbook.manages))
 			if len(steps) > 0 || refusal != nil {
-				if yes, err := held.Back(ctx, t, "the change of HA rule "+args.Name, held.HANodes(args.Name)); yes || err != nil {
+				if yes, err := held.Back(ctx, t, "the change of HA rule "+args.Name, held.HANodes(args.Name), held.HARule(args.Name)); yes || err != nil {
 					return nil, err
 				}
 			}
@@ -120,7 +120,11 @@ func haRule() module.Module {
 				return nil, module.Refusals{refusal}
 			}
 			if args.Ensure == "present" && args.Disabled == nil && have.Disabled {
-				t.Output().Found(finding.SwitchedOff("HA rule "+args.Name, "disabled = false"))
+				if by, err := held.By(ctx, t, held.HARule(args.Name)); err != nil {
+					return nil, err
+				} else if by == "" {
+					t.Output().Found(finding.SwitchedOff("HA rule "+args.Name, "disabled = false"))
+				}
 			}
 			if args.Ensure == "absent" {
 				args.Resources = nil

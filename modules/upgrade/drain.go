@@ -152,7 +152,7 @@ func (d drainer) situation(t module.Target, w *world, args drainArgs, node strin
 		Reserve: reserve, Overcommit: args.Overcommit, Speeds: w.speeds(args),
 		Scheduler: w.Scheduler, Space: w.Space, Drained: slices.Sorted(maps.Keys(w.ledgers)),
 		DeferStops: args.DeferStops && w.isSmallCluster(), QuorumLoss: args.QuorumLoss, Servers: w.servers, Spares: w.spares,
-		Apart: sitegate.Tags(t), Rollback: t.Upgrade().RollsBack(),
+		Apart: sitegate.Tags(t), Rollback: t.Upgrade().RollsBack(), DisabledRules: w.disabledRules(),
 	}
 }
 

@@ -125,7 +125,7 @@ func (e emptying) changes(t module.Target, plans []rolling.Plan) []module.Change
 		l.Ignored[g.SID()] = g.Managed.State
 		acts = append(acts, e.planSuspendHA(g))
 	}
-	acts = slices.Concat(acts, e.planRestarts(t, pace, guests.restartsBeforeHA), pace.planCheck(guests.restartsByHA...))
+	acts = slices.Concat(acts, e.planRestarts(t, pace, guests.restartsBeforeHA), e.planDisableRules(&l, plans), pace.planCheck(guests.restartsByHA...))
 	maintenance, enter := e.wantsMaintenance()
 	l.Maintenance = l.Maintenance || enter
 	if enter || maintenance && guests.awaitsHA {

@@ -214,6 +214,9 @@ func (f filling) unknown() module.Refusals {
 		no("noout was set for the node's OSDs, and its current state cannot be read: "+cmp.Or(f.w.silence, "Ceph is no longer configured"),
 			"a response from Ceph", "ceph -s; ceph osd dump | grep flags")
 	}
+	if why := f.w.Missing("ha rules"); why != "" && len(f.l.DisabledRules) > 0 {
+		no("cannot determine whether the drain's HA rules are still disabled: "+why, "the HA rules", "ha-manager rules config")
+	}
 	if f.l.Maintenance {
 		why := f.w.Missing("ha manager", "ha resources", "ha commands")
 		if why == "" && (f.w.HA == nil || f.w.HA.Manager == nil) {
@@ -265,7 +268,7 @@ func (f filling) changes() []module.Change {
 		}
 		out = append(out, lists.Map(append(check, f.leave()), f.startingGuestsOnFailure)...)
 	}
-	out = slices.Concat(out, f.resumeHA(starts), starts)
+	out = slices.Concat(out, lists.Map(f.planEnableRules(), f.startingGuestsOnFailure), f.resumeHA(starts), starts)
 	f.asInService()
 	home, stay := f.homecomers()
 	out = slices.Concat(out, f.restoreOnboot(), home)
@@ -310,7 +313,7 @@ func (f filling) leave() module.Change {
 	var others *overlap
 	// An HA guest that starts during the maintenance would be moved away, and other guests may depend on a server.
 	startsUnderHA := slices.ContainsFunc(f.l.Guests, func(d ledgerGuest) bool { return d.DownWithNode() && d.State != "" })
-	if !startsUnderHA && len(f.l.Ignored) == 0 && len(f.l.Servers()) == 0 {
+	if !startsUnderHA && len(f.l.Ignored) == 0 && len(f.l.DisabledRules) == 0 && len(f.l.Servers()) == 0 {
 		others = newOverlap(&c, "to "+f.node, f.workers, len(lists.Filter(f.l.Guests, ledgerGuest.MovesWithoutHA)))
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return f.leaveMaintenance(ctx, t, others) }
@@ -436,6 +439,9 @@ func (f filling) forget(stay []string) module.Change {
 	for _, sid := range slices.Sorted(maps.Keys(f.l.Ignored)) {
 		undoes = append(undoes, suspendHAChangeID(f.node, sid))
 	}
+	for _, rule := range f.l.DisabledRules {
+		undoes = append(undoes, disableRuleChangeID(f.node, rule))
+	}
 	summary := "delete the drain record of " + f.node + ": the node is back in service"
 	if f.l.InPlace {
 		summary = "delete the upgrade record of " + f.node + ": work on the node has ended"
@@ -448,7 +454,7 @@ func (f filling) forget(stay []string) module.Change {
 			if err := f.awaitHA(ctx, t); err != nil {
 				return err
 			}
-			if err := errors.Join(f.repeatHAReturns(ctx, t), f.prove(ctx, t)); err != nil {
+			if err := errors.Join(f.repeatHAReturns(ctx, t), f.awaitApart(ctx, t), f.prove(ctx, t)); err != nil {
 				return err
 			}
 			if err := f.awaitServers(ctx, t); err != nil {

@@ -121,7 +121,7 @@ var withoutExample = map[string]string{
 	"only the readiness check treats it as an obstacle":               "time_limit",
 	"the lab does not simulate it":                                    "drbd",
 	"the run waits for its end":                                       "busy",
-	"it needs another site than this test builds":                     "root join link_setup corosync_restart ceph_ports gate gate_tag device",
+	"it needs another site than this test builds":                     "root join link_setup corosync_restart ceph_ports gate gate_tag device shared_node",
 	"it needs another update than this test publishes":                "security old_code upgraded",
 }
 

@@ -18,6 +18,8 @@ var upgradeChecks = []Entry{
 	// A task such as a backup is running.
 	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, OutageRisk: everyProblem},
 	{Name: "guest", Forms: []string{"guest:GUEST"}}, // it cannot leave its node
+	// A drain must disable an HA rule that keeps guests apart.
+	{Name: "shared_node", Forms: []string{"shared_node:RULE"}, Accept: ByPattern},
 	{
 		Name: "infrastructure", Accept: ByFullName,
 		Forms: []string{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
@@ -35,6 +36,8 @@ type Record struct {
 	Guests      []Guest  `json:"guests"`
 	// Ignored maps the HA resources that drain has set to "ignored" to the state they had.
 	Ignored map[string]string `json:"ignored,omitempty"`
+	// DisabledRules are the IDs of the HA rules that drain has disabled, so that a guest can join another of its rule.
+	DisabledRules []string `json:"disabled_rules,omitempty"`
 	// OnbootOff are the guests whose onboot option drain has turned off.
 	OnbootOff []string `json:"onboot_off,omitempty"`
 	// Runs are the runs that have drained the node since it was last in service, oldest first.
@@ -120,6 +123,21 @@ func (r *Record) SuspendedIDs(site *guest.Site) (ids []int) {
 		}
 	}
 	return ids
+}
+
+// RulesToEnable are the HA rules that are disabled because of the drain.
+func (r *Record) RulesToEnable(state *ha.State) []ha.Rule {
+	if r == nil || state == nil {
+		return nil
+	}
+	return lists.Filter(state.Rules, func(rule ha.Rule) bool {
+		return rule.Disabled && rule.Type == ha.ResourceAffinity && slices.Contains(r.DisabledRules, rule.ID)
+	})
+}
+
+// EnableRuleByHand is the command that enables such a rule. Proxmox VE ignores "--disable 0" (pve-ha-manager 5.2.8, API2/HA/Rules.pm).
+func EnableRuleByHand(id string) string {
+	return "ha-manager rules set " + ha.ResourceAffinity + " " + id + " --delete disable"
 }
 
 // Servers are the guests of the record that the cluster depends on.

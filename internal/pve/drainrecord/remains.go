@@ -35,7 +35,7 @@ func (r Record) ReadRemainders(
 	if err != nil {
 		return nil, err
 	}
-	if why := site.Missing("configs", "ha manager", "ha resources"); why != "" {
+	if why := site.Missing("configs", "ha manager", "ha resources", "ha rules"); why != "" {
 		return nil, errors.New(why)
 	}
 	noout := r.Noouts()
@@ -58,6 +58,9 @@ func (r Record) remainders(now Facts, site *guest.Site, noout []string) (all []R
 	managed := site.HA != nil && site.HA.Manager != nil
 	if r.Maintenance && managed && slices.Contains(site.HA.Manager.Maintenance, r.Node) {
 		all = append(all, Remainder{r.Node + " is in maintenance", "ha-manager crm-command node-maintenance disable " + r.Node})
+	}
+	for _, rule := range r.RulesToEnable(site.HA) {
+		all = append(all, Remainder{"HA rule " + rule.ID + " is disabled", EnableRuleByHand(rule.ID)})
 	}
 	for _, bucket := range noout {
 		all = append(all, Remainder{"noout is set for " + bucket, "ceph osd unset-group noout " + bucket})

@@ -21,6 +21,8 @@ type Recovery struct {
 	home     map[string]Rule
 	apart    map[string][]separation
 	together map[string][]string
+	// disabled are the IDs of the rules in apart that Choose leaves out.
+	disabled []string
 }
 
 // separation is a guest whose node must be avoided, and the ID of the rule that says so.
@@ -93,6 +95,20 @@ func (r Recovery) Separated(sid string) (others []string) {
 	return others
 }
 
+// Separating returns the IDs of the rules that keep a guest apart from others.
+func (r Recovery) Separating(sid string) (rules []string) {
+	for _, s := range r.apart[sid] {
+		rules = lists.AppendNew(rules, s.rule)
+	}
+	return lists.Without(rules, r.disabled...)
+}
+
+// Without predicts the choices after some rules that keep guests apart have been disabled.
+func (r Recovery) Without(rules ...string) Recovery {
+	r.disabled = slices.Concat(r.disabled, rules)
+	return r
+}
+
 // HasRules reports whether a rule or group says where a guest runs.
 func (r Recovery) HasRules(sid string) bool {
 	return r.hasHome(sid) || r.together[sid] != nil || r.apart[sid] != nil
@@ -130,15 +146,15 @@ func (r Recovery) Choose(sid string, online []string, locate func(sid string) (n
 		node, _ := locate(partner)
 		c.partners[node]++
 	}
-	var rules []string
 	for _, s := range r.apart[sid] {
-		node, source := locate(s.guest)
-		c.taken = append(c.taken, node, source)
-		rules = lists.AppendNew(rules, s.rule)
+		if !slices.Contains(r.disabled, s.rule) {
+			node, source := locate(s.guest)
+			c.taken = append(c.taken, node, source)
+		}
 	}
 	c.Nodes = lists.Without(c.Nodes, c.taken...)
 	if len(c.Nodes) == 0 {
-		c.Why = "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(rules, " and ")
+		c.Why = "every other allowed node runs a guest that must be kept separate because of HA rule " + strings.Join(r.Separating(sid), " and ")
 		return c
 	}
 	most := slices.MaxFunc(c.Nodes, func(a, b string) int { return c.partners[a] - c.partners[b] })

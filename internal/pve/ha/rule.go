@@ -13,6 +13,9 @@ func (r Rule) Normalized() Rule {
 // Avoids reports whether the rule is a negative node affinity: Nodes are where its guests should not run.
 func (r Rule) Avoids() bool { return r.Type == NodeAffinity && r.Affinity == Negative }
 
+// Separates reports whether the rule is a negative resource affinity: each of its guests needs a node of its own.
+func (r Rule) Separates() bool { return r.Type == ResourceAffinity && r.Affinity == Negative }
+
 // Preferred returns the nodes that a node affinity sends its guests to. For a negative one these are all other nodes of the cluster, with
 // equal priority (Rules/NodeAffinity.pm, invert_negative_node_affinity_rules).
 func (r Rule) Preferred(cluster []string) Nodes {

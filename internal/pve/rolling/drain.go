@@ -304,57 +304,60 @@ func (m *sim) byManager(all []leaving) {
 		}
 	}
 	slices.SortFunc(services, func(a, b *leaving) int { return cmp.Compare(m.guests[a.i].SID(), m.guests[b.i].SID()) })
+	inForce := m.ha.rules
+	defer func() { m.ha.rules = inForce }() // share disables rules for this drain only
 	for _, l := range services {
-		r := &m.guests[l.i]
 		to, why := m.going(l.i), "it is already migrating there"
 		if to < 0 {
 			to, why = m.ha.choose(m, l.i, -1)
 		}
 		if to < 0 {
-			m.fall(l, []Block{{
+			m.share(l, Block{
 				Gate: HAGate, Saw: "the HA manager has no target for the guest: " + why + "; the guest would stay on the node", Want: "a node that the HA rules allow",
 				Look: "ha-manager rules config; ha-manager status", Fix: "change the HA rules", stayBy: Shutdown,
-			}})
-			continue
-		}
-		p := &m.places[to]
-		if p.unfit != "" {
-			m.fall(l, []Block{{Gate: HAGate, Saw: "the HA manager would migrate the guest to " + p.name + ", and " + p.unfit,
-				Want: "a node whose state is known", Look: "ha-manager status", unreadTarget: p.isUnreadTarget()}})
-			continue
-		}
-		if why := m.goesBackTooFar(r, r.at); why != "" && m.ha.failback[r.SID()] {
-			m.fall(l, []Block{blockOf(guest.Older(r.Guest,
-				"the VM runs the newer QEMU and must be shut down, or the HA manager would migrate it back. "+why))})
-			continue
-		}
-		move := m.ask(r, to, l.policy.Options())
-		var blocks []Block
-		for _, reason := range move.Reasons {
-			l.fixed = l.fixed || r.everywhere(reason)
-			b := blockOf(reason)
-			b.Saw = "the HA manager would migrate the guest to " + p.name + ": " + b.Saw
-			if reason.Code == guest.NotReplicated {
-				b.Fix = "replicate the guest to " + p.name + " too, or add a node affinity rule for the nodes that have a replica of the guest"
-			}
-			blocks = append(blocks, b)
-		}
-		if short := r.Memory - p.free; short > 0 && !m.s.Overcommit {
-			blocks = append(blocks, Block{
-				Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
-				Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would migrate it to %s: %s",
-					guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
-				Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
-				Fix:      "give the guest a node affinity rule for another node, or set the datacenter option crs: ha=static",
-				Override: permit.Set("overcommit", true), stayBy: Shutdown,
 			})
-		}
-		if len(blocks) > 0 {
-			m.fall(l, blocks)
 			continue
 		}
-		m.give(l, to, move, why+"; the HA manager decides")
+		if move, blocks := m.judgeHAMove(l, to, m.ha.failback[m.guests[l.i].SID()]); len(blocks) > 0 {
+			m.fall(l, blocks)
+		} else {
+			m.give(l, to, move, why+"; the HA manager decides")
+		}
 	}
+}
+
+// judgeHAMove finds what stands against the HA manager's choice of a target. returns says that the guest will have to migrate back.
+func (m *sim) judgeHAMove(l *leaving, to int, returns bool) (move guest.Move, blocks []Block) {
+	r, p := &m.guests[l.i], &m.places[to]
+	if p.unfit != "" {
+		return move, []Block{{Gate: HAGate, Saw: "the HA manager would migrate the guest to " + p.name + ", and " + p.unfit,
+			Want: "a node whose state is known", Look: "ha-manager status", unreadTarget: p.isUnreadTarget()}}
+	}
+	if why := m.goesBackTooFar(r, r.at); why != "" && returns {
+		return move, []Block{blockOf(guest.Older(r.Guest,
+			"the VM runs the newer QEMU and must be shut down, or the HA manager would migrate it back. "+why))}
+	}
+	move = m.ask(r, to, l.policy.Options())
+	for _, reason := range move.Reasons {
+		l.fixed = l.fixed || r.everywhere(reason)
+		b := blockOf(reason)
+		b.Saw = "the HA manager would migrate the guest to " + p.name + ": " + b.Saw
+		if reason.Code == guest.NotReplicated {
+			b.Fix = "replicate the guest to " + p.name + " too, or add a node affinity rule for the nodes that have a replica of the guest"
+		}
+		blocks = append(blocks, b)
+	}
+	if short := r.Memory - p.free; short > 0 && !m.s.Overcommit {
+		blocks = append(blocks, Block{
+			Gate: MemoryGate, Code: guest.MemoryShort, ShortBytes: short,
+			Saw: fmt.Sprintf("it needs %s of memory, and the HA manager would migrate it to %s: %s",
+				guest.FormatBytes(r.Memory), p.name, p.memoryLeft()),
+			Want: "a node with enough memory for the guest", Look: "pvesh get /cluster/resources --type vm",
+			Fix:      "give the guest a node affinity rule for another node, or set the datacenter option crs: ha=static",
+			Override: permit.Set("overcommit", true), stayBy: Shutdown,
+		})
+	}
+	return move, blocks
 }
 
 // policyRemedies replace the advice for a single migration where a guest policy offers more.

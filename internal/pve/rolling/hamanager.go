@@ -60,7 +60,7 @@ func newPlacement(m *sim) *placement {
 	if state == nil || len(p.index) == 0 {
 		return p
 	}
-	p.rules = state.Recovery(sortedKeys(m.at))
+	p.rules = m.s.withRulesEnabled().Recovery(sortedKeys(m.at))
 	for _, r := range state.Resources {
 		p.failback[r.SID] = r.Failback
 		if g, ok := state.Group(r.Group); ok {

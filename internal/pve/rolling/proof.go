@@ -150,6 +150,8 @@ type Plan struct {
 	KeepsRunning bool `json:"keeps_running,omitempty"`
 	// StaysDown says that the guest stops and is known not to start again. Downtime is then 0.
 	StaysDown bool `json:"stays_down,omitempty"`
+	// DisablesRules are the HA rules that leave the guest no target, and that are disabled until its node is back.
+	DisablesRules []string `json:"disables_rules,omitempty"`
 	// Locked is the lock that holds it now, and that is waited for.
 	Locked string `json:"locked,omitempty"`
 	// Notes are worth knowing.

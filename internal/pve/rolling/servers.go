@@ -150,7 +150,7 @@ func (m *sim) sharedOutage(nodes []int) *Block {
 			}
 		}
 	}
-	return nil
+	return m.sharingAlone(nodes)
 }
 
 // mayStop reports whether the run's drain of a node may stop the guest.

@@ -56,6 +56,8 @@ type Situation struct {
 	Loads map[string]guest.Load
 	// Suspended are guests, by id, that an earlier drain has set to the HA state "ignored". Their HA rules still hold, so they do not move.
 	Suspended []int
+	// DisabledRules maps the HA rules that an earlier drain has disabled to the drained node. They apply again when that node is back.
+	DisabledRules map[string]string
 	// Max is how many nodes may be out at once, Canary how many of those that are yet to go go alone. Nodes that are offline or
 	// in maintenance without the run's doing count among those that are out, failed ones do not.
 	Max    Limit

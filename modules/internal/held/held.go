@@ -42,6 +42,9 @@ func Flag(flag, host string) Thing { return Thing{power.Flag, strings.TrimSpace(
 // HANodes is an HA group or rule that a node was taken out of.
 func HANodes(name string) Thing { return Thing{"ha-nodes", name} }
 
+// HARule is an HA rule that a drain has disabled.
+func HARule(name string) Thing { return Thing{"ha-rule", name} }
+
 // Replication is a job that is disabled.
 func Replication(id string) Thing { return Thing{"replication", id} }
 
@@ -167,6 +170,9 @@ func (h holders) addDrain(node, content, run string) error {
 	h[Node(node)] = by
 	for sid := range r.Ignored {
 		h[HAState(sid)] = by
+	}
+	for _, rule := range r.DisabledRules {
+		h[HARule(rule)] = by
 	}
 	for _, sid := range r.OnbootOff {
 		h[Onboot(sid)] = by
