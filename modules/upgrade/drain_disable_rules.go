@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
+	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/drainrecord"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -48,6 +49,19 @@ func (w *world) disabledRules() map[string]string {
 	return nodes
 }
 
+// recordSharing lists the accepted rules among the accepted problems of a plan or run.
+func recordSharing(t module.Target, plans []rolling.Plan) {
+	for _, p := range plans {
+		for _, id := range p.DisablesRules {
+			problem := rolling.SharedNodeProblem(id)
+			if why, excused := accept.PolicyOf(t).Excuses(problem); excused {
+				reading := module.Reading{Gate: "drain", Saw: "two guests of HA rule " + id + " share a node during a drain", Want: "a node for each guest"}
+				t.Record(p.From, accept.Excused(reading, problem, why))
+			}
+		}
+	}
+}
+
 // planDisableRules disables the rules that leave the node's guests no target, and adds them to the record l.
 func (e emptying) planDisableRules(l *ledger, plans []rolling.Plan) (changes []module.Change) {
 	for _, p := range plans {
@@ -71,6 +85,7 @@ func (e emptying) planDisableRule(id string, p rolling.Plan) module.Change {
 			Anywhere: true, Apart: true, ByHand: drainrecord.EnableRuleByHand(id),
 		},
 		Apply: func(ctx context.Context, t module.Target) error {
+			recordSharing(t, []rolling.Plan{p})
 			return runOn(ctx, t, actor, "disable HA rule "+id, transport.Command{
 				Script: haManagerScript + `ha_manager rules set resource-affinity "$1" --disable 1`, Argv: []string{id}, Mutates: true, Timeout: haManagerLimit,
 			})
@@ -87,7 +102,7 @@ func (f filling) planEnableRules() []module.Change {
 		return module.Change{
 			ID: f.node + "/enable-ha-rule/" + rule.ID, Host: f.node, Action: module.Update, Before: "disabled", After: "enabled",
 			Summary: "enable HA rule " + rule.ID + listed("migrated back first", lists.Map(withoutFailback, guest.Guest.String)),
-			Undoes:  []string{disableRuleChangeID(f.node, rule.ID)}, Impact: module.Impact{Routine: true},
+			Undoes:  []string{disableRuleChangeID(f.node, rule.ID)},
 			Apply: func(ctx context.Context, t module.Target) error {
 				err := f.repeatHAReturns(ctx, t)
 				clear(f.failedByHA)

@@ -77,6 +77,9 @@ func (d drainer) planCourse(ctx context.Context, t module.Target, w *world, r mo
 	if len(p.Rounds) > 0 {
 		c.Showing.Lead = append(c.Showing.Lead, s.Policies.DescribeAuto()...)
 	}
+	for _, step := range p.Steps() {
+		recordSharing(t, step.Guests)
+	}
 	p = withoutOptionalDrains(p, s.Nodes)
 	refusals, err := w.checkAllNodes(ctx, t, r, p)
 	if err != nil {

@@ -61,6 +61,8 @@ func TestScenarioGuestsOfARuleShareANodeIfThatIsAccepted(t *testing.T) {
 				t.Log(out)
 				require.Equal(t, done, code)
 				require.Contains(t, out, "it shares a node with another guest of HA rule db")
+				require.Equal(t, 2, strings.Count(out, "shared_node:db: two guests"), "the plan and the summary list the acceptance")
+				require.Contains(t, out, "pve1: enable HA rule db")
 				requireRestored()
 				require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(109))
 
@@ -135,5 +137,28 @@ func TestScenarioARevertedDrainRestoresItsRule(t *testing.T) {
 		requireRestored()
 		require.Equal(t, []string{"pve1"}, w.lab.Guests().Where(109))
 		require.Empty(t, c.pending())
+	})
+}
+
+func TestScenarioAnAutomaticRollbackRestoresARule(t *testing.T) {
+	s := three(keptApart, toNineThree, with("on_node_failure=rollback"))
+	s.more = stoppingHook("rolling_upgrade", "after_reboot", "false")
+	inWorld(t, s, func(t *testing.T, w *world) {
+		requireRestored, c := w.addApartRule(), w.controller()
+		_, out := c.fail(append(upgradeWords(w), "--accept", "shared_node:db")...)
+		require.False(t, w.hasUpdate("pve1"))
+		requireRestored()
+		c.requireFinished(out)
+	})
+}
+
+func TestScenarioTwoGuestsOfARuleShareANodeBesideAQDevice(t *testing.T) {
+	pair := func(s *shape) { s.nodes, s.arbiter, s.current, s.more = 2, true, 0, acceptSharing }
+	inWorld(t, three(pair, keptApart), func(t *testing.T, w *world) {
+		requireRestored, c := w.addApartRule(), w.controller()
+		code, out := c.upgrade()
+		require.Equal(t, done, code, out)
+		requireRestored()
+		c.requireFinished(out)
 	})
 }
