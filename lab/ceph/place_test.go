@@ -307,6 +307,11 @@ func TestErasureCodedPools(t *testing.T) {
 	c.fail(2)
 	pass(c, clk, 2*time.Second)
 	require.Equal(t, map[string]int{"down": 16}, states(c))
+
+	c.profiles["small"] = map[string]string{"k": "2", "m": "1"}
+	p, err = c.createPool("s", 16, "small", "")
+	require.NoError(t, err)
+	require.Equal(t, 2, p.minSize, "a single coding chunk is not required")
 }
 
 func TestDataOfOSDsThatAreDestroyedIsLost(t *testing.T) {

@@ -234,7 +234,7 @@ func (c *Cluster) newPool(name, profile, ruleName string) (*pool, error) {
 		}
 		k, _ := strconv.Atoi(e["k"])
 		m, _ := strconv.Atoi(e["m"])
-		p.profile, p.k, p.size, p.minSize = profile, k, k+m, min(k+1, k+m)
+		p.profile, p.k, p.size, p.minSize = profile, k, k+m, k+min(1, m-1)
 		if p.rule = c.crush.rule(cmp.Or(ruleName, name)); p.rule == nil {
 			p.rule = c.crush.addRule(rule{name: name, root: cmp.Or(e["crush-root"], "default"), domain: cmp.Or(e["crush-failure-domain"], "host"), class: e["crush-device-class"], erasure: true})
 		}
