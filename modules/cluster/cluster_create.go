@@ -233,7 +233,7 @@ func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want
 	case j.Phase != pve.PhaseFresh:
 		return refuse(j.Saw, "a node that is not in a cluster", j.Look, j.Remedy)
 	case first.UID != 0:
-		return refuse(fmt.Sprintf("commands run with user id %d", first.UID), "root", "id", `set ssh.user = "root", or become = "sudo"`)
+		return refuse(fmt.Sprintf("commands run with user id %d", first.UID), "root", "id", becomeRoot)
 	case !first.IsPVE():
 		return refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
 	case first.Hostname != first.Host:

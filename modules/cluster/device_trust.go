@@ -40,14 +40,46 @@ var arbiterProbe = frame.Command(45*time.Second,
 	frame.Read{Name: "hostkeys", Seconds: 5, Command: `sh -c 'cat /etc/ssh/ssh_host_*_key.pub'`},
 )
 
-func readArbiter(ctx context.Context, t module.Target, host string) (arbiterState, error) {
+const becomeRoot = `set ssh.user = "root", or add the block "become {}" to the ssh block`
+
+// readArbiter reads the host of a QDevice, to which a node is to log in.
+func readArbiter(ctx context.Context, t module.Target, host, node string) (arbiterState, error) {
 	probe := arbiterProbe
 	probe.Env = map[string]string{"PATH": sbinPath}
 	r, err := members.Try(ctx, t, host, probe)
 	if err != nil {
 		return arbiterState{}, fmt.Errorf("%s: cannot inspect the QDevice host: %w", host, err)
 	}
-	return parseArbiter(host, r)
+	a, err := parseArbiter(host, r)
+	if err == nil && a.UID == "0" && a.loginRefusal() != nil {
+		a = a.towards(ctx, t, node)
+	}
+	return a, err
+}
+
+// towards returns the state with the settings of a Match block that admits a node's root, if there is one. sshd shows such a block
+// only for a given connection. The node's route is not known, so any of its addresses will do.
+func (a arbiterState) towards(ctx context.Context, t module.Target, node string) arbiterState {
+	listed, _ := members.Try(ctx, t, node, transport.Command{Argv: []string{"ip", "-j", "addr"}}) // Without addresses, the refusal stands.
+	links, _ := pve.ParseInterfaces(listed.Stdout)
+	for _, link := range links {
+		for _, prefix := range link.Addrs {
+			if !prefix.Addr().IsGlobalUnicast() {
+				continue
+			}
+			login := sshd.Login{User: sshd.User{Name: "root"}, From: prefix.Addr()}
+			r, err := members.Try(ctx, t, a.Host, transport.Command{Argv: []string{"sshd", "-T", "-C", login.Spec()}, Env: map[string]string{"PATH": sbinPath}})
+			if matched := a.with(sshd.ParseSettings(r.Out())); err == nil && r.Exit == 0 && matched.loginRefusal() == nil {
+				return matched
+			}
+		}
+	}
+	return a
+}
+
+func (a arbiterState) with(settings sshd.Settings) arbiterState {
+	a.RootBy, a.Keys = cmp.Or(settings["permitrootlogin"]...), cmp.Or(settings["pubkeyauthentication"]...)
+	return a
 }
 
 // sbinPath is root's PATH: that of other accounts may lack the folders of sshd.
@@ -75,9 +107,7 @@ func parseArbiter(host string, result transport.Result) (arbiterState, error) {
 			a.Ports = append(a.Ports, port)
 		}
 	}
-	a.RootBy = cmp.Or(settings["permitrootlogin"]...)
-	a.Keys = cmp.Or(settings["pubkeyauthentication"]...)
-	return a, nil
+	return a.with(settings), nil
 }
 
 // loginRefusal says why a node's root will not get in to the arbiter, whatever keys there are; nil if it may.
@@ -89,11 +119,11 @@ func (a arbiterState) loginRefusal() *module.Refusal {
 	switch {
 	case a.UID != "0":
 		r.Saw, r.Want, r.Look = "commands run with user id "+a.UID, "root, to install corosync-qnetd and to authorize a node's key", "id"
-		r.Fix = `set ssh.user = "root", or become = "sudo"`
+		r.Fix = becomeRoot
 	case a.RootBy == "no" || a.RootBy == "forced-commands-only":
 		r.Saw = "sshd is configured with PermitRootLogin " + a.RootBy
 		r.Fix = `set PermitRootLogin prohibit-password in a file in /etc/ssh/sshd_config.d, then run systemctl reload ssh. ` +
-			`To allow only the nodes, put the setting in a Match Address block`
+			`To allow only the nodes, put the setting in a Match Address block with their addresses`
 	case a.Keys == "no":
 		r.Saw, r.Fix = "sshd is configured with PubkeyAuthentication no", "set PubkeyAuthentication yes, then run systemctl reload ssh"
 	default:
@@ -127,7 +157,7 @@ sync "$f" /root/.ssh
 // trustArbiter lets a node's root log in to the arbiter: the node's key goes to the arbiter and the arbiter's host keys
 // to the node, both over the connections that pxrun trusts.
 func trustArbiter(ctx context.Context, t module.Target, node, arbiter, address string) error {
-	a, err := readArbiter(ctx, t, arbiter)
+	a, err := readArbiter(ctx, t, arbiter, node)
 	if err != nil {
 		return err
 	}

@@ -202,7 +202,7 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 		return false
 	}
 	if s.UID != 0 {
-		refuse(fmt.Sprintf("commands run with user id %d", s.UID), "root", "id", `set ssh.user = "root", or become = "sudo"`)
+		refuse(fmt.Sprintf("commands run with user id %d", s.UID), "root", "id", becomeRoot)
 	}
 	if !s.IsPVE() {
 		refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")

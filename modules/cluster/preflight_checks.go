@@ -42,7 +42,7 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 	var found []problem
 	add := func(p problem) { p.host = s.Host; found = append(found, p) }
 	if s.UID != 0 {
-		add(problem{check: checkRoot, saw: fmt.Sprintf("commands run with user id %d", s.UID), want: "root", look: "id", cure: `set ssh.user = "root", or become = "sudo"`})
+		add(problem{check: checkRoot, saw: fmt.Sprintf("commands run with user id %d", s.UID), want: "root", look: "id", cure: becomeRoot})
 		return found // much of the rest cannot be read
 	}
 	for _, name := range []string{"addr", "pmxcfs", "members", "guests", "conf", "localconf", "certs", "here", "quorum", "packages", "joining"} {

@@ -177,7 +177,7 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 			return nil, nil
 		}
 	}
-	arbiter, err := readArbiter(ctx, t, v.args.Arbiter[0])
+	arbiter, err := readArbiter(ctx, t, v.args.Arbiter[0], v.owner())
 	if err != nil {
 		return nil, v.arbiterAway(err)
 	}

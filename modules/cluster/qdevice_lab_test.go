@@ -231,6 +231,22 @@ func TestLabQDeviceBadDaysAreRefused(t *testing.T) {
 	}
 }
 
+func TestLabQDeviceHostAdmitsOnlyTheNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		target := newArbiterLab(t, 2, "arbiter").grown()
+		admit := func(addresses string) {
+			target.on("arbiter", "printf 'PermitRootLogin no\\nMatch Address "+addresses+"\\nPermitRootLogin prohibit-password\\n' >/etc/ssh/sshd_config.d/hard.conf")
+		}
+		admit("203.0.113.9")
+		target.refused(qdevice(), wantDevice, "Match Address")
+		first, err := memberAddr(target.states()[0])
+		require.NoError(t, err)
+		admit(first.String())
+		require.NotEmpty(t, target.Converge(qdevice(), wantDevice))
+	})
+}
+
 func TestLabQDeviceOfAnOddCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
