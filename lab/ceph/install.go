@@ -172,7 +172,7 @@ func (n *Node) pvecephInstall(ctx context.Context, p *machine.Proc, args []strin
 			return pvetool.Die(p, pvetool.ExitDie, "Aborting installation as requested")
 		}
 	}
-	if !since(releases.CephOf(chosen.version).Default) && repo != "manual" && o.Values["allow-experimental"] != "1" {
+	if r := releases.CephOf(chosen.version); !since(cmp.Or(r.Stable, r.Default)) && repo != "manual" && o.Values["allow-experimental"] != "1" {
 		return pvetool.Die(p, pvetool.ExitDie, "Refusing to install tech-preview Ceph release %s without 'allow-experimental' parameter!", chosen.title())
 	}
 	return n.install(ctx, p, chosen, repo)

@@ -31,8 +31,8 @@ type CephRelease struct {
 	// Versions and Updates have the package version and a later one, by the major version of Proxmox VE.
 	Versions, Updates map[int]string
 	// Since and Default are the versions of pve-manager from which pveceph offers the release, and selects it by default.
-	// In between, the release is a preview.
-	Since, Default string
+	// In between, the release is a preview, unless Stable ends that earlier.
+	Since, Stable, Default string
 }
 
 // Ceph follows PVE/Ceph/Releases.pm and the changelog of pve-manager, oldest first.
@@ -46,6 +46,10 @@ var Ceph = []CephRelease{
 	{
 		Major: 20, Name: "tentacle", Hash: "b5b5b2c1e1d6c5a4e9fd62ad5aa9e5d6f6ab4c11", Since: "9.1.5", Default: "9.1.13",
 		Versions: map[int]string{9: "20.2.0-pve1"}, Updates: map[int]string{9: "20.2.4-pve1"},
+	},
+	{ // The hash and the package versions are invented.
+		Major: 21, Name: "umbrella", Hash: "7c1d0e5a9b3f4c2d8e6a1b0f5d4c3e2a19876b54", Since: "9.2.23", Stable: "9.2.35",
+		Versions: map[int]string{9: "21.2.0-pve1"}, Updates: map[int]string{9: "21.2.1-pve1"},
 	},
 }
 

@@ -79,6 +79,7 @@ func (w *world) install(t module.Target, hosts []string, s software) []module.Ch
 	s.Repository = cmp.Or(repository, declaredRepository(t, ""))
 	if s.Version == "" {
 		s.Version = w.release(t, s.Repository)
+		w.warnIfUnsupported(hosts, s.Version)
 	}
 	for _, host := range hosts {
 		gate := "install Ceph on " + host
@@ -114,6 +115,23 @@ func (w *world) install(t module.Target, hosts []string, s software) []module.Ch
 		changes = append(changes, w.installChange(host, s))
 	}
 	return w.plan(changes)
+}
+
+// warnIfUnsupported warns if a cluster's first installation gets a release whose support has ended, as status would right afterwards.
+func (w *world) warnIfUnsupported(hosts []string, name string) {
+	release := releases.Ceph.Named(name)
+	end, err := time.Parse(time.DateOnly, release.End)
+	hasCeph := func(node string) bool {
+		return w.will.installed[node] || w.local[node] != nil && w.local[node].Installed()
+	}
+	if err != nil || len(hosts) == 0 || w.states[hosts[0]].Time.Before(end) || slices.ContainsFunc(w.nodes, hasCeph) {
+		return
+	}
+	fix := "set \"version\" to choose a release"
+	if next := releases.Ceph.Of(release.Major + 1); next.Default != "" {
+		fix = fmt.Sprintf("to get %s, first upgrade the nodes to pve-manager %s or later", next.Name, next.Default)
+	}
+	w.warn("", "support for Ceph %s ended on %s; %s", name, release.End, fix)
 }
 
 // needInstall is need without the membership: packages do not ask for a cluster.

@@ -335,7 +335,7 @@ func TestANewNodeGetsTheReleaseOfItsCluster(t *testing.T) {
 	s.nodes["pve1"].ceph = "19.2.3-pve2"
 	require.Equal(t, "install Ceph squid on pve2", testkit.Plan(t, cephInstall(), s.target(), "")[0].Summary)
 
-	s.nodes["pve1"].ceph = "21.2.0-pve1"
+	s.nodes["pve1"].ceph = "99.2.0-pve1"
 	require.Contains(t, refused(t, cephInstall(), s.target(), ""), "is newer than")
 	require.Contains(t, refused(t, cephInstall(), s.target(), `version = "tentacle"`), "update pxrun")
 

@@ -135,9 +135,13 @@ func judgePoint(all []hosted, release string, unasked bool) *module.Diagnosis {
 		case ceph.TooNew(d.installed):
 			return ceph.Newer(d.installed)
 		case next != release || ceph.ReleaseOf(d.Version) != release:
+			fix := "pxrun apply ceph_upgrade --arg to=" + max(next, release)
+			if _, supported := ceph.StepTo(max(next, release)); !supported {
+				fix = ceph.FinishByHand
+			}
 			return &module.Diagnosis{
 				Saw:  fmt.Sprintf("a Ceph release upgrade is unfinished: %s runs %s, but %s has %s installed", d, d.Version, d.host, d.installed),
-				Want: "the same release installed and running", Look: look, Fix: "pxrun apply ceph_upgrade --arg to=" + max(next, release),
+				Want: "the same release installed and running", Look: look, Fix: fix,
 			}
 		case d.installed != all[0].installed:
 			return &module.Diagnosis{

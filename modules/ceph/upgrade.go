@@ -38,7 +38,7 @@ func (*upgradeArgs) Traits() traits.Traits {
 
 // ChoicesByField replaces a oneof tag.
 func (*upgradeArgs) ChoicesByField() map[string][]string {
-	return map[string][]string{"to": releases.Ceph[1:].Names()}
+	return map[string][]string{"to": releases.CephUpgrades()}
 }
 
 const (

@@ -19,8 +19,8 @@ func TestRepositoryFollowsTheInstalledCeph(t *testing.T) {
 
 func TestTheRepositoryOfAnUnknownCephIsNotChanged(t *testing.T) {
 	for _, name := range []string{"ceph-osd", "ceph-common"} {
-		s := repositoryState{codename: "trixie", packages: map[string]string{"pve-manager": "9.2.11", name: "21.2.0-pve1"}}
-		require.ErrorContains(t, repositoryArgs{Ceph: "test", CephRelease: "tentacle"}.refuse("pve1", s), "21.2.0")
+		s := repositoryState{codename: "trixie", packages: map[string]string{"pve-manager": "9.2.11", name: "99.2.0-pve1"}}
+		require.ErrorContains(t, repositoryArgs{Ceph: "test", CephRelease: "tentacle"}.refuse("pve1", s), "99.2.0")
 	}
 }
 

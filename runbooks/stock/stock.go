@@ -43,7 +43,7 @@ func Source(name string) ([]byte, bool) {
 		return nil, false
 	}
 	text = traitComment.Compiled().ReplaceAll(expandSettingsOf(expandTaskOf(expandStepsWithout(expandArguments(text)))), nil)
-	text = bytes.ReplaceAll(text, []byte("CEPH_RELEASES"), []byte(strings.Join(releases.Ceph[1:].Names(), `", "`)))
+	text = bytes.ReplaceAll(text, []byte("CEPH_RELEASES"), []byte(strings.Join(releases.CephUpgrades(), `", "`)))
 	expanded.Store(name, string(text))
 	return text, true
 }

@@ -83,7 +83,7 @@ func TestReleases(t *testing.T) {
 	require.Contains(t, ceph.Offered(8, "x86_64"), ceph.ReleaseFor(nil, nil))
 	require.Contains(t, ceph.Offered(9, "x86_64"), ceph.ReleaseFor(nil, nil))
 	require.NotContains(t, ceph.Offered(9, "x86_64"), "reef")
-	require.Equal(t, []string{"tentacle"}, ceph.Offered(9, "aarch64"))
+	require.Equal(t, []string{"tentacle", "umbrella"}, ceph.Offered(9, "aarch64"))
 	require.Equal(t, "tentacle", ceph.ReleaseFor(nil, []string{"19.2.3-pve1"}, "x86_64", "aarch64"))
 	require.Equal(t, "squid", ceph.ReleaseFor(nil, []string{"19.2.3-pve1"}, "x86_64"))
 	require.Empty(t, ceph.Offered(0, "x86_64"))

@@ -66,10 +66,13 @@ func (u Unfinished) String() string {
 	return fmt.Sprintf("the upgrade of Ceph to %s is unfinished (still on %s: %s)", u.To, u.From, strings.Join(u.Behind, ", "))
 }
 
+// FinishByHand is the remedy for an unfinished upgrade that pxrun does not make.
+const FinishByHand = "finish the upgrade by Proxmox's guide, or update pxrun"
+
 // Remedy says how to finish it.
 func (u Unfinished) Remedy() string {
-	if TooNew(u.To) {
-		return "do not reboot any node; update pxrun, then finish the upgrade"
+	if _, supported := StepTo(u.To); !supported {
+		return "do not reboot any node; " + FinishByHand
 	}
 	return "do not reboot any node; finish the upgrade with pxrun resume, or pxrun apply ceph_upgrade --arg to=" + u.To
 }

@@ -18,7 +18,10 @@ func (u *Maintenance) support(n Node) {
 	version, _ := n.text("h_ceph_installed") // empty without daemons
 	next := releases.Ceph.Of(pve.Major(version) + 1)
 	fix := "pxrun apply ceph_upgrade --arg to=" + next.Name
-	if !slices.Contains(releases.CephOn(major, false), next.Name) {
+	switch {
+	case next.From == "":
+		fix = "update pxrun"
+	case !slices.Contains(releases.CephOn(major, false), next.Name):
 		fix = majorUpgrade + ", then " + fix
 	}
 	u.warnOfRelease(n.Time, "ceph", "Ceph", releases.Ceph, pve.Major(version), fix)

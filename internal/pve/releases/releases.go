@@ -18,7 +18,7 @@ type Release struct {
 	ARM64 bool
 	// From these versions of pve-manager on, the release is installable, no longer a preview, and the default.
 	Since, Stable, Default string
-	// From is the oldest version that can be upgraded to the release.
+	// From is the oldest version that can be upgraded to the release. Without it, pxrun does not make that upgrade.
 	From string
 }
 
@@ -38,6 +38,8 @@ var Ceph = Table{
 	{Major: 18, Name: "reef", End: "2026-03-20", PVE: []int{8}, Since: "8.0.6", From: "17.2.6-pve1"},
 	{Major: 19, Name: "squid", End: "2026-10-31", PVE: []int{8, 9}, Since: "8.2.8", Stable: "8.3.0", From: "18.2.4-pve3"},
 	{Major: 20, Name: "tentacle", End: "2027-06-01", PVE: []int{9}, ARM64: true, Since: "9.1.5", Stable: "9.1.13", Default: "9.1.13", From: "19.2.3-pve3"},
+	// Its upgrade needs steps that pxrun lacks, such as a pause of the autoscaler.
+	{Major: 21, Name: "umbrella", PVE: []int{9}, ARM64: true, Since: "9.2.23", Stable: "9.2.35"},
 }
 
 // Newer follows such a version in messages.
@@ -59,6 +61,11 @@ func (t Table) Last() int { return t[len(t)-1].Major }
 // Names lists the names.
 func (t Table) Names() []string {
 	return lists.Map(t, func(r Release) string { return r.Name })
+}
+
+// CephUpgrades lists the releases to which pxrun upgrades Ceph.
+func CephUpgrades() []string {
+	return lists.Filter(Ceph, func(r Release) bool { return r.From != "" }).Names()
 }
 
 // CephOn lists what Proxmox VE offers. An unknown major version counts as the nearest known one.

@@ -27,7 +27,7 @@ func TestRowsAreConsistent(t *testing.T) {
 	require.IsIncreasing(t, Ceph.Names(), "releases are compared by name")
 	for _, r := range Ceph[1:] {
 		require.NotEmpty(t, r.Since)
-		require.Regexp(t, fmt.Sprintf(`^%d\.`, r.Major-1), r.From)
+		require.Regexp(t, fmt.Sprintf(`^%d\.|^$`, r.Major-1), r.From)
 	}
 }
 
@@ -46,6 +46,22 @@ pxrun knows these releases. [Status](status.md) warns from 90 days before the su
 The dates come from [Proxmox's FAQ](https://pve.proxmox.com/wiki/FAQ), which names the month,
 and from [Ceph's estimates](https://docs.ceph.com/en/latest/releases/).
 Upgrade [Proxmox VE](../guides/major-upgrade.md) and [Ceph](../guides/ceph.md#upgrade-ceph-to-its-next-release) one release at a time.
+
+## Proxmox VE 9.3
+
+**No program of 9.3 or of Ceph 21 has run with pxrun.** These changes were read in Proxmox's sources and changelogs, and tested only
+on [the lab and with written answers](../proved.md).
+
+| change | source | what pxrun does |
+|---|---|---|
+| A guest gets a uid, and then cannot move to a pve-manager before 9.2.33. | pve-guest-common, pve-ha-manager | It removes the uid for a rollback, and refuses other such moves. |
+| The migration check has a new reason, also for containers. | qemu-server, pve-container | It asks for containers too, and believes every reason. |
+| Notifications are queued. | pve-manager | It bypasses the queue. |
+| Storages have the content types vm-vol, vm-state and ct-vol. | pve-storage | It knows them. It leaves an unknown type to Proxmox VE, and warns. |
+| HA queues a migration with options as JSON. | pve-ha-manager | It recognises that migration. |
+| Ceph 21 can be installed. | pve-manager | It installs Ceph 21 and restarts its daemons, but does not upgrade to it. |
+
+An unknown lock or HA state stops a drain. A storage of an unknown type counts as local, unless Proxmox VE reports it as shared.
 `
 
 func TestManualListsTheReleases(t *testing.T) {
@@ -56,7 +72,7 @@ func TestManualListsTheReleases(t *testing.T) {
 			strings.Join(CephOn(r.Major, false), ", "), strings.Join(CephOn(r.Major, true), ", "))
 	}
 	for _, r := range Ceph {
-		fmt.Fprintf(&ceph, "| %d | `%s` | %s | %s | %s |\n", r.Major, r.Name, cmp.Or(r.End, open), r.Since, r.From)
+		fmt.Fprintf(&ceph, "| %d | `%s` | %s | %s | %s |\n", r.Major, r.Name, cmp.Or(r.End, open), r.Since, cmp.Or(r.From, "no upgrade by pxrun"))
 	}
 	want := fmt.Sprintf(page, &pve, &ceph)
 	if *update {
