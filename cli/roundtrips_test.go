@@ -26,6 +26,7 @@ const (
 	tripsForClocks  = 2 // preflight and the gates each time an answer
 	tripsToAskCeph  = 1 // whether the OSDs that the batch has listed may stop
 	tripsToCheckVMs = 3 // whether the VMs that it has listed can migrate, over further tunnels
+	tripsToTryLogin = 3 // whether the nodes can log in to the targets of those migrations
 )
 
 func TestStatusTakesTwoRoundTripsOnceItIsLoggedIn(t *testing.T) {
@@ -83,7 +84,7 @@ func countTripsOfReadiness(t *testing.T, f *faraway) {
 	_, out, far := f.pxrun(2*rtt, 0, "status", f.path("site.hcl"))
 	require.Contains(t, out, "would be refused: guest:ct")
 	trips := int((far.took("all", "")[0]-near.took("all", "")[0]).Round(rtt)/rtt) - tripsToConnect - tripsToLogIn
-	require.LessOrEqual(t, trips, tripsToRead+tripsForLease+tripsToCallAPI+tripsForClocks+tripsToAskCeph+tripsToCheckVMs)
+	require.LessOrEqual(t, trips, tripsToRead+tripsForLease+tripsToCallAPI+tripsForClocks+tripsToAskCeph+tripsToCheckVMs+tripsToTryLogin)
 	require.Len(t, far.took("connect", "pve1"), 1, "the plan uses the connection of the report")
 }
 
@@ -100,10 +101,10 @@ func countTripsOfFailures(t *testing.T, f *faraway) {
 		got[h.Name] = len(withReadiness.took("exchange", h.Name))
 		require.Len(t, alone.took("exchange", h.Name), 2, h.Name)
 	}
-	require.Equal(t, map[string]int{"pve1": 10, "pve2": 7, "pve3": 7}, got, "the exchanges of health and readiness, and one for Ceph's placement groups")
+	require.Equal(t, map[string]int{"pve1": 11, "pve2": 8, "pve3": 8}, got, "the exchanges of health and readiness, and one for Ceph's placement groups")
 	_, plain, withoutTable := f.pxrun(0, 0, "status", f.path("site.hcl"), "--json")
 	require.Contains(t, plain, `"failures":[`)
-	require.Len(t, withoutTable.took("exchange", "pve1"), 9, "plain status adds none")
+	require.Len(t, withoutTable.took("exchange", "pve1"), 10, "plain status adds none")
 }
 
 // countExchangesOfUpgradePlan guards the reads that an upgrade repeats before each node. A new one should travel with another.

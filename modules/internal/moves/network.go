@@ -3,6 +3,7 @@ package moves
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -43,9 +44,11 @@ func TryRoutes(
 	if _, changes := forecast.Last[[]pve.DatacenterDiff](forecast.Of(t)); changes {
 		return nil, nil // the network may be another by then, and this is planned again
 	}
-	// Without a migration network, status spares the nodes these logins, and a rollback is not kept from repairing them.
-	triesAll := !readiness.IsCheck(ctx) && !t.Upgrade().RollsBack()
-	probes, unaddressed := routeProbes(site, routes, triesAll)
+	// Without a migration network, a rollback is not kept from repairing these logins.
+	probes, unaddressed := routeProbes(site, routes, !t.Upgrade().RollsBack())
+	if readiness.IsCheck(ctx) && site.MigrationNetwork == "" {
+		thin(probes)
+	}
 	results, err := reach.Run(ctx, t.Conn, probes, reach.Pace{})
 	if err != nil {
 		return nil, err
@@ -72,6 +75,24 @@ func TryRoutes(
 		refuse(checks.Problem{Check: "sshd", Node: r.Host}, r)
 	}
 	return refusals, nil
+}
+
+// fewLogins are all that a node of a small cluster has to try.
+const fewLogins = 4
+
+// thin keeps the frequent readiness check from logging in between all pairs of a large cluster. A key or an sshd is one node's, so
+// it is enough that each source and each target takes part.
+func thin(probes map[string][]reach.Probe) {
+	tried := map[string]bool{}
+	for _, from := range slices.Sorted(maps.Keys(probes)) {
+		var kept []reach.Probe
+		for _, p := range probes[from] {
+			if len(kept) < fewLogins || !tried[p.Login] {
+				kept, tried[p.Login] = append(kept, p), true
+			}
+		}
+		probes[from] = kept
+	}
 }
 
 const networkCheck = "migration_network"

@@ -3,6 +3,7 @@ package moves
 import (
 	"errors"
 	"net/netip"
+	"strconv"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/pve"
@@ -60,4 +61,25 @@ func TestBecauseQuotesTheCommandThatFailed(t *testing.T) {
 		"2026-12-25 22:32:35 ERROR: migration aborted (duration 00:02:14): Can't connect to destination address using public key",
 		"migration aborted",
 	}))
+}
+
+func TestReadinessTriesEachNodeOfALargeCluster(t *testing.T) {
+	probes := map[string][]reach.Probe{}
+	for from := range 32 {
+		for to := range 32 {
+			if from != to {
+				probes[strconv.Itoa(from)] = append(probes[strconv.Itoa(from)], reach.Probe{Login: strconv.Itoa(to)})
+			}
+		}
+	}
+	thin(probes)
+	logins, targets := 0, map[string]bool{}
+	for _, kept := range probes {
+		require.NotEmpty(t, kept)
+		for _, p := range kept {
+			logins, targets[p.Login] = logins+1, true
+		}
+	}
+	require.Len(t, targets, 32)
+	require.LessOrEqual(t, logins, 32*(fewLogins+1))
 }
