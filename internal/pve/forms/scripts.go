@@ -62,7 +62,7 @@ func guestScriptForms() []form {
 		{reads: "qemu_flags", program: "/usr/share/kvm/recognized-CPUID-flags-x86_64", weight: Minor, shape: some(`^[\w. -]+$`)},
 		{reads: "h_locks", program: guestFiles, shape: some(`\.conf:`), hides: "guests:unread failover:unread"},
 		{reads: "templates", program: guestFiles, shape: rows(`\.conf$`)},
-		{reads: "ha_commands", program: "/etc/pve/ha/crm_commands", weight: Minor, shape: some(`^[a-z][\w-]*( |$)`), partial: true},
+		{reads: "ha_commands", program: "/etc/pve/ha/crm_commands", weight: Minor, shape: some(`^[a-z][\w-]*( |$)|^\{.*"task":`), partial: true},
 		{reads: "u_guest_lines", program: guestFiles, weight: Minor, shape: some(`\.conf:`), hides: ofBackups},
 		{reads: "u_pools", program: "/etc/pve/user.cfg", weight: Minor, shape: rows(`^pool:`), hides: ofBackups},
 		{reads: "u_cron guests/cron", program: "/etc/pve/vzdump.cron", weight: Minor, shape: some(`^\s*(\w+\s*=|[\d*@])`), hides: ofBackups},

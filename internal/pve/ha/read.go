@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -103,7 +104,7 @@ func Of(node string, answers frame.Answers) *State {
 	}
 	for line := range strings.Lines(string(text("commands"))) {
 		if line = strings.TrimSpace(line); line != "" {
-			s.Pending = append(s.Pending, line)
+			s.Pending = append(s.Pending, plainCommand(line))
 		}
 	}
 	s.lrms(string(text("lrm")))
@@ -115,6 +116,16 @@ func Of(node string, answers frame.Answers) *State {
 		}
 	}
 	return s
+}
+
+// plainCommand gives the words of a command that was queued as JSON, as a migration with options is since pve-ha-manager 5.2.6
+// (Manager.pm, handle_crm_json_command). Any other line stays as it is.
+func plainCommand(line string) string {
+	var c struct{ Task, SID, Node string }
+	if json.Unmarshal([]byte(line), &c) != nil || c.Task == "" {
+		return line
+	}
+	return strings.Join(strings.Fields(c.Task+" "+c.SID+" "+c.Node), " ")
 }
 
 // adoptTimeAndQuorum takes what ReadsBesideNode omits from the node's own state.

@@ -3,7 +3,6 @@ package moves
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/tasklog"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -102,13 +102,11 @@ func (f *following) state(ctx context.Context, t module.Target) (w *guest.Site, 
 // takenUp waits until the guest is on its way. A refusal in the journal ends the wait.
 func (f *following) takenUp(ctx context.Context, t module.Target) error {
 	w, g, err := f.state(ctx, t)
-	switch {
-	case err != nil:
+	if err != nil || f.arrived || f.moving {
 		return err
-	case f.arrived || f.moving:
-		return nil
-	case slices.ContainsFunc(w.HA.Pending, func(line string) bool { return strings.Contains(line, g.SID()+" ") }):
-		return errors.New("the HA master has not processed the command yet (check: ha-manager status)")
+	}
+	if line, queued := lists.Find(w.HA.Pending, func(line string) bool { return slices.Contains(strings.Fields(line), g.SID()) }); queued {
+		return fmt.Errorf("the HA master has not processed the command yet: %s (check: ha-manager status)", line)
 	}
 	if refused := f.journal(ctx, t, isRefusal); len(refused) > 0 {
 		return module.Fatal(fmt.Errorf("the HA manager rejected the command: %s", strings.Join(refused, "; ")))
