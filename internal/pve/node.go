@@ -67,6 +67,8 @@ type NodeState struct {
 	Joining     bool // pvecm add or pvecm create runs
 	Creating    bool // it is pvecm create
 	Restart     Restart
+	// Shutdown is the time for which a reboot or power-off is scheduled, by the node's clock; zero if none is.
+	Shutdown time.Time `json:",omitzero"`
 	// HandedOverBy is the run that has reserved the node for manual work; "" if none has.
 	HandedOverBy string
 	// AuthorizedKeys and HostKeys are lines of public keys.
@@ -94,6 +96,12 @@ func (s NodeState) GoingDown() (run string, since time.Duration, yes bool) {
 	}
 	since = s.Time.Sub(r.At)
 	return r.Run, since, since < restartWithin && since > -restartWithin
+}
+
+// ShutsDownWithin reports whether a scheduled shutdown is due within a time. One that is long overdue has failed.
+func (s NodeState) ShutsDownWithin(limit time.Duration) bool {
+	in := s.Shutdown.Sub(s.Time)
+	return !s.Shutdown.IsZero() && in > -restartWithin && in < limit
 }
 
 // ReadNode reads a node. It returns a state in every case; Err in it is set when nothing could be read.
@@ -189,6 +197,10 @@ func (p parser) identity() {
 	p.Restart.Run = id["sent_run"]
 	p.Restart.BootID = id["sent_boot_id"]
 	p.Restart.At, _ = ParseUnixTime(id["sent_at"])
+	onlyWarns := strings.HasPrefix(id["scheduled_MODE"], "dry-") // shutdown -k
+	if at, err := strconv.ParseInt(id["scheduled_USEC"], 10, 64); err == nil && !onlyWarns {
+		p.Shutdown = time.UnixMicro(at)
+	}
 	if text, ok := p.text("fqdn"); ok {
 		p.FQDN = firstLine(text)
 	}

@@ -25,6 +25,9 @@ type read struct {
 	facts   bool   // also read for self.facts
 }
 
+// shutdownSchedule is where logind keeps what "shutdown" has scheduled, for example for unattended-upgrades.
+const shutdownSchedule = "/run/systemd/shutdown/scheduled"
+
 // identityScript runs in nearly every check, so it starts as few programs as possible.
 const identityScript = `set -- $(uname -nrm)
 read -r boot </proc/sys/kernel/random/boot_id
@@ -33,6 +36,7 @@ uid=0; [ -O /proc ] || uid=$(id -u)
 printf "%s\n" "uid $uid" "hostname $1" "kernel $2" "arch $3" "time $(date +%s.%N)" "boot_id $boot" "machine_id $machine"
 printf "%s\n" "uname $*"
 if [ -e ` + RestartNote + ` ]; then sed "s/^/sent_/" ` + RestartNote + `; fi
+if [ -e ` + shutdownSchedule + ` ]; then sed "s/^/scheduled_/; s/=/ /" ` + shutdownSchedule + `; fi
 if [ -e ` + HandoverNote + ` ]; then sed "s/^/handover /" ` + HandoverNote + `; fi`
 
 // localLinkScript prints the target and the mode of pmxcfs's link to the node's folder. stat puts the target in quotes.

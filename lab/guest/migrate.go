@@ -32,6 +32,7 @@ type migration struct {
 	dest   *Host
 
 	online, force, withDisks, restart, insecure bool
+	conntrack                                   bool
 	storageMap                                  storageMap
 	network                                     string // CIDR of the migration network; "" is the node's own address
 	limit                                       int64  // bytes a second; 0 is none
@@ -69,6 +70,7 @@ func migrate(ctx context.Context, c *call) int {
 // read takes over the options of a command.
 func (m *migration) read(o pvetool.Options) {
 	m.online, m.force, m.withDisks, m.restart = o.Is("online"), o.Is("force"), o.Is("with-local-disks"), o.Is("restart")
+	m.conntrack = o.Is("with-conntrack-state")
 	dc := m.datacenter("migration")
 	m.network = o.Values["migration_network"]
 	m.insecure = cmp.Or(o.Values["migration_type"], dc["type"], dc[""]) == "insecure"
@@ -182,8 +184,12 @@ func (m *migration) storageRefusal(conf *Config) error {
 		if err := checkStorage(all, to, m.target); err != nil {
 			return err
 		}
-		if !d.cdrom && !all[to].holds(m.k.diskType) {
-			return fmt.Errorf("%s: content type '%s' is not available on storage '%s'", d.file, m.k.diskType, to)
+		content := m.k.diskType
+		if d.cdrom && !d.cloud {
+			content = "iso"
+		}
+		if (content != "iso" || all[to].shared) && !all[to].holds(content) { // a local medium fails in the task
+			return fmt.Errorf("%s: content type '%s' is not available on storage '%s'", d.file, content, to)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ func (m *migration) prepareContainer(ctx context.Context) error {
 	}
 	all := m.storages()
 	for _, d := range m.k.drivesOf(m.conf.Values) {
-		if d.unused || d.opts["shared"] == "1" {
+		if d.opts["shared"] == "1" {
 			continue
 		}
 		sid, _, ok := d.volume()

@@ -220,6 +220,20 @@ func (m *migration) checkSend(v volume) error {
 	return nil
 }
 
+// checkName fails for a cloud-init volume or a saved state that the target has already: unlike disks, these are never renamed.
+func (m *migration) checkName(ctx context.Context, v volume) error {
+	if v.drive != "vmstate" && !strings.Contains(v.id, "-cloudinit") {
+		return nil
+	}
+	sid, _, _ := strings.Cut(v.to, ":")
+	existing, _ := m.w.images.Images(ctx, m.dest.node, sid, m.id) // an inactive storage fails later
+	if _, taken := existing[v.to]; taken {
+		m.log("volume '%s' already exists", v.to)
+		return errNotSent
+	}
+	return nil
+}
+
 // copyOffline replicates, and copies the other volumes that are not mirrored.
 func (m *migration) copyOffline(ctx context.Context) error {
 	if !m.running { // HA may have recovered only the config to this node
@@ -242,6 +256,9 @@ func (m *migration) copyOffline(ctx context.Context) error {
 			first = false
 		}
 		err := m.checkSend(v)
+		if err == nil {
+			err = m.checkName(ctx, v)
+		}
 		if err == nil {
 			err = m.transfer(ctx, "migrate:copying", m.amount(v), m.speed(m.w.opt.DiskSpeed), func(int64) {})
 		}

@@ -44,7 +44,7 @@ func (m *migration) moveMachine(ctx context.Context) error {
 	if err := m.phase(ctx, "migrate:start"); err != nil {
 		return err
 	}
-	if m.running && m.node.Release().Major() >= 9 {
+	if m.running && m.node.Release().Major() >= 9 && !m.conntrack {
 		m.log("conntrack state migration not supported or disabled, active connections might get dropped")
 	}
 	if m.network != "" {

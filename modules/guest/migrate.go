@@ -166,6 +166,7 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	}
 	w.ask(ctx, t, nodes)
 	w.ReadMachines(ctx, t.Conn, nodes)
+	w.ReadLeftovers(ctx, t.Conn, chosen)
 	steps := w.decide(chosen, args, moves.UnderWay(ctx, t, chosen))
 	if err := w.consult(ctx, t, steps, args.options()); err != nil {
 		return nil, err

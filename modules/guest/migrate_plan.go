@@ -121,26 +121,25 @@ func leftOut(t module.Target, g guest.Guest, to string) bool {
 	return false
 }
 
-// consult asks Proxmox VE itself about the machines that could move (reference §6.4). Containers have no such answer worth
-// having: theirs leaves storages and mount points out.
+// consult asks Proxmox VE itself about the guests that could move (reference §6.4).
 func (w *world) consult(ctx context.Context, t module.Target, steps []step, o guest.Options) error {
-	ids := map[string][]int{}
+	byNode := map[string][]guest.Guest{}
 	var order []string
 	for _, s := range steps {
-		if s.guest.Kind != guest.VM || !s.Can() || s.mine {
+		if !w.HasPreconditions(s.guest) || !s.Can() || s.mine {
 			continue
 		}
-		if ids[s.guest.Node] == nil {
+		if byNode[s.guest.Node] == nil {
 			order = append(order, s.guest.Node)
 		}
-		ids[s.guest.Node] = append(ids[s.guest.Node], s.guest.ID)
+		byNode[s.guest.Node] = append(byNode[s.guest.Node], s.guest)
 	}
 	for _, node := range order {
 		conn, err := t.Conn(ctx, node)
 		if err != nil {
 			return err
 		}
-		said, err := guest.ReadPreconditions(ctx, node, conn, ids[node])
+		said, err := guest.ReadPreconditions(ctx, node, conn, byNode[node])
 		if err != nil {
 			return err
 		}

@@ -6,12 +6,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
-	"github.com/pxrun/pxrun/internal/pve/api"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
@@ -90,8 +89,6 @@ func followsRelease(t module.Target) bool {
 	})
 }
 
-const listImagesWithin = 20 * time.Second
-
 // migratingGuests returns the IDs of the guests that migrate in the simulated run p.
 func migratingGuests(p rolling.Proof) (ids []int) {
 	for _, step := range p.Steps() {
@@ -121,7 +118,7 @@ func (w *world) findDeletedMedia(ctx context.Context, t module.Target, ids []int
 			}
 			l, listed := byStorage[v.Storage]
 			if !listed {
-				l.images, l.err = listImages(ctx, t, g.Node, v.Storage)
+				l.images, l.err = guest.ListVolumes(ctx, t.Conn, g.Node, v.Storage, url.Values{"content": {"iso"}})
 				byStorage[v.Storage] = l
 			}
 			if l.err == nil && !slices.Contains(l.images, v.File) {
@@ -130,18 +127,4 @@ func (w *world) findDeletedMedia(ctx context.Context, t module.Target, ids []int
 		}
 	}
 	return found
-}
-
-func listImages(ctx context.Context, t module.Target, node, storage string) ([]string, error) {
-	conn, err := t.Conn(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, listImagesWithin)
-	defer cancel()
-	type file struct{ Volid string }
-	var files []file
-	path := api.Join("/nodes", node, "storage", storage, "content")
-	err = api.Do(ctx, conn, api.Get(path, url.Values{"content": {"iso"}}), &files)
-	return lists.Map(files, func(f file) string { return f.Volid }), err
 }

@@ -220,21 +220,21 @@ func (w *world) askCeph(ctx context.Context, t module.Target, nodes []string) bo
 // ballot is who votes.
 func (w *world) ballot() pve.Ballot { return failure.BallotOf(w.states, w.Online) }
 
-// consult asks Proxmox VE itself about the machines that run on some nodes: it is the authority on what can move (reference §6.4). Of those that
+// consult asks Proxmox VE itself about the guests that run on some nodes: it is the authority on what can move (reference §6.4). Of those that
 // something is at work on it would only say that; they are waited for.
 func (w *world) consult(ctx context.Context, t module.Target, nodes []string) map[int]guest.Preconditions {
-	ids, managed := map[string][]int{}, map[int]bool{}
+	byNode := map[string][]guest.Guest{}
+	var leaving []guest.Guest
 	for _, g := range w.Guests {
-		managed[g.ID] = g.ByHA()
 		busy := g.Lock != "" || g.ByHA() && g.Managed.Service.State != "started"
-		if runs, sure := w.Runs(g); g.Kind == guest.VM && runs && sure && !busy && slices.Contains(nodes, g.Node) {
-			ids[g.Node] = append(ids[g.Node], g.ID)
+		if runs, sure := w.Runs(g); w.HasPreconditions(g) && runs && sure && !busy && slices.Contains(nodes, g.Node) {
+			byNode[g.Node], leaving = append(byNode[g.Node], g), append(leaving, g)
 		}
 	}
 	out := map[int]guest.Preconditions{}
 	var mu sync.Mutex
 	asking := pool.New().WithMaxGoroutines(64)
-	for node, all := range ids {
+	for node, all := range byNode {
 		asking.Go(func() {
 			var said map[int]guest.Preconditions
 			conn, err := t.Conn(ctx, node)
@@ -243,19 +243,19 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			for _, id := range all {
-				if p, answered := said[id]; answered {
+			for _, g := range all {
+				if p, answered := said[g.ID]; answered {
 					w.unreadQueries.add(node, forms.EssentialUnreadIn(p.NotUnderstood))
 					if p.NotUnderstood != nil && rollbacks.Tolerates(t).BrokenTools {
-						// Such an answer is no reason to stop the VM. pxrun's own checks decide, and the migration repeats this one.
+						// Such an answer is no reason to stop the guest. pxrun's own checks decide, and the migration repeats this one.
 						continue
 					}
-					if managed[id] { // whom its rules keep it apart from moves too: where it may go then is foretold by the rules
+					if g.ByHA() { // whom its rules keep it apart from moves too: where it may go then is foretold by the rules
 						p = p.Without(guest.HARule, guest.StorageMissing, guest.MappingMissing)
 					}
-					out[id] = p.Without(guest.OlderTarget) // The answer is for today's versions, and the simulation knows those to come.
+					out[g.ID] = p.Without(guest.OlderTarget) // The answer is for today's versions, and the simulation knows those to come.
 				} else {
-					out[id] = guest.Preconditions{Refused: err.Error()}
+					out[g.ID] = guest.Preconditions{Kind: g.Kind, Refused: err.Error()}
 				}
 			}
 		})
@@ -263,6 +263,7 @@ func (w *world) consult(ctx context.Context, t module.Target, nodes []string) ma
 	asking.Wait()
 	w.AdoptLocks(out)
 	moves.AskPlugins(ctx, t, w.Site)
+	w.ReadLeftovers(ctx, t.Conn, leaving)
 	return out
 }
 

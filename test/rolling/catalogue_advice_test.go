@@ -28,6 +28,7 @@ var repairs = map[string]cause{
 	"infrastructure:vm20#:clients":      func(w *world, _ string) { w.must("pve1", "qm shutdown 100") },
 	"next_boot:pve#:service:pve-ha-lrm": byCommand("systemctl enable pve-ha-lrm"),
 	"hostname:pve#:loopback":            byCommand("echo '192.0.2.1# pve#' >/etc/hosts"),
+	"scheduled_reboot:pve#":             byCommand("rm /run/systemd/shutdown/scheduled"),
 	"ceph_stop:pve1":                    byCommand("ceph osd pool set vm min_size 2"),
 	"ceph_unavailable": func(w *world, _ string) {
 		w.must("pve2", "systemctl start ceph-mon@pve2")

@@ -40,6 +40,7 @@ var examples = []example{
 	{name: "ceph_flags:noout:pve#", story: stopsThePlan, cause: byFault("ceph-flag", "noout=pve#"), shape: withCeph},
 	{name: "guest:vm20#", story: stopsThePlan, cause: byFault("guests", "20# running=1 hostpci0=0000:01:00.0"), planOnly: true},
 	{name: "next_boot:pve#:network:pending", story: stopsThePlan, cause: byCommand(stageSpareNIC), planOnly: true, dangerous: true},
+	{name: "scheduled_reboot:pve#", story: stopsThePlan, cause: byCommand(scheduleReboot(time.Hour)), planOnly: true, dangerous: true},
 	{name: "count", story: stopsThePlan, cause: allOf(), shape: withArgument("max_nodes=2"), planOnly: true},
 	{name: "services:pve#:pveproxy", story: stopsThePlan, cause: byCommand("systemctl stop pveproxy"), shape: withoutGuests},
 	{name: "backup_age:vm20#", story: stopsThePlan, cause: backedUpVM, shape: withFreshBackups, planOnly: true},

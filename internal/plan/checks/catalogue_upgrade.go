@@ -17,6 +17,7 @@ var upgradeChecks = []Entry{
 	{Name: "ceph_ports", Forms: []string{"ceph_ports:NODE"}}, // the firewall blocks Ceph
 	// A task such as a backup is running.
 	{Name: "busy", Forms: []string{"busy:NODE:TASK"}, Accept: ByFullName, Transient: true, OutageRisk: everyProblem},
+	{Name: "scheduled_reboot", Forms: []string{"scheduled_reboot:NODE"}, Accept: ByFullName, OutageRisk: everyProblem},
 	{Name: "guest", Forms: []string{"guest:GUEST"}}, // it cannot leave its node
 	// A drain must disable an HA rule that keeps guests apart.
 	{Name: "shared_node", Forms: []string{"shared_node:RULE"}, Accept: ByPattern},

@@ -21,6 +21,7 @@ type Card struct {
 
 	option    string
 	unplugged bool
+	filtered  bool // by the firewall
 }
 
 // cloudAddressKeys are the options of cloud-init that cardsOf reads.
@@ -32,7 +33,7 @@ func cardsOf(values map[string]string) (cards []Card) {
 			continue
 		}
 		parts := config.ParseProperties(values[key]+","+values["ipconfig"+strings.TrimPrefix(key, "net")], "model")
-		card := Card{Bridge: parts["bridge"], option: key, unplugged: parts["link_down"] == "1"}
+		card := Card{Bridge: parts["bridge"], option: key, unplugged: parts["link_down"] == "1", filtered: config.Bool(parts["firewall"])}
 		card.Tagged = parts["tag"]+parts["trunks"] != ""
 		for _, value := range parts { // a VM has it under the name of its model
 			if mac, err := net.ParseMAC(value); err == nil && len(mac) == 6 {
@@ -47,4 +48,15 @@ func cardsOf(values map[string]string) (cards []Card) {
 		cards = append(cards, card)
 	}
 	return cards
+}
+
+// carriesConnections is the qemu-server from which the migration of tracked connections works. 9.0.10 brought it, and
+// its faults could crash a VM until 9.0.25, and reach another VM's helper until this version (its changelog).
+const carriesConnections = "9.1.2"
+
+// CarriesConnections reports whether a live migration should take the firewall's tracked connections along.
+// Otherwise the target's firewall may drop them.
+func (s *Site) CarriesConnections(g Guest, to string) bool {
+	supports := func(n *Node) bool { return n != nil && n.Server != "" && !before(n.Server, carriesConnections) }
+	return slices.ContainsFunc(g.Cards, func(c Card) bool { return c.filtered }) && supports(s.Nodes[g.Node]) && supports(s.Nodes[to])
 }

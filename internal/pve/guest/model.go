@@ -157,6 +157,15 @@ func (v Volume) Name() string {
 	return name
 }
 
+// WithoutSnapshots returns the guest as it would be after the removal of its snapshots.
+func (g Guest) WithoutSnapshots() Guest {
+	g.Snapshots, g.Volumes = nil, lists.Filter(g.Volumes, func(v Volume) bool { return !v.Detached })
+	for i := range g.Volumes {
+		g.Volumes[i].Snapshot = ""
+	}
+	return g
+}
+
 // Device is a device that a resource mapping provides.
 type Device struct{ Key, Mapping string }
 
@@ -271,6 +280,8 @@ type Site struct {
 	Pools        map[string][]int
 	// NodeBackups are the enabled backup jobs that run on one node only.
 	NodeBackups []config.Section
+	// Leftovers are, by node, the stray copies of volumes that must keep their names, as far as ReadLeftovers has asked.
+	Leftovers map[string][]string `json:"-"`
 	// Nodes are those that were asked.
 	Nodes map[string]*Node
 	frame.Unread

@@ -41,6 +41,7 @@ const (
 	LocalPath         Code = "path"         // a device or folder of the node
 	HasSnapshot       Code = "snapshot"     // that cannot travel
 	HasClones         Code = "clones"       // a local disk is a linked clone, or the base of one
+	LeftoverVolume    Code = "leftover"     // the target has a volume of that name, which cannot be renamed
 	ForeignVolume     Code = "owner"        // the disk belongs to another guest
 	StorageMissing    Code = "storage"      // not there, off, or not on a node
 	StorageContent    Code = "content"      // it does not take such volumes

@@ -12,10 +12,12 @@ import (
 	"github.com/pxrun/pxrun/internal/base/unread"
 )
 
-// Preconditions are what Proxmox VE itself says of a machine's migration (reference §6.4). They are the authority on
+// Preconditions are what Proxmox VE itself says of a guest's migration (reference §6.4). They are the authority on
 // storages, devices and HA rules; they say nothing of bridges, processors and memory.
 type Preconditions struct {
 	Running bool
+	// Kind is that of the guest, if known.
+	Kind Kind
 	// Not holds, for each node that will not do, why.
 	Not map[string][]Obstacle
 	// LocalDisks and LocalResources are what must be copied, and what keeps the machine where it is.
@@ -46,6 +48,9 @@ func ParsePreconditions(body string, exit int) Preconditions {
 			CDROM  json.RawMessage `json:"cdrom"`
 		} `json:"local_disks"`
 		Resources []string `json:"local_resources"`
+		// The answer for a container has these spellings.
+		NotCT     map[string]map[string]json.RawMessage `json:"not-allowed-nodes"`
+		AllowedCT []string                              `json:"allowed-nodes"`
 	}
 	at := strings.Index("\n"+body, "\n{") // a warning of Perl may contain a brace
 	if at < 0 {
@@ -65,6 +70,9 @@ func ParsePreconditions(body string, exit int) Preconditions {
 	p := Preconditions{
 		Running: strings.Trim(string(raw.Running), `"`) == "1", Not: map[string][]Obstacle{},
 		LocalResources: raw.Resources,
+	}
+	if raw.Not == nil {
+		raw.Not, raw.Allowed = raw.NotCT, raw.AllowedCT
 	}
 	for node, reasons := range raw.Not {
 		obstacles := obstaclesOf(reasons)
@@ -144,7 +152,7 @@ func (s *Site) AdoptLocks(answers map[int]Preconditions) {
 // Add puts what Proxmox VE says of the target among the reasons of a move. Storages that are mapped to others are the
 // caller's affair, and left out.
 func (m *Move) Add(p Preconditions, o Options) {
-	look := "pvesh get /nodes/$(hostname)/qemu/<id>/migrate"
+	look := "pvesh get /nodes/$(hostname)/" + p.Kind.API() + "/<id>/migrate"
 	if p.Refused != "" {
 		if !m.Has(IsLocked) {
 			m.Reasons = append(m.Reasons, Reason{

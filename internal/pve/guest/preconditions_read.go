@@ -27,15 +27,21 @@ const (
 	checkRetryPause = 5 * time.Second
 )
 
-// ReadPreconditions asks a node about its machines, by id. The node must be the one that conn leads to: about others, Proxmox VE
-// would ask that node itself. If an answer is missing, the error says why. Answers may share their maps and slices.
+// HasPreconditions reports whether a guest's node is worth asking about it. Before the uid, the answer for a container has only HA's rules.
+func (s *Site) HasPreconditions(g Guest) bool {
+	n := s.Nodes[g.Node]
+	return g.Kind == VM || n != nil && n.Manager != "" && !before(n.Manager, uidSince)
+}
+
+// ReadPreconditions asks a node about its guests, and returns the answers by ID. The node must be the one that conn leads to: about
+// others, Proxmox VE would ask that node itself. If an answer is missing, the error says why. Answers may share their maps and slices.
 //
 // A check that fails or hangs is repeated once. Proxmox VE reports every obstacle to a migration in a successful answer,
-// so a failure says nothing about the VM (qemu-server 9, API2/Qemu.pm, migrate_vm_precondition).
-func ReadPreconditions(ctx context.Context, node string, conn transport.Conn, ids []int) (map[int]Preconditions, error) {
-	answers, err := readPreconditionsOnce(ctx, node, conn, ids)
-	failed := lists.Filter(ids, func(id int) bool {
-		p, answered := answers[id]
+// so a failure says nothing about the guest (qemu-server 9, API2/Qemu.pm, migrate_vm_precondition).
+func ReadPreconditions(ctx context.Context, node string, conn transport.Conn, guests []Guest) (map[int]Preconditions, error) {
+	answers, err := readPreconditionsOnce(ctx, node, conn, guests)
+	failed := lists.Filter(guests, func(g Guest) bool {
+		p, answered := answers[g.ID]
 		return !answered || p.isWorthRepeating()
 	})
 	if len(failed) == 0 || wait.Sleep(ctx, checkRetryPause) != nil {
@@ -51,7 +57,7 @@ func (p Preconditions) isWorthRepeating() bool {
 	return p.Refused != "" && p.NotUnderstood == nil && !lockedForm.MatchString(p.Refused)
 }
 
-func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn, ids []int) (map[int]Preconditions, error) {
+func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn, guests []Guest) (map[int]Preconditions, error) {
 	// Equal answers are parsed once: most VMs of a node get the same, and it lists every other node twice.
 	out, parsed := map[int]Preconditions{}, map[reply]Preconditions{}
 	var failed error
@@ -60,9 +66,9 @@ func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn
 	asking, stop := context.WithCancel(ctx)
 	defer stop()
 	checks := pool.New().WithMaxGoroutines(checksAtOnce)
-	for _, id := range ids {
+	for _, g := range guests {
 		checks.Go(func() {
-			r, err := check(asking, conn, node, id)
+			r, err := check(asking, conn, node, g)
 			mu.Lock()
 			defer mu.Unlock()
 			if failed = cmp.Or(failed, err); err != nil {
@@ -74,7 +80,9 @@ func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn
 			if _, known := parsed[r]; !known {
 				parsed[r] = ParsePreconditions(r.text, r.exit)
 			}
-			out[id] = parsed[r]
+			p := parsed[r]
+			p.Kind = g.Kind
+			out[g.ID] = p
 		})
 	}
 	checks.Wait()
@@ -84,8 +92,8 @@ func readPreconditionsOnce(ctx context.Context, node string, conn transport.Conn
 	if _, hung := errors.AsType[*transport.TimeoutError](failed); hung {
 		failed = fmt.Errorf("timed out after %.0f s", checkTimeout.Seconds())
 	}
-	unanswered := slices.DeleteFunc(slices.Clone(ids), func(id int) bool { _, answered := out[id]; return answered })
-	list := strings.Join(lists.Map(unanswered, strconv.Itoa), ", ")
+	unanswered := slices.DeleteFunc(slices.Clone(guests), func(g Guest) bool { _, answered := out[g.ID]; return answered })
+	list := strings.Join(lists.Map(unanswered, func(g Guest) string { return strconv.Itoa(g.ID) }), ", ")
 	return out, fmt.Errorf("cannot query %s for the migration preconditions of %s: %w", node, list, failed)
 }
 
@@ -95,11 +103,11 @@ type reply struct {
 	exit int
 }
 
-func check(ctx context.Context, conn transport.Conn, node string, id int) (reply, error) {
+func check(ctx context.Context, conn transport.Conn, node string, g Guest) (reply, error) {
 	if ctx.Err() != nil {
 		return reply{}, context.Cause(ctx)
 	}
-	call := api.Get(api.Join("/nodes", node, "qemu", strconv.Itoa(id), "migrate"), nil)
+	call := api.Get(api.Join("/nodes", node, g.Kind.API(), strconv.Itoa(g.ID), "migrate"), nil)
 	call.Timeout = checkTimeout
 	r, err := conn.Run(ctx, call.Command())
 	if err != nil {

@@ -22,7 +22,7 @@ func testOwnPreconditions(t *testing.T) {
 	} {
 		conn.On("pvesh get /nodes/pve1/qemu/"+id+"/migrate", r)
 	}
-	got, err := ReadPreconditions(t.Context(), "pve1", conn, []int{100, 101, 102, 103, 104})
+	got, err := ReadPreconditions(t.Context(), "pve1", conn, []Guest{{ID: 100}, {ID: 101}, {ID: 102}, {ID: 103}, {ID: 104}})
 	require.EqualError(t, err, "cannot query pve1 for the migration preconditions of 103: timed out after 60 s")
 	none := map[string][]Obstacle{}
 	require.Equal(t, map[int]Preconditions{

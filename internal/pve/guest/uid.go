@@ -35,6 +35,6 @@ func (d *decision) uid() {
 	case hasUID && !d.o.Returning && !d.o.RollsBack:
 		d.no(OlderTarget, older, "a target with pve-manager "+uidSince+" or later", d.show()+"; pveversion", "upgrade "+d.to+" first")
 	case hasUID:
-		d.note(OlderTarget, "pxrun removes its uid, which "+d.to+" cannot read")
+		d.note(OlderTarget, "the migration first removes its uid, which "+d.to+" cannot read")
 	}
 }

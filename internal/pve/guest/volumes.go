@@ -113,8 +113,8 @@ func (d *decision) stored(v Volume) {
 			d.no(LocalMedium, fmt.Sprintf("%s contains %s, which exists only on %s", v.place(), v.File, d.g.Node),
 				"an empty drive, or an image on a shared storage", d.show(),
 				d.eject(v))
-		} else {
-			d.usable(v.Storage, d.to, v.File)
+		} else if to, ok := d.usable(v.Storage, d.to, v.File); ok && strings.Contains(v.File, ":iso/") {
+			d.checkContent(v, to, "iso")
 		}
 		return
 	}
@@ -127,14 +127,27 @@ func (d *decision) stored(v Volume) {
 	if !ok {
 		return
 	}
-	if pvestorage.Lacks(d.content(to), content) && !v.Unused {
-		d.no(StorageContent, fmt.Sprintf("storage %s does not allow the content type %s, which %s needs", name, pvestorage.Generic(content), v.File),
-			"a storage that allows this content type", "cat /etc/pve/storage.cfg", "set another target_storage")
-	}
+	d.checkContent(v, to, content)
 	if shared {
 		return
 	}
+	if name == v.Storage {
+		d.checkLeftover(v)
+	}
 	d.local(v, from)
+}
+
+// checkContent applies to every volume, also to an unused one (qemu-server 9.2.6, QemuMigrate.pm, target_storage_check_available).
+// Proxmox VE makes this check before it stops a container, so it can be left to judge a content type that pxrun does not know.
+func (d *decision) checkContent(v Volume, to config.Section, content string) {
+	switch held := d.content(to); {
+	case !pvestorage.Lacks(held, content):
+	case pvestorage.UnknownContent(held) == "":
+		d.no(StorageContent, fmt.Sprintf("storage %s does not allow the content type %s, which %s (%s) needs", to.ID, pvestorage.Generic(content), v.File, v.place()),
+			"a storage that allows this content type", "cat /etc/pve/storage.cfg", "set another target_storage")
+	default:
+		d.note(StorageContent, fmt.Sprintf("pxrun does not know whether the content type %s of storage %s includes %s", pvestorage.UnknownContent(held), to.ID, v.File))
+	}
 }
 
 // usable finds a storage that may be used on a node.

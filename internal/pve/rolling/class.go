@@ -137,7 +137,7 @@ func (m *sim) findObstacles(r *resident, to int, o guest.Options) guest.Move {
 	o.Overcommit, o.Ignore, o.RollsBack = true, m.s.Policies.IgnoreOptions, m.s.Rollback
 	move := m.x.CanMove(g, m.places[to].name, o)
 	if said, asked := m.s.Preconditions[r.ID]; asked && !(said.Refused != "" && r.Lock != "") {
-		if m.s.ejected[r.ID] {
+		if m.s.ejected[r.ID] || r.pruned {
 			said.LocalMedia, said.Not = nil, said.Without(guest.StorageMissing).Not // the answer counts the storages of the media
 		}
 		move.Add(said, o)

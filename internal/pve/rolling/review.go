@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -38,7 +39,7 @@ func (p *Proof) ReviewPolicies(s Situation) {
 	}
 }
 
-// needlessStops finds the guests that could migrate, but stop because of a policy for their ID or because of a CD.
+// needlessStops finds the guests that could migrate, but stop because of a policy for their ID, a CD or a snapshot.
 func (p *Proof) needlessStops(s Situation, m *sim) map[int]pve.Finding {
 	stopping := map[int]bool{}
 	for g := range p.guestPlans {
@@ -47,17 +48,23 @@ func (p *Proof) needlessStops(s Situation, m *sim) map[int]pve.Finding {
 		}
 	}
 	moves, drives := map[int]Policy{}, map[int][]string{}
-	s.ejected = map[int]bool{}
+	s.ejected, s.pruned = map[int]bool{}, map[int]bool{}
 	for id := range stopping {
 		r := m.resident(id)
 		if s.Stays[id] && r.policy == Auto || m.stopsForAServer(r, stopping) {
 			continue
 		}
 		policy, media := m.policyToMove(r)
-		reviewed := m.named[id] != "" || (!r.named || r.policy == Auto) && len(media) > 0 // a tag's shutdown is the admin's own decision
+		pruned := policy == "" && slices.ContainsFunc(r.Volumes, func(v guest.Volume) bool { return v.Snapshot != "" })
+		if pruned {
+			bare := *r
+			bare.Guest, bare.pruned = r.WithoutSnapshots(), true
+			policy, media = m.policyToMove(&bare)
+		}
+		reviewed := m.named[id] != "" || (!r.named || r.policy == Auto) && (len(media) > 0 || pruned) // a tag's shutdown is the admin's own decision
 		if policy != "" && reviewed {
 			moves[id], drives[id] = policy, media
-			s.ejected[id] = len(media) > 0
+			s.ejected[id], s.pruned[id] = len(media) > 0, pruned
 		}
 	}
 	found := map[int]pve.Finding{}
@@ -69,7 +76,7 @@ func (p *Proof) needlessStops(s Situation, m *sim) map[int]pve.Finding {
 	now := p.downtimeByGuest()
 	for id, then := range t.proof.downtimeByGuest() {
 		if moves[id] != "" && reviewFactor*then < now[id] {
-			found[id] = m.describeNeedlessStop(m.resident(id), moves[id], drives[id])
+			found[id] = m.describeNeedlessStop(m.resident(id), moves[id], drives[id], s.pruned[id])
 		}
 	}
 	return found
@@ -113,21 +120,25 @@ func (m *sim) policyToMove(r *resident) (policy Policy, drives []string) {
 	return "", nil
 }
 
-func (m *sim) describeNeedlessStop(r *resident, better Policy, drives []string) pve.Finding {
+func (m *sim) describeNeedlessStop(r *resident, better Policy, drives []string, pruned bool) pve.Finding {
 	saw := fmt.Sprintf("the policy %q stops %s, although the guest can migrate", r.policy, r)
 	fix := setPolicyAdvice(r.ID, better)
 	if better == Migrate {
 		fix = fmt.Sprintf(`remove %d from the argument "guests"`, r.ID)
 	}
-	switch {
-	case len(drives) == 0:
-		return guestpolicy.NeedlessDowntime(r.ID, saw, fix)
-	case better == Migrate && !r.named, r.policy == Auto:
-		fix = r.EjectAdvice(drives...)
-	default:
-		fix += ", and " + r.EjectAdvice(drives...)
+	var conditions, steps []string
+	if policyFits := better == Migrate && !r.named || r.policy == Auto; !policyFits || len(drives) == 0 && !pruned {
+		steps = append(steps, fix)
 	}
-	return guestpolicy.NeedlessDowntime(r.ID, saw+" with an empty CD drive", fix)
+	if pruned {
+		conditions = append(conditions, "without its snapshots")
+		steps = append(steps, fmt.Sprintf("remove the snapshots that you no longer need (on %s: %s listsnapshot %d)", r.Node, r.Kind.Tool(), r.ID))
+	}
+	if len(drives) > 0 {
+		conditions = append(conditions, "with an empty CD drive")
+		steps = append(steps, r.EjectAdvice(drives...))
+	}
+	return guestpolicy.NeedlessDowntime(r.ID, strings.TrimSpace(saw+" "+strings.Join(conditions, " and ")), strings.Join(steps, ", and "))
 }
 
 func setPolicyAdvice(id int, p Policy) string {

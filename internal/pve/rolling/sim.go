@@ -77,6 +77,7 @@ type resident struct {
 	running, sure bool
 	policy        Policy
 	named         bool // the policy was said of this very guest
+	pruned        bool // its snapshots count as removed
 	class         int
 	moved         bool // by the run, not home yet
 }
@@ -181,10 +182,13 @@ func (m *sim) settle() {
 		if !ok {
 			continue // of a node that is no member any more: it runs nowhere
 		}
+		if m.s.pruned[g.ID] {
+			g = g.WithoutSnapshots()
+		}
 		if m.s.ejected[g.ID] {
 			g.Volumes = slices.DeleteFunc(slices.Clone(g.Volumes), guest.Volume.Ejectable)
 		}
-		r := resident{Guest: g, at: at, home: at, origin: at}
+		r := resident{Guest: g, at: at, home: at, origin: at, pruned: m.s.pruned[g.ID]}
 		r.running, r.sure = m.x.Runs(g.ID)
 		r.policy, r.named = m.s.Policies.of(&g)
 		m.guests = append(m.guests, r)

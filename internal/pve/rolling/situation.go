@@ -95,8 +95,8 @@ type Situation struct {
 	// Stays says, by ID, whether a container with the policy Auto stays on its node. Prove decides about those that are missing.
 	// If Stays is nil, all containers migrate.
 	Stays map[int]bool
-	// ejected are the VMs whose CD drives the simulation treats as empty.
-	ejected map[int]bool
+	// ejected are the VMs whose CD drives the simulation treats as empty, and pruned the guests whose snapshots it ignores.
+	ejected, pruned map[int]bool
 	// lead are the nodes that go first where the order is free, and leadWhy the reason.
 	lead    []string
 	leadWhy string

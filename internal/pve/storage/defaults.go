@@ -61,6 +61,12 @@ func Lacks(held []string, content string) bool {
 	})
 }
 
+// UnknownContent is the first content type that pxrun does not know, or "". It may be a new name for some volumes, as vm-vol was.
+func UnknownContent(held []string) string {
+	known := []string{"images", "rootdir", "iso", "vztmpl", "backup", "snippets", "import", "none"}
+	return lists.First(held, func(h string) bool { return !slices.Contains(known, Generic(h)) })
+}
+
 // Rejects reports whether a storage is known not to hold a kind of content.
 func Rejects(s config.Section, content string) bool { return Lacks(Content(s), content) }
 

@@ -203,6 +203,9 @@ func Judge(f Facts, o Options) Judgement {
 			add(v)
 		}
 		add(f.others(o))
+		for _, v := range f.scheduledReboots(o) {
+			add(v)
+		}
 		add(f.links(o))
 		add(f.clocks(o))
 		add(f.ha(o))
@@ -247,6 +250,7 @@ func Preview(f Facts, o Options) []Verdict {
 		manager.faults[i].problem.Repairable = found.problem.Repairable || found.problem.Subject == ""
 	}
 	all := Decide(f.Node, o.Policy, f.others(o), f.links(o), f.clocks(o), manager)
+	all = append(all, Decide(f.Node, o.Policy, f.scheduledReboots(o)...)...)
 	return lists.Filter(all, func(v Verdict) bool { return v.standing })
 }
 

@@ -102,3 +102,24 @@ func (f Facts) others(o Options) Verdict {
 	}
 	return open(Others, saw, want)
 }
+
+// scheduleHorizon covers a night's work. A longer run sees a later shutdown before one of its next nodes.
+const scheduleHorizon = 12 * time.Hour
+
+// scheduledReboots has a closed gate if a node will go down by itself, with its guests and its vote. The node's own reboot cancels its schedule.
+func (f Facts) scheduledReboots(o Options) []Verdict {
+	var due faults
+	for _, s := range f.States {
+		rebootsNow := s.Host == f.Node && o.GoesDown && o.Empty
+		if s.ShutsDownWithin(scheduleHorizon) && !rebootsNow && !slices.Contains(o.Away, s.Host) {
+			found := due.add(checks.Problem{Check: "scheduled_reboot", Node: s.Host},
+				nameOf(s)+" has a reboot or shutdown scheduled for "+s.Shutdown.UTC().Format("2006-01-02 15:04 UTC"))
+			found.lasting, found.standing = true, true
+			found.fix = "cancel it; on " + nameOf(s) + ": shutdown -c"
+		}
+	}
+	if len(due) == 0 {
+		return nil
+	}
+	return []Verdict{due.closing(Others, "no node that goes down by itself during the work", "shutdown --show", "")}
+}

@@ -53,6 +53,7 @@ type Move struct {
 	Frozen time.Duration
 
 	running   bool // when it set out
+	conntrack bool // see guest.Site.CarriesConnections
 	lockedOut bool // its task did not get the lock that replication takes too
 }
 
@@ -159,6 +160,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 		}
 	}
 	m.running, _ = site.Runs(g)
+	m.conntrack = site.CarriesConnections(g, m.Target)
 	switch {
 	case m.Mine:
 		return m.watched(ctx, t, func(ctx context.Context) error { return m.follow(ctx, t) })
@@ -241,6 +243,9 @@ func (m *Move) command() []string {
 		add("--online", "1")
 		if len(m.Copied) > 0 {
 			add("--with-local-disks", "1")
+		}
+		if m.conntrack {
+			add("--with-conntrack-state", "1")
 		}
 	}
 	if where := storageOption(m.Options.Storages); where != "" && len(m.Copied) > 0 {
