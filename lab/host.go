@@ -268,6 +268,7 @@ func (h *host) software(release cluster.Release) error {
 		l.storage.Attach(node, storage.NodeOptions{
 			Pools: h.spec.Pools, Groups: h.spec.Groups, Size: int64(h.spec.StorageGiB) << 30, Sizes: h.spec.Sizes,
 			Fault: h.fileFault, DiskPools: h.disks.Pools, Compression: h.disks.Compression, DiskGroups: h.disks.ThinPools, OnNode: guests.HandleOnNode,
+			MapLUNs: h.disks.MapForProxmox,
 		})
 		if err := guests.Provide(h.spec.Files); err != nil { // some may lie on a pool
 			return err

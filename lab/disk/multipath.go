@@ -121,16 +121,55 @@ func (d *Disks) multipath(_ context.Context, p *machine.Proc) int {
 		return 1
 	}
 	wwid := p.Args()[1]
-	known, _ := d.m.FS.ReadFile(wwidsFile) // it need not exist
-	if line := "/" + wwid + "/\n"; !strings.Contains(string(known), line) {
-		_ = d.m.FS.MkdirAll("/etc/multipath", 0o700) // the write fails too
-		if err := d.m.FS.WriteFile(wwidsFile, append(known, line...), 0o600); err != nil {
-			p.Printf("failed adding '%s' to wwids file\n", wwid)
-			return 1
-		}
+	if d.list(wwid) != nil {
+		p.Printf("failed adding '%s' to wwids file\n", wwid)
+		return 1
 	}
 	p.Printf("wwid '%s' added\n", wwid)
 	return 0
+}
+
+func (d *Disks) listed(wwid string) bool {
+	known, _ := d.m.FS.ReadFile(wwidsFile) // it need not exist
+	return strings.Contains(string(known), "/"+wwid+"/\n")
+}
+
+// list adds a WWID to those that the daemon maps.
+func (d *Disks) list(wwid string) error {
+	if d.listed(wwid) {
+		return nil
+	}
+	known, _ := d.m.FS.ReadFile(wwidsFile)       // it need not exist
+	_ = d.m.FS.MkdirAll("/etc/multipath", 0o700) // the write fails too
+	return d.m.FS.WriteFile(wwidsFile, append(known, "/"+wwid+"/\n"...), 0o600)
+}
+
+// MapForProxmox is what Proxmox VE 9.3 does for the WWIDs that it manages, and with all for every LUN. It only adds, and logs
+// each WWID that the blacklist excludes. The real one tries such a WWID again only after five minutes.
+func (d *Disks) MapForProxmox(wwids []string, all bool) {
+	const dropIn = "/etc/multipath/conf.d/pve-defaults.conf"
+	if len(wwids) == 0 && !all {
+		_ = d.m.FS.Remove(dropIn) // mostly there is none
+		return
+	}
+	if _, err := d.m.FS.Stat(dropIn); err != nil {
+		_ = d.m.FS.MkdirAll("/etc/multipath/conf.d", 0o755)                       // the next round tries again
+		_ = d.m.FS.WriteFile(dropIn, []byte("# Managed by Proxmox VE.\n"), 0o644) // likewise
+	}
+	d.mu.Lock()
+	for _, one := range d.disks {
+		if all && one.spec.LUN != "" && !one.gone && !slices.Contains(wwids, one.spec.LUN) {
+			wwids = append(wwids, one.spec.LUN)
+		}
+	}
+	d.mu.Unlock()
+	for _, wwid := range slices.DeleteFunc(wwids, d.listed) {
+		if !d.hasDriver() || d.configured().excludes(wwid) || d.list(wwid) != nil {
+			d.m.Log(machine.Entry{Ident: "pvestatd", Priority: 4, Text: "multipath cannot add the WWID " + wwid})
+			continue
+		}
+		d.reconfigure()
+	}
 }
 
 func (d *Disks) multipathd(_ context.Context, p *machine.Proc) int {

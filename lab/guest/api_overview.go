@@ -69,11 +69,13 @@ func (h *Host) apiNextID(_ context.Context, r pvetool.Request) (any, error) {
 	id := r.Options.Int("vmid")
 	if id == 0 {
 		lower, _ := number(a.datacenter("next-id")["lower"]).(int64)
-		for id = max(int(lower), 100); taken(id); {
+		for id = max(int(lower), 100); taken(id) || a.idFlag("unique") && a.usedBefore(id); {
 			id++
 		}
 	} else if taken(id) {
 		return nil, pvetool.Invalid("vmid", fmt.Sprintf("VM %d already exists", id))
+	} else if err := a.idRefusal(id); err != nil {
+		return nil, pvetool.Invalid("vmid", err.Error())
 	}
 	if r.Options.WantsJSON() {
 		return strconv.Itoa(id), nil // a string in Proxmox's JSON

@@ -86,6 +86,9 @@ func clone(ctx context.Context, c *call) int {
 		return c.fail(err)
 	}
 	if c.k == vm {
+		if err := c.takeID(ctx, id); err != nil {
+			return c.fail(err)
+		}
 		return c.task(ctx, "qmclone", job.cloneVM)
 	}
 	// A container is locked in its config, so it has one clone at a time.

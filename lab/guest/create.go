@@ -72,6 +72,9 @@ func (c *call) reserve(ctx context.Context, id int, lock string) error {
 		}
 		return fmt.Errorf("%s %d already exists on node '%s'", noun, id, node)
 	}
+	if err := c.takeID(ctx, id); err != nil {
+		return err
+	}
 	return c.store(c.k, id, ParseConfig("lock: "+lock))
 }
 

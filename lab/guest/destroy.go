@@ -37,7 +37,7 @@ func destroy(ctx context.Context, c *call) int {
 			return err
 		}
 		c.editing(c.k, c.id, conf, say).freeAll(ctx, c.o.Is("destroy-unreferenced-disks"))
-		if err := c.forgetGuest(ctx, say); err != nil {
+		if err := cmp.Or(c.recordID(ctx, c.id), c.forgetGuest(ctx, say)); err != nil {
 			return err
 		}
 		return c.view.Remove(configPath(c.k, c.name, c.id))

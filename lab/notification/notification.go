@@ -5,6 +5,7 @@ package notification
 import (
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -68,6 +69,12 @@ func Install(node *cluster.Node) {
 			Delete: true, Digest: true, ShowDigest: true, Check: check, Show: show, Refuse: refuse,
 		}
 		if kind == "matcher" {
+			all["expression"] = pvetool.Option{Check: func(string) string {
+				if !node.Release().Has("pve-manager", "9.3.0") {
+					return "property is not defined in schema and the schema does not allow additional properties"
+				}
+				return ""
+			}}
 			c.Path = root + "/matchers"
 		} else if kind != "sendmail" {
 			c.Secrets.Sections = privateFile
@@ -188,7 +195,26 @@ func checkMatcher(r pvetool.Request, e *pvetool.Edit) error {
 		}
 	}
 	e.New.SetList("match-field", rules)
-	return nil
+	return checkExpression(e.New)
+}
+
+// checkExpression stores an expression in a spelling of its own. It checks only that the expression is JSON.
+func checkExpression(s pvetool.Section) error {
+	if s.Values["expression"] == "" {
+		return nil
+	}
+	for _, name := range []string{"invert-match", "mode", "match-field", "match-severity", "match-calendar"} {
+		if s.Values[name] != "" {
+			return badRequest("a matcher cannot have both an expression and %s", name)
+		}
+	}
+	var tree any
+	if err := json.Unmarshal([]byte(s.Values["expression"]), &tree); err != nil {
+		return badRequest("invalid expression: %v", err)
+	}
+	line, err := json.Marshal(tree)
+	s.Values["expression"] = string(line)
+	return err
 }
 
 // test fails for a server that is a host of the lab and is down, and for the reserved domain "invalid".

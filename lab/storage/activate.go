@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -34,7 +35,7 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 			return err
 		}
 	}
-	if kind := map[string]string{"nfs": "nfs", "cifs": "cifs", "pbs": "pbs", "iscsi": "iscsi"}[s.Type]; kind != "" && !n.reaches(kind, serverOf(s)) {
+	if Kinds[s.Type] != 0 && !n.reaches(s.Type, serverOf(s)) {
 		if err := n.w.cluster.Clock().Sleep(ctx, probeTimeout); err != nil {
 			return err
 		}
@@ -53,6 +54,10 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 	case "iscsi":
 		if n.w.find("iscsi", serverOf(s), s.Values["target"]) == nil {
 			return fmt.Errorf("command '/usr/bin/iscsiadm --mode node --targetname %s --login' failed: exit code 21", s.Values["target"])
+		}
+	case "nvmeof":
+		if n.w.find("nvmeof", serverOf(s), s.Values["subsysnqn"]) == nil {
+			return errors.New("cannot connect to any portal")
 		}
 	case "lvm", "lvmthin":
 		if _, _, ok := n.groupSpace(s.Values["vgname"]); !ok {
@@ -83,8 +88,14 @@ func poolOf(dataset string) string {
 	return pool
 }
 
-// serverOf is the server's name or address.
+// serverOf is the server's name or address. Of several portals, only the first is simulated.
 func serverOf(s pvetool.Section) string {
+	if portals := perl.List(s.Values["portals"]); len(portals) > 0 {
+		if withPort, err := netip.ParseAddrPort(portals[0]); err == nil {
+			return withPort.Addr().String()
+		}
+		return strings.Trim(portals[0], "[]")
+	}
 	if s.Type != "iscsi" {
 		return s.Values["server"]
 	}
@@ -248,7 +259,7 @@ func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
 			}
 			return usage{e.size(), used}, nil
 		}
-	case "iscsi":
+	case "iscsi", "nvmeof":
 		return usage{}, nil
 	case "pbs":
 		return n.backupServerStatus(v, s)

@@ -70,6 +70,13 @@ func (n *Node) declareWrites() {
 	}
 	create := createOptions()
 	create["storage"], create["type"] = pvetool.Option{}, pvetool.Option{}
+	update, multipath := updateOptions(), pvetool.Option{Check: func(value string) string {
+		if !n.managesMultipath() {
+			return "property is not defined in schema and the schema does not allow additional properties"
+		}
+		return flag(value)
+	}}
+	create["managed-multipath"], update["managed-multipath"] = multipath, multipath
 	do := func(context.Context, pvetool.Request) (any, error) {
 		return nil, errors.New("this call is not simulated: use pvesm")
 	}
@@ -78,7 +85,7 @@ func (n *Node) declareWrites() {
 		return nil, n.set(ctx, r.Proc, pvetool.Options{Positional: []string{r.Path["storage"]}, Values: r.Options.Values})
 	}
 	n.n.API().Handle(pvetool.Route{Verb: "create", Path: "/storage", Options: create, Types: types, Do: do})
-	n.n.API().Handle(pvetool.Route{Verb: "set", Path: "/storage/{storage}", Options: updateOptions(), Types: types, Do: set})
+	n.n.API().Handle(pvetool.Route{Verb: "set", Path: "/storage/{storage}", Options: update, Types: types, Do: set})
 }
 
 // indexOptions choose among the storages of a node, contentOptions among what one holds.

@@ -129,7 +129,8 @@ func checkContent(k kind, values map[string]string, warn io.Writer) error {
 	}
 	var kept []string
 	for _, c := range perl.List(text) {
-		if !slices.Contains(k.content, c) && !slices.Contains(k.content, pvecfg.GenericContent[c]) {
+		onlyLUNs := slices.Equal(k.content, []string{"images", "none"})
+		if !slices.Contains(k.content, c) && !slices.Contains(k.content, pvecfg.GenericContent[c]) || onlyLUNs && c == "vm-state" {
 			fmt.Fprintf(warn, "storage does not support content type '%s'\n", c)
 			continue
 		}

@@ -40,7 +40,7 @@ var properties = map[string]property{
 		"ha": pvetool.OneOf("basic", "static", "dynamic"), "ha-rebalance-on-start": flag, "ha-auto-rebalance": flag, "ha-auto-rebalance-threshold": anything,
 		"ha-auto-rebalance-method": pvetool.OneOf("bruteforce", "topsis"), "ha-auto-rebalance-hold-duration": anything, "ha-auto-rebalance-margin": anything,
 	}},
-	"next-id": {"", map[string]func(string) string{"lower": anything, "upper": anything}},
+	"next-id": {"", map[string]func(string) string{"lower": anything, "upper": anything, "enforce": flag, "unique": flag}},
 	"notify": {"", map[string]func(string) string{
 		"package-updates": pvetool.OneOf("auto", "always", "never"), "fencing": pvetool.OneOf("always", "never"), "replication": pvetool.OneOf("always", "never"),
 		"target-package-updates": anything, "target-fencing": anything, "target-replication": anything,
@@ -113,6 +113,9 @@ func (n *Node) datacenterOptions() map[string]pvetool.Option {
 				return "invalid format - format error\n" + problem
 			}
 			if name == "crs" && (strings.Contains(v, "dynamic") || strings.Contains(v, "ha-auto-rebalance")) && !n.n.Release().Has("pve-cluster", "9.1.2") {
+				return "invalid format - format error"
+			}
+			if name == "next-id" && (strings.Contains(v, "enforce") || strings.Contains(v, "unique")) && !n.n.Release().Has("pve-manager", "9.3.0") {
 				return "invalid format - format error"
 			}
 			return ""
@@ -201,7 +204,7 @@ func (n *Node) setDatacenter(ctx context.Context, p *machine.Proc, values map[st
 }
 
 // booleanParts are the parts of property strings that are numbers in JSON. Other numbers stay strings.
-var booleanParts = strings.Fields("enabled keep-all case-sensitive allow-subdomains ha-rebalance-on-start ha-auto-rebalance")
+var booleanParts = strings.Fields("enabled keep-all case-sensitive allow-subdomains ha-rebalance-on-start ha-auto-rebalance enforce unique")
 
 // partsObject is a property string as the API shows it.
 func partsObject(parts map[string]string) pvetool.Object {

@@ -38,6 +38,8 @@ type NodeOptions struct {
 	Compression func(pool string) string
 	// Fault adds a fault of the node's files and returns what takes it away.
 	Fault func(vfs.Fault) (undo func() error)
+	// MapLUNs has multipath map some WWIDs, and with all every LUN of the node. It may be nil.
+	MapLUNs func(wwids []string, all bool)
 	// OnNode adds a path below /nodes/{node} that the named node answers. With nil, this node answers for all.
 	OnNode func(pvetool.Route)
 }
@@ -59,6 +61,7 @@ type Node struct {
 	diskPools   func() map[string][]string
 	compression func(pool string) string
 	diskGroups  func() []string
+	mapLUNs     func(wwids []string, all bool)
 
 	// Guarded by World.mu.
 	mounts   map[string]*export      // by mount point
@@ -104,7 +107,7 @@ func (w *World) Attach(node *cluster.Node, o NodeOptions) *Node {
 	n := &Node{
 		w: w, n: node, name: node.Name(), old: node.Release().Major() < 9, pools: o.Pools, groups: append([]string{"pve", "pve/data"}, o.Groups...), space: o.GroupSpace, mounts: map[string]*export{},
 		runs: map[string]run{}, fault: o.Fault, troubles: map[string]func() error{}, diskPools: o.DiskPools, diskGroups: o.DiskGroups,
-		guestLocks: map[int]string{}, compression: o.Compression,
+		guestLocks: map[int]string{}, compression: o.Compression, mapLUNs: o.MapLUNs,
 		onNode: o.OnNode, size: o.Size, sizes: o.Sizes, zfsFiles: map[string]*vfs.Mem{},
 	}
 	w.mu.Lock()

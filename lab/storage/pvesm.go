@@ -240,6 +240,9 @@ func (n *Node) add(ctx context.Context, p *machine.Proc, o pvetool.Options) erro
 		if _, there := c.find(id); there {
 			return fmt.Errorf("storage ID '%s' already defined", id)
 		}
+		if err := n.allNodesKnow(c, kindName, id, values); err != nil {
+			return err
+		}
 		for _, key := range []string{"password", "encryption-key", "master-pubkey"} {
 			if kindName == "pbs" && secrets[key] == "" { // even a file that was put there by hand
 				forget(p, kindName, id, key)
@@ -292,6 +295,9 @@ func (n *Node) set(ctx context.Context, p *machine.Proc, o pvetool.Options) erro
 			return fmt.Errorf("storage '%s' does not exist", id)
 		}
 		if err := check(s.Type, id, values, false, p.Stderr); err != nil {
+			return err
+		}
+		if err := n.allNodesKnow(c, s.Type, id, values); err != nil {
 			return err
 		}
 		if err := mayDelete(kinds[s.Type].options, remove, values); err != nil {
@@ -369,12 +375,38 @@ func isBlockSize(text string) bool {
 	return false
 }
 
+// allNodesKnow rejects the first nvmeof storage, and a volume type that a storage does not have yet, while a node is too old.
+func (n *Node) allNodesKnow(c config, kindName, id string, values map[string]string) error {
+	since := ""
+	before, _ := c.find(id)
+	for _, content := range perl.List(values["content"]) {
+		if pvecfg.GenericContent[content] != "" && !slices.Contains(perl.List(before.Values["content"]), content) {
+			since = "9.2.29"
+		}
+	}
+	if kindName == "nvmeof" && !slices.ContainsFunc(c.entries, func(s pvetool.Section) bool { return s.Type == kindName }) {
+		since = "9.2.38"
+	}
+	if since == "" {
+		return nil
+	}
+	for _, name := range append(slices.Clone(n.n.Members()), n.name) {
+		if other := n.w.node(name); other != nil && !other.n.Release().Has("pve-manager", since) {
+			return fmt.Errorf("node '%s' is older than Proxmox VE %s", name, since)
+		}
+	}
+	return nil
+}
+
 // knows rejects the options and values that the node's version does not accept.
 func (n *Node) knows(values map[string]string) error {
 	for _, c := range perl.List(values["content"]) {
 		if pvecfg.GenericContent[c] != "" && !n.n.Release().Has("pve-manager", "9.2.29") {
 			return fmt.Errorf("content: invalid format - invalid content type '%s'", c)
 		}
+	}
+	if values["managed-multipath"] != "" && !n.managesMultipath() {
+		return errors.New("unknown option: managed-multipath")
 	}
 	if values["maxfiles"] != "" && n.n.Release().Major() >= 9 {
 		return errors.New("unknown option: maxfiles")

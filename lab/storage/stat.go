@@ -32,6 +32,7 @@ func (n *Node) stat() {
 			rows = append(rows, row{s.ID, u.total, u.used})
 		}
 	}
+	n.syncMultipath()
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	n.rows, n.seenAt, n.seenTime = rows, n.elapsed(), n.n.Machine().Now()

@@ -23,7 +23,8 @@ const common = "nodes disable content"
 // files are options of all types that keep volumes as files.
 const files = " content-dirs max-protected-backups maxfiles prune-backups format mkdir create-base-path create-subdirs bwlimit preallocation"
 
-// kinds is the table of types. A star marks what is required and fixed, a hat what is fixed and may be left out.
+// kinds is the table of types. A star marks what is required and fixed, a hat what is fixed and may be left out,
+// an exclamation mark what is required and may change.
 var kinds = map[string]kind{
 	"dir":     newKind("path* shared is_mountpoint snapshot-as-volume-chain^"+files, "backup images import iso none rootdir snippets vztmpl"),
 	"nfs":     newKind("path* server* export* options snapshot-as-volume-chain^"+files, "backup images import iso rootdir snippets vztmpl"),
@@ -33,15 +34,16 @@ var kinds = map[string]kind{
 	"lvm":     newKind("vgname* shared saferemove saferemove_throughput base^ tagged_only bwlimit saferemove-stepsize snapshot-as-volume-chain", "images rootdir"),
 	"lvmthin": newKind("vgname* thinpool* bwlimit", "images rootdir"),
 	"zfspool": newKind("pool* blocksize sparse bwlimit mountpoint", "images rootdir"),
-	"iscsi":   newKind("portal* target* bwlimit", "images none"),
+	"iscsi":   newKind("portal* target* bwlimit managed-multipath", "images none"),
+	"nvmeof":  newKind("subsysnqn* portals! fast-io-fail-tmo bwlimit", "images none"),
 	"pbs":     newKind("server* datastore* namespace port username password encryption-key master-pubkey fingerprint max-protected-backups maxfiles prune-backups", "backup none"),
 }
 
 func newKind(options, content string) kind {
 	k := kind{options: map[string]option{}, content: strings.Fields(content)}
 	for word := range strings.FieldsSeq(common + " " + options) {
-		name := strings.TrimRight(word, "*^")
-		k.options[name] = option{optional: !strings.HasSuffix(word, "*"), fixed: name != word}
+		name := strings.TrimRight(word, "*^!")
+		k.options[name] = option{optional: !strings.ContainsAny(word, "*!"), fixed: strings.ContainsAny(word, "*^")}
 	}
 	return k
 }
@@ -62,7 +64,8 @@ var required = func() map[string][]string {
 // sensitive options never stand in storage.cfg.
 var sensitive = []string{"password", "encryption-key", "master-pubkey", "keyring"}
 
-var booleans = []string{"disable", "shared", "mkdir", "create-base-path", "create-subdirs", "sparse", "saferemove", "tagged_only", "krbd", "fuse", "snapshot-as-volume-chain"}
+var booleans = []string{"disable", "shared", "mkdir", "create-base-path", "create-subdirs", "sparse", "saferemove", "tagged_only", "krbd", "fuse", "snapshot-as-volume-chain",
+	"managed-multipath"}
 
 var contentTypes = []string{"backup", "ct-vol", "images", "import", "iso", "none", "rootdir", "snippets", "vm-state", "vm-vol", "vztmpl"}
 

@@ -17,8 +17,8 @@ import (
 
 // Export is what a host of the lab offers to nodes.
 type Export struct {
-	Kind string `json:"kind"` // nfs, cifs, iscsi or pbs
-	// Name is the exported folder of nfs, the share of cifs, the target of iscsi, the datastore of pbs.
+	Kind string `json:"kind"` // nfs, cifs, iscsi, nvmeof or pbs
+	// Name is the exported folder of nfs, the share of cifs, the target of iscsi, the subsystem of nvmeof, the datastore of pbs.
 	Name string `json:"name"`
 	// SizeGiB is 1024 unless it is given.
 	SizeGiB  int  `json:"size_gib,omitempty"`
@@ -34,15 +34,15 @@ type Export struct {
 }
 
 // Kinds are the values of Export.Kind with the TCP port that a server of the kind listens on.
-var Kinds = map[string]int{"nfs": 2049, "cifs": 445, "iscsi": 3260, "pbs": 8007}
+var Kinds = map[string]int{"nfs": 2049, "cifs": 445, "iscsi": 3260, "nvmeof": 4420, "pbs": 8007}
 
-var units = map[string]string{"nfs": "nfs-server.service", "cifs": "smbd.service", "iscsi": "target.service", "pbs": "proxmox-backup-proxy.service"}
+var units = map[string]string{"nfs": "nfs-server.service", "cifs": "smbd.service", "iscsi": "target.service", "nvmeof": "nvmet.service", "pbs": "proxmox-backup-proxy.service"}
 
 // Validate says what is wrong with an export.
 func (e Export) Validate() error {
 	switch {
 	case Kinds[e.Kind] == 0:
-		return fmt.Errorf("export %q: unknown kind %q: use cifs, iscsi, nfs or pbs", e.Name, e.Kind)
+		return fmt.Errorf("export %q: unknown kind %q: use cifs, iscsi, nfs, nvmeof or pbs", e.Name, e.Kind)
 	case e.Kind == "nfs" && !strings.HasPrefix(e.Name, "/"):
 		return fmt.Errorf("export %q: nfs needs an absolute path", e.Name)
 	case e.Name == "" || strings.ContainsAny(e.Name, "\t\n") || e.Kind != "cifs" && e.Kind != "nfs" && strings.Contains(e.Name, " "):

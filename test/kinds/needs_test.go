@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/hardware"
+	"github.com/pxrun/pxrun/lab/storage"
 	"github.com/pxrun/pxrun/lab/vfs"
 	"github.com/stretchr/testify/require"
 )
@@ -140,6 +141,28 @@ var needs = map[string]need{
 	"Proxmox VE before 8.4": {
 		probe: `pveversion | grep '^pve-manager/8.[0-3]'`,
 		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "8.3.5" },
+	},
+	"Proxmox VE 9.3 or later": {
+		probe: since("9.3").probe,
+		fit:   func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = "9.3" },
+	},
+	"lab: 9.3 on pve1, and 9.2 on pve2": {
+		fit: func(h *lab.HostSpec, _ *lab.Formed) { h.PVE = map[string]string{"pve1": "9.3", "pve2": "9.2"}[h.Name] },
+	},
+	"lab: an NVMe and an iSCSI target on pve2, and the volume group san": {
+		fit: func(h *lab.HostSpec, _ *lab.Formed) {
+			if h.Groups = append(h.Groups, "san"); h.Name == "pve2" {
+				h.Exports = []storage.Export{{Kind: "nvmeof", Name: "nqn.2026-01.com.example:san"}, {Kind: "iscsi", Name: "iqn.2026-01.com.example:san"}}
+			}
+		},
+	},
+	"lab: two LUNs on two paths": {
+		fit: func(h *lab.HostSpec, _ *lab.Formed) {
+			for _, wwid := range strings.Fields(fourLUNs)[:2] {
+				h.Disks = append(h.Disks, disk.Spec{LUN: wwid}, disk.Spec{LUN: wwid})
+			}
+			h.Packages = append(h.Packages, "multipath-tools")
+		},
 	},
 	"directory mappings": {probe: `pvesh get /cluster/mapping/dir`},
 	"PCI": {

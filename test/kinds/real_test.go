@@ -201,7 +201,7 @@ func (c *realCluster) find(name string) finding {
 	switch f, asked := c.found[name]; {
 	case asked:
 		return f
-	case !known:
+	case !known, strings.HasPrefix(name, "lab: "):
 		return finding{lacks: "needs the " + name}
 	case n.nodes > len(c.nodes):
 		return finding{lacks: "needs " + name}

@@ -13,12 +13,12 @@ import (
 
 // usualContent is what a type of storage holds when nothing is said. The other types hold images and containers.
 var usualContent = map[string]string{
-	"nfs": "images", "cifs": "images", "rbd": "images", "lvm": "images", "iscsi": "images",
+	"nfs": "images", "cifs": "images", "rbd": "images", "lvm": "images", "iscsi": "images", "nvmeof": "images",
 	"cephfs": "backup", "pbs": "backup",
 }
 
 // sharedTypes are reached by all nodes without saying so.
-var sharedTypes = []string{"nfs", "cifs", "rbd", "cephfs", "iscsi", "iscsidirect", "glusterfs", "pbs", "zfs", "drbd"}
+var sharedTypes = []string{"nfs", "cifs", "rbd", "cephfs", "iscsi", "iscsidirect", "nvmeof", "glusterfs", "pbs", "zfs", "drbd"}
 
 // Storages reads storage.cfg and fills in what Proxmox fills in: a storage "local", and the content of a type.
 func Storages(text string) []pvetool.Section {
