@@ -101,7 +101,7 @@ func TestMultipathListsExactlyTheNodesLUNs(t *testing.T) {
 		"36001":             "36002, which the blacklist would remove",
 		"36001 36002 36003": "no disk with the WWID 36003",
 	} {
-		testkit.Refused(t, n.multipathRefusals(multipathArgs{WWIDs: strings.Fields(wwids)}, false), want)
+		testkit.Refused(t, n.multipathRefusals(multipathSetup{multipathArgs: multipathArgs{WWIDs: strings.Fields(wwids)}}, false), want)
 	}
 }
 

@@ -83,13 +83,14 @@ func multipath() module.Module {
 }
 
 // planMultipath writes the file before it installs the package, so that the daemon never starts without the blacklist.
-func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]module.Change, error) {
-	module.ClaimOnHost(t, "multipath").Arguments(a, "wwids")
+func planMultipath(ctx context.Context, t module.Target, args multipathArgs) ([]module.Change, error) {
+	module.ClaimOnHost(t, "multipath").Arguments(args, "wwids")
 	host := t.Host().Name
 	n, err := readDisks(ctx, t, multipathGate, multipathProbe)
 	if err != nil {
 		return nil, err
 	}
+	a := multipathSetup{args, n.proxmoxManages(forecast.Of(t))}
 	// A login by an earlier task shows its LUNs only after a moment: while applying, the wait for the paths decides.
 	login := forecast.Of(t).May(forecast.Storages) ||
 		forecast.Of(t).On(host).AnyFor(forecast.Need{Thing: traits.Device})
@@ -97,8 +98,12 @@ func planMultipath(ctx context.Context, t module.Target, a multipathArgs) ([]mod
 		return nil, refusals
 	}
 	var changes []module.Change
-	if have, want := n.answers["file"], multipathFile(a.WWIDs); have != want {
-		changes = append(changes, writeMultipath(host, have, want))
+	if have, want := n.answers["file"], a.file(); have != want {
+		write := writeMultipath(host, have, want)
+		if a.shared {
+			write.Impact.Warnings = []string{"Proxmox VE manages multipath on " + host + " too, so pxrun does not blacklist other WWIDs"}
+		}
+		changes = append(changes, write)
 	}
 	install, err := apt.Plan(ctx, t, host, multipathPackage)
 	if err != nil {
@@ -151,12 +156,12 @@ past_dead_shares systemctl enable --now multipathd.service || exit
 for wwid in "$@"; do multipath -a "$wwid" >&2 || { echo "multipath -a $wwid failed" >&2; exit 1; }; done
 multipathd reconfigure >&2`
 
-func activateMultipath(ctx context.Context, t module.Target, a multipathArgs) error {
+func activateMultipath(ctx context.Context, t module.Target, a multipathSetup) error {
 	c := transport.Command{Script: activateScript, Argv: a.WWIDs, Timeout: actTimeout}
 	if _, err := members.Run(ctx, t, t.Host().Name, "reconfigure multipathd", c); err != nil {
 		return err
 	}
-	if err := putMultipath(ctx, t, multipathFile(a.WWIDs)); err != nil {
+	if err := putMultipath(ctx, t, a.file()); err != nil {
 		return err
 	}
 	return t.WaitFor(ctx, module.Condition{

@@ -8,21 +8,31 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/blockdev"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
 const (
 	multipathGate = "set up multipath"
 	multipathConf = "/etc/multipath/conf.d/pxrun.conf"
 	exceptions    = "blacklist_exceptions"
+	// Proxmox VE 9.3 writes proxmoxDropIn while it manages multipath on a node (pve-storage, Multipath/Generator.pm).
+	proxmoxDropIn = "/etc/multipath/conf.d/pve-defaults.conf"
+	proxmoxLUNs   = "/etc/pve/multipath.cfg"
 )
 
 // multipathProbe asks the daemon only if it runs: a question would start it through its socket.
 var multipathProbe = diskProbe(
 	readIf("file", "[ -e "+multipathConf+" ]", "cat "+multipathConf),
+	readIf("drop-in", "[ -e "+proxmoxDropIn+" ]", "echo present"),
+	readIf("entries", "[ -e "+proxmoxLUNs+" ]", "cat "+proxmoxLUNs),
+	readIf("storages", "[ -e "+string(pve.StorageFile)+" ]", "cat "+string(pve.StorageFile)),
 	readIf("configuration", "command -v multipath >/dev/null", "multipath -t"),
 	readIf("loaded", "systemctl is-active --quiet multipathd", "multipathd show config"),
 	readIf("paths", "systemctl is-active --quiet multipathd", `multipathd show paths raw format "%w|%t|%T"`),
@@ -34,11 +44,39 @@ func readIf(name, condition, command string) frame.Read {
 	return frame.Read{Name: name, Seconds: readSeconds, Command: fmt.Sprintf("sh -c 'if %s; then %s; fi'", condition, command)}
 }
 
-// multipathFile excludes every disk but those with the WWIDs.
-func multipathFile(wwids []string) string {
+// proxmoxManages reports whether Proxmox VE maps LUNs on the node, or will once multipath-tools is installed and the earlier
+// tasks have run. It fails for each LUN that a blacklist excludes.
+func (n *nodeDisks) proxmoxManages(earlier forecast.Earlier) bool {
+	storages := storage.ParseStorages([]byte(n.answers["storages"]))
+	for c, next := range forecast.Each[forecast.Storage](earlier) {
+		was, _ := config.FindSection(storages, next.ID)
+		storages = slices.DeleteFunc(storages, func(s config.Section) bool { return s.ID == next.ID })
+		if c.Action != module.Delete {
+			storages = append(storages, config.Section{ID: next.ID, Values: next.Options.Over(was.Values)})
+		}
+	}
+	entries, _ := config.ParseSections([]byte(n.answers["entries"]))
+	return n.answers["drop-in"] != "" ||
+		slices.ContainsFunc(entries, func(s config.Section) bool { return storage.DefinedOn(s, n.Host) }) ||
+		slices.ContainsFunc(storages, func(s config.Section) bool { return s.Is("managed-multipath") && storage.EnabledOn(s, n.Host) })
+}
+
+// multipathSetup is a task on its node.
+type multipathSetup struct {
+	multipathArgs
+	// shared says that Proxmox VE manages multipath there too.
+	shared bool
+}
+
+// file excludes every disk but those with the WWIDs, unless Proxmox VE may need others.
+func (a multipathSetup) file() string {
 	var b strings.Builder
-	b.WriteString("# Written by pxrun. Put your own settings in /etc/multipath.conf.\nblacklist {\n\twwid \".*\"\n}\n" + exceptions + " {\n")
-	for _, wwid := range slices.Sorted(slices.Values(wwids)) {
+	b.WriteString("# Written by pxrun. Put your own settings in /etc/multipath.conf.\n")
+	if !a.shared {
+		b.WriteString("blacklist {\n\twwid \".*\"\n}\n")
+	}
+	b.WriteString(exceptions + " {\n")
+	for _, wwid := range slices.Sorted(slices.Values(a.WWIDs)) {
 		b.WriteString("\twwid \"" + exactly(wwid) + "\"\n")
 	}
 	return b.String() + "}\n"
@@ -61,14 +99,14 @@ func patterns(configuration, section string) []string {
 }
 
 // multipathLacks lists how the running daemon differs from a task.
-func (n *nodeDisks) multipathLacks(a multipathArgs) []string {
+func (n *nodeDisks) multipathLacks(a multipathSetup) []string {
 	unit := pve.ParseUnits([]byte(n.answers["unit"]))["multipathd"]
 	if !unit.Running() || unit.Enabled != "enabled" {
 		return []string{"multipathd is not running or not enabled"}
 	}
 	loaded := n.answers["loaded"]
 	unloaded := func(wwid string) bool { return !slices.Contains(patterns(loaded, exceptions), exactly(wwid)) }
-	if !slices.Contains(patterns(loaded, "blacklist"), ".*") || slices.ContainsFunc(a.WWIDs, unloaded) {
+	if !a.shared && !slices.Contains(patterns(loaded, "blacklist"), ".*") || slices.ContainsFunc(a.WWIDs, unloaded) {
 		return []string{"multipathd has not loaded " + multipathConf}
 	}
 	active := map[string]int{}
@@ -99,8 +137,10 @@ func (n *nodeDisks) pathsTo(wwid string) []*ceph.Disk {
 	return out
 }
 
+var findMultipaths = lazy.Compile(`(?m)^\s*find_multipaths\s+"?(\w+)`)
+
 // multipathRefusals protects the disks that must not be claimed, and the maps that must not be lost. mayAppear lets a LUN be missing.
-func (n *nodeDisks) multipathRefusals(a multipathArgs, mayAppear bool) module.Refusals {
+func (n *nodeDisks) multipathRefusals(a multipathSetup, mayAppear bool) module.Refusals {
 	var out module.Refusals
 	refuse := func(saw, want, look, fix string) {
 		out.Add(&module.Refusal{Host: n.Host, Gate: multipathGate, Saw: saw, Want: want, Look: look, Fix: fix})
@@ -127,8 +167,12 @@ func (n *nodeDisks) multipathRefusals(a multipathArgs, mayAppear bool) module.Re
 			}
 		}
 	}
+	if m := findMultipaths.FindStringSubmatch(n.answers["configuration"]); a.shared && m != nil && m[1] != "strict" {
+		refuse("Proxmox VE manages multipath on the node, so pxrun cannot blacklist other disks, and find_multipaths is "+m[1],
+			"a multipathd that maps only listed WWIDs", "multipath -t", "set find_multipaths to strict in /etc/multipath.conf")
+	}
 	for _, wwid := range mapped {
-		if !slices.Contains(a.WWIDs, wwid) && !n.exceptedElsewhere(wwid) {
+		if !a.shared && !slices.Contains(a.WWIDs, wwid) && !n.exceptedElsewhere(wwid) {
 			refuse("the node has a multipath device for "+wwid+", which the blacklist would remove", "all LUNs of the node in wwids",
 				"multipath -ll", "add this WWID to wwids; if the device is not needed: multipath -f "+wwid)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/testkit"
 	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/stretchr/testify/require"
@@ -29,7 +30,8 @@ func TestMultipathArguments(t *testing.T) {
 
 func TestWhatMultipathLacks(t *testing.T) {
 	const unit = "Id=multipathd.service\nLoadState=loaded\nActiveState=active\nUnitFileState=%s\n"
-	loaded := multipathFile([]string{"3a"})
+	setup := multipathSetup{multipathArgs: multipathArgs{WWIDs: []string{"3a"}, Paths: 2}}
+	loaded := setup.file()
 	for _, c := range []struct{ enabled, loaded, paths, want string }{
 		{"enabled", loaded, "3a|active|ready\n3a|active|ready\n", ""},
 		{"enabled", loaded, "3a|active|ready\n3a|active|ghost\n", ""},
@@ -39,7 +41,7 @@ func TestWhatMultipathLacks(t *testing.T) {
 		{"disabled", loaded, "3a|active|ready\n3a|active|ready\n", "multipathd is not running or not enabled"},
 	} {
 		n := &nodeDisks{answers: map[string]string{"unit": fmt.Sprintf(unit, c.enabled), "loaded": c.loaded, "paths": c.paths}}
-		require.Equal(t, c.want, strings.Join(n.multipathLacks(multipathArgs{WWIDs: []string{"3a"}, Paths: 2}), "; "))
+		require.Equal(t, c.want, strings.Join(n.multipathLacks(setup), "; "))
 	}
 }
 
@@ -74,4 +76,12 @@ func TestMultipath(t *testing.T) {
 		require.NoError(t, err)
 		require.ErrorContains(t, target.Apply(changes), lunWWID+" has 2 of 3 active paths")
 	})
+}
+
+func TestWithoutABlacklistMultipathMustBeStrict(t *testing.T) {
+	for mode, refusals := range map[string]int{"strict": 0, "greedy": 1} {
+		n := &nodeDisks{Node: &ceph.Node{}, answers: map[string]string{"configuration": "defaults {\n\tfind_multipaths \"" + mode + "\"\n}\n"}}
+		require.Len(t, n.multipathRefusals(multipathSetup{shared: true}, false), refusals, mode)
+		require.Empty(t, n.multipathRefusals(multipathSetup{}, false), mode)
+	}
 }

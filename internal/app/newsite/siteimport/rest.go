@@ -27,6 +27,8 @@ var otherFiles = []struct{ patterns, holds string }{
 	{"priv/shadow.cfg priv/token.cfg", "passwords and the secrets of API tokens"},
 	{"priv/wg-keys.cfg", "private keys of WireGuard fabrics"},
 	{"sdn/*", "SDN"},
+	{"multipath.cfg multipath-overrides.conf", "Proxmox VE's multipath settings"},
+	{"virtual-guest/used-guest-ids", ""},
 	{"virtual-guest/*", "custom CPU models"},
 	{"ha/fence.cfg", "fence devices"},
 	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and unused ACME accounts and plugins"},
