@@ -38,7 +38,7 @@ func (m driveMove) obstacle() (saw, fix string) {
 		return "the TPM state of a running VM cannot be moved", "stop the VM first"
 	case isTPM && converts && pve.Major(m.node.Manager) == 8:
 		return "Proxmox VE 8 supports only the raw format for a TPM state", "remove the \"format\" argument"
-	case m.to.Type == "iscsi" || m.to.Type == "iscsidirect":
+	case m.to.Type == "iscsi" || m.to.Type == "iscsidirect" || m.to.Type == "nvmeof":
 		return fmt.Sprintf("storage %s (%s) cannot create volumes", m.to.ID, m.to.Type), "choose another storage"
 	case converts && !keeps(m.to, m.format): // Proxmox VE would take another format, and the task would never be done
 		return fmt.Sprintf("storage %s (%s) cannot store %s as %s", m.to.ID, m.to.Type, v.Key, m.format), "remove the format argument"

@@ -15,7 +15,7 @@ func (p *planning) redirect() guestconf.Redirect {
 	for _, s := range p.Storages {
 		nodes := len(storage.NodesOf(s, p.nodes))
 		switch {
-		case s.Type == "iscsi", s.Type == "iscsidirect":
+		case s.Type == "iscsi", s.Type == "iscsidirect", s.Type == "nvmeof":
 			to.LUNs = append(to.LUNs, s.ID)
 		case nodes > most && !s.Is("disable") && !storage.Rejects(s, "images"):
 			to.Spare, most = s.ID, nodes

@@ -21,7 +21,7 @@ import (
 
 type storageArgs struct {
 	ID            string                   `hcl:"id,optional" doc:"Storage name (default: the task's name)." example:"\"nas\""`
-	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi lvm lvmthin zfspool rbd cephfs pbs" doc:"The type. Required for a new storage."`
+	Type          string                   `hcl:"type,optional" oneof:"dir nfs cifs iscsi nvmeof lvm lvmthin zfspool rbd cephfs pbs" doc:"The type. Required for a new storage."`
 	Path          string                   `hcl:"path,optional" doc:"Directory, or a share's mount point (default: /mnt/pve/NAME)." example:"\"/srv/images\""`
 	Server        string                   `hcl:"server,optional" doc:"The nfs, cifs or pbs server." example:"\"192.0.2.9\""`
 	Export        string                   `hcl:"export,optional" doc:"The nfs export." example:"\"/export/pve\""`
@@ -32,7 +32,7 @@ type storageArgs struct {
 	Target        string                   `hcl:"target,optional" doc:"The iSCSI target. Cannot be changed later."`
 	VGName        string                   `hcl:"vgname,optional" doc:"For lvm and lvmthin: the volume group."`
 	ThinPool      string                   `hcl:"thinpool,optional" doc:"For lvmthin: the thin pool."`
-	Base          string                   `hcl:"base,optional" doc:"For lvm: the underlying iscsi volume."`
+	Base          string                   `hcl:"base,optional" doc:"For lvm: the underlying iscsi or nvmeof volume."`
 	Pool          string                   `hcl:"pool,optional" doc:"For zfspool: the pool or data set. For rbd: the Ceph pool (default: rbd)." example:"\"tank/vm\""`
 	DataPool      string                   `hcl:"data_pool,optional" doc:"For rbd: the erasure-coded data pool."`
 	Namespace     string                   `hcl:"namespace,optional" doc:"The namespace of an rbd or pbs storage."`
@@ -91,7 +91,11 @@ func (a *storageArgs) Validate() error {
 		return nil
 	}
 	for _, option := range k.Required {
-		if _, there := a.given()[option]; !there && a.Options[option] == "" {
+		switch _, there := a.given()[option]; {
+		case there, a.Options[option] != "":
+		case a.Type == "nvmeof": // its options have no attributes
+			return schema.At("options", fmt.Errorf("a storage of type %s needs %s in options", a.Type, option))
+		default:
 			return schema.At(attributeOf(option), fmt.Errorf("a storage of type %s needs %s", a.Type, attributeOf(option)))
 		}
 	}
@@ -238,6 +242,8 @@ func (a *storageArgs) Backend() (storage.Backend, bool) {
 	case "iscsi":
 		b.Server, _, _ = strings.Cut(a.Portal, ":")
 		b.Name = a.Target
+	case "nvmeof":
+		b.Server, b.Name = storage.FirstHost(string(a.Options["portals"])), string(a.Options["subsysnqn"])
 	case "zfspool":
 		b.Pool = a.Pool
 	case "lvm":

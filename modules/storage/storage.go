@@ -136,7 +136,7 @@ func (w *world) planEntry(ctx context.Context, t module.Target, a storageArgs) (
 		}
 	}
 	diffs := storage.Compare(have, a.wanted(), a.Remove)
-	if refusals := append(w.checkVersions(a.ID, actor, diffs), w.checkChains(have, diffs)...); len(refusals) > 0 {
+	if refusals := slices.Concat(w.checkVersions(a.ID, actor, diffs), w.checkAllNodes(a, have), w.checkChains(have, diffs)); len(refusals) > 0 {
 		return nil, refusals
 	}
 	if refusal := w.checkBlockSize(a, actor, diffs); refusal != nil {
@@ -228,7 +228,7 @@ func (w *world) checkPool(ctx context.Context, t module.Target, a storageArgs, a
 	if earlier := forecast.Of(t); earlier.Awaits(effects|forecast.Storages) || earlier.Some(func(c forecast.Change) bool {
 		_, otherPool := forecast.Value[forecast.Disks](c)
 		s, _ := forecast.Value[forecast.Storage](c)
-		return c.Does(effects) && !otherPool || s.Options["type"] == "iscsi"
+		return c.Does(effects) && !otherPool || s.Options["type"] == "iscsi" || s.Options["type"] == "nvmeof"
 	}) {
 		w.forecast = "an earlier task may create the pool " + pool
 		return nil

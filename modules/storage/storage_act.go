@@ -128,6 +128,8 @@ func lookAt(a storageArgs) string {
 		return "timeout 10 pvesm scan cifs " + a.Server
 	case "iscsi":
 		return "timeout 10 pvesm scan iscsi " + a.Portal
+	case "nvmeof":
+		return "nvme list-subsys"
 	case "zfspool":
 		return "zpool list; zfs list " + a.Pool
 	case "lvm":

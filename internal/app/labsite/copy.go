@@ -334,6 +334,8 @@ func (c *copied) storage(s *snapshot.Snapshot, one *config.Section) bool {
 		c.export(s, one.ID, v["server"], labstorage.Export{Kind: "pbs", Name: v["datastore"]})
 	case "iscsi":
 		c.export(s, one.ID, storage.HostOf(v["portal"]), labstorage.Export{Kind: "iscsi", Name: v["target"]})
+	case "nvmeof":
+		c.export(s, one.ID, storage.FirstHost(v["portals"]), labstorage.Export{Kind: "nvmeof", Name: v["subsysnqn"]})
 	case "zfspool":
 		c.onNodes(v["nodes"], func(h *lab.HostSpec) { h.Pools = added(h.Pools, v["pool"]) })
 	case "lvm":

@@ -13,8 +13,8 @@ var (
 		line: indentedSetting,
 		names: lazy.Compile(`^(base|blocksize|bwlimit|content(-dirs)?|create-(base-path|subdirs)|data-pool|datastore|disable|export|fingerprint|` +
 			`format|fs-name|fuse|is_mountpoint|iscsiprovider|krbd|max-protected-backups|maxfiles|mkdir|monhost|mountpoint|namespace|nodes|path|` +
-			`pool|port|portal|preallocation|prune-backups|saferemove|server2?|share|shared|smbversion|snapshot-as-volume-chain|sparse|subdir|` +
-			`tagged_only|target|thinpool|transport|vgname|volume)$`),
+			`pool|port|portals?|preallocation|prune-backups|saferemove|server2?|share|shared|smbversion|snapshot-as-volume-chain|sparse|subdir|` +
+			`subsysnqn|tagged_only|target|thinpool|transport|vgname|volume)$`),
 	}
 	jobSettings = knownSettings{
 		line:  indentedSetting,

@@ -35,7 +35,7 @@ var allowed = map[string][]string{
 		"export", "fingerprint", "format", "fs-name", "fuse", "is_mountpoint", "iscsiprovider", "krbd", "lun", "max-protected-backups", "maxfiles", "mkdir", "monhost",
 		"mountpoint", "namespace", "nodes", "options", "path", "pool", "port", "portal", "preallocation", "prune-backups", "saferemove",
 		"saferemove_throughput", "server", "server2", "share", "shared", "smbversion", "snapshot-as-volume-chain", "sparse", "subdir", "tagged_only",
-		"target", "thinpool", "transport", "username", "vgname", "volume",
+		"target", "thinpool", "transport", "username", "vgname", "volume", "managed-multipath", "portals", "subsysnqn",
 	},
 	"replication.cfg": {"disable", "rate", "remove_job", "schedule", "source", "target"},
 	"jobs.cfg": {

@@ -103,7 +103,7 @@ func serversReported(text, node string) bool {
 	return !slices.ContainsFunc(onServer.FindAllStringSubmatch(text, -1), silent)
 }
 
-var onServer = lazy.Compile(`(?m)^(?:nfs|cifs|cephfs|glusterfs|iscsi|iscsidirect|pbs|rbd|zfs): (\S+)`)
+var onServer = lazy.Compile(`(?m)^(?:nfs|cifs|cephfs|glusterfs|iscsi|iscsidirect|nvmeof|pbs|rbd|zfs): (\S+)`)
 
 // reported finds a recent row pve-storage-9.0/NODE/ID:TIME:… behind the node's time. An empty id stands for any.
 func reported(text, node, id string) bool {

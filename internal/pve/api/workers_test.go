@@ -50,6 +50,7 @@ func TestTheStatusOfAStorageAsksNoOther(t *testing.T) {
 	const text = "1000\npve-storage-9.0/pve1/nas:995:10:1\ndir: local\nnfs: nas\n"
 	require.True(t, serversReported(text, "pve1"))
 	require.False(t, serversReported(text+"cifs: old\n", "pve1"))
+	require.False(t, serversReported(text+"nvmeof: fabric\n", "pve1"))
 
 	const status = "/nodes/pve1/storage/local/status"
 	alone := OneStorage("local", "pvesh", "get", status, "--output-format", "json")

@@ -17,7 +17,7 @@ const StoragePrefix = "storage:"
 // serverPorts are the default ports by the type of a storage or share.
 var serverPorts = map[string]string{
 	"nfs": "2049", "cifs": "445", "pbs": "8007", "iscsi": "3260", "iscsidirect": "3260", "zfs": "3260",
-	"rbd": "3300,6789", "cephfs": "3300,6789",
+	"nvmeof": "4420", "rbd": "3300,6789", "cephfs": "3300,6789",
 }
 
 // storageFlows are a node's connections to the servers of its storages.
@@ -26,7 +26,7 @@ func (t Topology) storageFlows(h Host) (flows []Flow) {
 		if !storage.EnabledOn(s, h.Name) {
 			continue
 		}
-		for _, server := range config.SplitList(cmp.Or(s.Values["server"], s.Values["portal"], s.Values["monhost"])) {
+		for _, server := range config.SplitList(cmp.Or(s.Values["server"], s.Values["portal"], s.Values["portals"], s.Values["monhost"])) {
 			_, port, _ := net.SplitHostPort(server)
 			needed, _ := parsePorts(cmp.Or(port, s.Values["port"], serverPorts[s.Type])) // none for an unknown type
 			if s.Values["monhost"] != "" {

@@ -25,6 +25,7 @@ func TestWhichRulesCutAStorage(t *testing.T) {
 		{"cifs: s; server nas", "[RULES]\nOUT DROP -dest 10.0.2.9", unsure},
 		{"cifs: s; server nas", strict + "OUT SMB(ACCEPT)", ok},
 		{"iscsi: s; portal 10.0.2.9", "[RULES]\nOUT DROP -p tcp -dport 3260", cut},
+		{"nvmeof: s; portals 10.0.2.8:4421,10.0.2.9", "[RULES]\nOUT DROP -p tcp -dport 4420", cut},
 		{"iscsi: s; portal [fd00::9]:3261", strict + "OUT ACCEPT -dest fd00::9 -p tcp -dport 3261", ok},
 		{"zfs: s; portal 10.0.2.9", strict, cut},
 		{"rbd: s; monhost 10.0.2.8,10.0.2.9", "[RULES]\nOUT DROP -dest 10.0.2.9", cut},

@@ -25,7 +25,7 @@ var (
 // blockStorages keep no files, and foreignStorages have only the volumes that another system gives them.
 const (
 	blockStorages   = "lvm lvmthin zfspool zfs rbd"
-	foreignStorages = "iscsi iscsidirect"
+	foreignStorages = "iscsi iscsidirect nvmeof"
 )
 
 var diskRules = []rule{

@@ -47,7 +47,9 @@ logs_in_at_boot() {
 # Only a discovery could tell what an entry with another address announces, so such an entry does not count.
 connects_at_boot() {
 	set -- "$1" /etc/systemd/system/*.wants/nvmf-autoconnect.service
-	[ -e "$2" ] && read -r subsystem <"$1/subsysnqn" || return 1
+	[ -e "$1/subsysnqn" ] && read -r subsystem <"$1/subsysnqn" || return 1
+	has_line "subsysnqn*$subsystem " /etc/pve/storage.cfg && return 0
+	[ -e "$2" ] || return 1
 	for controller in /sys/class/nvme/nvme*; do
 		has_line "$subsystem " "$controller/subsysnqn" && read -r remote <"$controller/address" || continue
 		remote=${remote#traddr=}

@@ -110,6 +110,8 @@ func TestARebootMustNotLoseTheLoginToAGuestsDisk(t *testing.T) {
 		{namespace, "etc/nvme/discovery.conf", "--traddr=198.51.100.11", false}, // a second path
 		{namespace, "etc/nvme/discovery.conf", "--traddr=198.51.100.99", true},  // another subsystem
 		{namespace, "etc/nvme/config.json", `{"traddr":"192.0.2.11"}`, false},
+		{namespace, "etc/pve/storage.cfg", "nvmeof: san\n\tsubsysnqn nqn.a", false},
+		{namespace, "etc/pve/storage.cfg", "nvmeof: san\n\tsubsysnqn nqn.ab", true},
 		{"/dev/nvme0n1", "etc/nvme/discovery.conf", "", false},
 	} {
 		files := maps.Clone(sessionFiles)

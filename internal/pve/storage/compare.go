@@ -21,7 +21,7 @@ type Difference struct {
 // storageFlags are the boolean options of storages, with the value that they have when they are not set.
 var storageFlags = map[string]string{
 	"disable": "0", "shared": "0", "sparse": "0", "krbd": "0", "fuse": "0", "saferemove": "0", "tagged_only": "0",
-	"snapshot-as-volume-chain": "0", "mkdir": "1", "create-base-path": "1", "create-subdirs": "1",
+	"snapshot-as-volume-chain": "0", "managed-multipath": "0", "mkdir": "1", "create-base-path": "1", "create-subdirs": "1",
 }
 
 // Compare says in which of the wanted options a storage differs. What is not wanted stays as it is, but for the options
@@ -74,7 +74,7 @@ func sameValue(have config.Section, option, want string, flags map[string]string
 		return config.Flag(value) == config.Flag(want) || want == "" && config.Flag(value) == "0"
 	}
 	switch option {
-	case "nodes", "monhost", "vmid", "exclude", "mailto":
+	case "nodes", "monhost", "portals", "vmid", "exclude", "mailto":
 		return slices.Equal(have.List(option), config.SplitList(want))
 	case "prune-backups":
 		return config.SameProperties(retention(value), retention(want), "")

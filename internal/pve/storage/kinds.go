@@ -13,6 +13,8 @@ type Kind struct {
 	Content, Normal []string
 	// Shared is always so: every node sees the same.
 	Shared bool
+	// Foreign says that its volumes are made on its server, so it cannot take a VM's state.
+	Foreign bool
 	// More are the options beside those that are required and those that all types have.
 	More []string
 }
@@ -21,12 +23,16 @@ var fileOptions = []string{"content-dirs", "max-protected-backups", "prune-backu
 
 var files = []string{"backup", "images", "import", "iso", "rootdir", "snippets", "vztmpl"}
 
-// kinds is the table of types that pxrun knows (libpve-storage-perl 8.3.8, 9.0.13 and 9.1.7, options of each plugin).
+// kinds is the table of types that pxrun knows (libpve-storage-perl 8.3.8, 9.0.13 and 9.1.7, and NVMeOFPlugin.pm of Proxmox VE 9.3).
 var kinds = map[string]Kind{
-	"dir":     {Required: []string{"path"}, Fixed: []string{"path", "snapshot-as-volume-chain"}, Content: append([]string{"none"}, files...), Normal: []string{"images", "rootdir"}, More: append([]string{"shared", "is_mountpoint"}, fileOptions...)},
-	"nfs":     {Required: []string{"server", "export"}, Fixed: []string{"server", "export", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"options"}, fileOptions...)},
-	"cifs":    {Required: []string{"server", "share"}, Fixed: []string{"server", "share", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"subdir", "username", "password", "domain", "smbversion", "options"}, fileOptions...)},
-	"iscsi":   {Required: []string{"portal", "target"}, Fixed: []string{"portal", "target"}, Content: []string{"images", "none"}, Normal: []string{"images"}, Shared: true, More: []string{"bwlimit"}},
+	"dir":   {Required: []string{"path"}, Fixed: []string{"path", "snapshot-as-volume-chain"}, Content: append([]string{"none"}, files...), Normal: []string{"images", "rootdir"}, More: append([]string{"shared", "is_mountpoint"}, fileOptions...)},
+	"nfs":   {Required: []string{"server", "export"}, Fixed: []string{"server", "export", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"options"}, fileOptions...)},
+	"cifs":  {Required: []string{"server", "share"}, Fixed: []string{"server", "share", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"subdir", "username", "password", "domain", "smbversion", "options"}, fileOptions...)},
+	"iscsi": {Required: []string{"portal", "target"}, Fixed: []string{"portal", "target"}, Content: []string{"images", "none"}, Normal: []string{"images"}, Shared: true, Foreign: true, More: []string{"bwlimit", "managed-multipath"}},
+	"nvmeof": {
+		Required: []string{"subsysnqn", "portals"}, Fixed: []string{"subsysnqn"}, Content: []string{"images", "none"}, Normal: []string{"images"},
+		Shared: true, Foreign: true, More: []string{"bwlimit", "fast-io-fail-tmo"},
+	},
 	"lvm":     {Required: []string{"vgname"}, Fixed: []string{"vgname", "base"}, Content: []string{"images", "rootdir"}, Normal: []string{"images"}, More: []string{"shared", "saferemove", "saferemove_throughput", "tagged_only", "bwlimit", "saferemove-stepsize", "snapshot-as-volume-chain"}},
 	"lvmthin": {Required: []string{"vgname", "thinpool"}, Fixed: []string{"vgname", "thinpool"}, Content: []string{"images", "rootdir"}, Normal: []string{"images", "rootdir"}, More: []string{"bwlimit"}},
 	"zfspool": {Required: []string{"pool"}, Fixed: []string{"pool"}, Content: []string{"images", "rootdir"}, Normal: []string{"images", "rootdir"}, More: []string{"blocksize", "sparse", "bwlimit", "mountpoint"}},
@@ -47,7 +53,9 @@ func (k Kind) Takes(option string) bool {
 }
 
 // Holds reports whether the type can hold a kind of content.
-func (k Kind) Holds(content string) bool { return slices.Contains(k.Content, Generic(content)) }
+func (k Kind) Holds(content string) bool {
+	return slices.Contains(k.Content, Generic(content)) && (content != "vm-state" || !k.Foreign)
+}
 
 // Secret files, by type and option: where Proxmox keeps what never stands in storage.cfg, and what is put around it.
 type secretFile struct{ path, before, after string }

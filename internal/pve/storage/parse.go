@@ -52,6 +52,14 @@ func HostOf(server string) string {
 	return strings.Trim(server, "[]")
 }
 
+// FirstHost is HostOf for the first of a list of portals.
+func FirstHost(portals string) string {
+	if i := strings.IndexAny(portals, ",; "); i >= 0 {
+		portals = portals[:i]
+	}
+	return HostOf(portals)
+}
+
 var idForm = lazy.Compile(`(?i)^[a-z][a-z0-9._-]*[a-z0-9]$`)
 
 // CheckID says what is wrong with the name of a storage (reference §1.1).
