@@ -41,7 +41,7 @@ var datacenterOptions = map[string]DatacenterOption{
 		"ha-auto-rebalance-method": nil, "ha-auto-rebalance-hold-duration": nil, "ha-auto-rebalance-margin": nil,
 	}},
 	"bwlimit": {Parts: map[string][]string{"clone": nil, "default": nil, "migration": nil, "move": nil, "restore": nil}},
-	"next-id": {Parts: map[string][]string{"lower": nil, "upper": nil}},
+	"next-id": {Parts: map[string][]string{"lower": nil, "upper": nil, "enforce": onOff, "unique": onOff}},
 	"notify": {Parts: map[string][]string{
 		"package-updates": {"auto", "always", "never"}, "fencing": {"always", "never"}, "replication": {"always", "never"},
 		"target-package-updates": nil, "target-fencing": nil, "target-replication": nil,

@@ -90,6 +90,12 @@ func (d DatacenterDiff) Needs() (string, Feature) {
 		return d.Option, since(o.Since)
 	case d.Option == "mac_prefix" && len(d.Want)%3 == 1:
 		return "a mac_prefix that ends in half a byte", since("9.1.2")
+	case d.Option == "next-id":
+		for _, part := range []string{"enforce", "unique"} {
+			if config.ParseProperties(d.Want, "")[part] != "" {
+				return "next-id." + part, Release93
+			}
+		}
 	case d.Option == "crs":
 		parts := config.ParseProperties(d.Want, o.Bare)
 		for _, part := range []string{"ha-auto-rebalance-threshold", "ha-auto-rebalance-margin"} {

@@ -22,6 +22,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/flows"
+	"github.com/pxrun/pxrun/modules/internal/held"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/internal/precheck"
@@ -40,7 +41,7 @@ type datacenterArgs struct {
 	Fencing        string      `hcl:"fencing,optional" oneof:"watchdog hardware both" doc:"How HA fences nodes."`
 	MaxWorkers     int         `hcl:"max_workers,optional" min:"1" doc:"Concurrent starts, stops or migrations per node."`
 	BWLimit        parts       `hcl:"bwlimit,optional" pve:"bwlimit,props" doc:"Limits in KiB/s. Keys: clone, default, migration, move, restore." example:"{ migration = 500000 }"`
-	NextID         parts       `hcl:"next_id,optional" pve:"next-id,props" doc:"The range of new guest IDs. Keys: lower, upper."`
+	NextID         parts       `hcl:"next_id,optional" pve:"next-id,props" doc:"The range of new guest IDs. Keys: lower, upper, enforce, unique."`
 	MACPrefix      string      `hcl:"mac_prefix,optional" doc:"The prefix of guests' MAC addresses." example:"\"BC:24:11\""`
 	Keyboard       string      `hcl:"keyboard,optional" doc:"The keyboard layout of consoles." example:"\"en-us\""`
 	Language       string      `hcl:"language,optional" doc:"The language of the web interface."`
@@ -176,6 +177,9 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 		return nil, module.Refusals{{Host: host, Gate: datacenterGate, Saw: err.Error(),
 			Want: "a node on which /etc/pve is readable", Look: "timeout 5 cat /etc/pve/datacenter.cfg"}}
 	}
+	if err := a.leaveIDsToRecovery(ctx, t, have); err != nil {
+		return nil, err
+	}
 	gate := flows.Gate{Name: datacenterGate, Host: host, Allowed: a.AllowClosed}.Read(ctx, t)
 	diffs := pve.MergeDatacenter(have, a.plain(), a.partsByName(), a.Remove)
 	if refusals := unsupported(v, diffs); len(refusals) > 0 {
@@ -209,6 +213,20 @@ func planDatacenter(ctx context.Context, t module.Target, a datacenterArgs) ([]m
 	return []module.Change{c}, err
 }
 
+// leaveIDsToRecovery takes the start of next-id's enforce out of the task during a recovery. Guests that are older than the
+// option may have IDs outside its range, and with unique a failed restore could not be repeated.
+func (a *datacenterArgs) leaveIDsToRecovery(ctx context.Context, t module.Target, have pve.Datacenter) error {
+	if !config.Bool(string(a.NextID["enforce"])) || config.Bool(config.ParseProperties(have["next-id"], "")["enforce"]) {
+		return nil
+	}
+	yes, err := held.WhileGuestsReturn(ctx, t, "enforce of the datacenter's next_id")
+	if yes {
+		a.NextID = maps.Clone(a.NextID)
+		delete(a.NextID, "enforce")
+	}
+	return err
+}
+
 // displayOption is a stored value as the plan shows it.
 func displayOption(name, value string) string {
 	if name == "http_proxy" {
@@ -224,8 +242,7 @@ func displayOption(name, value string) string {
 	return text
 }
 
-// unsupported refuses values that Proxmox would reject. Every node parses the file, so every node must know them. Where a
-// version could not be read, Proxmox VE decides.
+// unsupported refuses values that Proxmox would reject. Every node parses the file, so every node must know them.
 func unsupported(v *members.View, diffs []pve.DatacenterDiff) module.Refusals {
 	var out module.Refusals
 	for _, d := range diffs {
@@ -233,14 +250,8 @@ func unsupported(v *members.View, diffs []pve.DatacenterDiff) module.Refusals {
 			out = append(out, &module.Refusal{Gate: datacenterGate, Saw: err.Error(), Want: "all keys that Proxmox VE requires",
 				Look: "man datacenter.cfg", Fix: "add the missing key to the task"})
 		}
-		what, feature := d.Needs()
-		for _, s := range v.States {
-			if what != "" && slices.Contains(v.Nodes, s.Host) && s.Packages[feature.Package] != "" && !feature.In(s.Packages) {
-				out = append(out, &module.Refusal{
-					Host: s.Host, Gate: datacenterGate, Saw: fmt.Sprintf("%s has %s, which does not support %s", s.Host, feature.Saw(s.Packages), what),
-					Want: feature.Want() + " on every node", Look: feature.Look(), Fix: "omit the option until all nodes are upgraded",
-				})
-			}
+		if what, feature := d.Needs(); what != "" {
+			out = append(out, v.Lacking(datacenterGate, what, feature, "omit the option until all nodes are upgraded")...)
 		}
 	}
 	return out

@@ -64,6 +64,11 @@ func (p *planning) planCreation(leftover bool) ([]module.Change, error) {
 		c.Apply = func(context.Context, module.Target) error { return errGone }
 		return []module.Change{c}, nil
 	}
+	if !leftover { // that creation has its ID already, and may still succeed
+		if err := p.checkIDRule(); err != nil {
+			return nil, err
+		}
+	}
 	from := p.fromScratch
 	if p.Clone != 0 {
 		from = p.fromClone
@@ -287,7 +292,7 @@ func (p *planning) fromClone() (origin, error) {
 
 // unlinkable are the types of storages that have no linked clones.
 var unlinkable = map[guest.Kind][]string{
-	guest.VM: {"lvm", "iscsi", "iscsidirect"},
+	guest.VM: {"lvm", "iscsi", "iscsidirect", "nvmeof"},
 	guest.CT: {"lvm", "dir", "nfs", "cifs"},
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -37,6 +38,7 @@ type foreseen struct {
 	storages map[string]forecast.Fields
 	mappings map[string][]string
 	joins    int
+	nextID   *string // the datacenter's option, if one of them changes it
 }
 
 // takesMemory is the effect of starting a guest that exists.
@@ -87,6 +89,12 @@ func (f *foreseen) add(c forecast.Change) {
 	}
 	if b, ok := forecast.Value[blueprint](c); ok {
 		f.restored[b.ID] = b
+	}
+	options, _ := forecast.Value[[]pve.DatacenterDiff](c)
+	for _, d := range options {
+		if d.Option == "next-id" {
+			f.nextID = &d.Want
+		}
 	}
 	s, isStorage := forecast.Value[forecast.Storage](c)
 	switch g, isGuest := forecast.Value[guest.Guest](c); {

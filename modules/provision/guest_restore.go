@@ -168,6 +168,11 @@ func (p *planning) foreseeRestore(c *catalog, b storage.Backup, begun bool) (*re
 	if refusal := withoutKey(b, source.Values["encryption-key"]); refusal != nil {
 		return nil, refusal
 	}
+	if _, exists := p.Guest(p.ID); !exists { // an unfinished restore has its ID already, and may still succeed
+		if err := p.checkIDRule(); err != nil {
+			return nil, err
+		}
+	}
 	text, err := c.config(p.ctx, p.t, p.gate, b)
 	if err != nil {
 		return nil, err

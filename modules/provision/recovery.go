@@ -76,6 +76,9 @@ func (a *recoveryArgs) Validate() error {
 // Recovers implements depends.Recoverer. The steps of a drill do not.
 func (a *recoveryArgs) Recovers() bool { return a.Step == "restore" || a.Step == "complete" }
 
+// RestoresGuests implements held.Restorer.
+func (a *recoveryArgs) RestoresGuests() bool { return a.Step == "restore" }
+
 // GateRole implements sitegate.Guarded. The task has no role, because it asks the gates itself.
 func (*recoveryArgs) GateRole() sitegate.Role { return 0 }
 

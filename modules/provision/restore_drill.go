@@ -59,7 +59,7 @@ func (a *drillArgs) Validate() error {
 	return nil
 }
 
-// spare is the ID of the copy. The default lies far above the IDs that Proxmox VE proposes.
+// spare is the ID that the task asks for. The default lies far above the IDs that Proxmox VE proposes.
 func (a *drillArgs) spare() int { return cmp.Or(a.ID, 900_000_000+a.Guest%100_000_000) }
 
 type drillOut struct {
@@ -118,6 +118,9 @@ func (all *drills) plan(ctx context.Context, t module.Target, a drillArgs) ([]mo
 
 func (d *drill) change() module.Change {
 	name := fmt.Sprint(d.backup.kind, " ", d.copy.id)
+	if d.ID == 0 && parseIDRule(d.nextID).unique { // each drill uses an ID up, so the run may choose another
+		name = fmt.Sprint("a temporary ", d.backup.kind)
+	}
 	after := map[string]any{
 		"backup": d.backup.Volume, "backup_time": d.backup.Time.UTC().Format(time.RFC3339), "storage": d.copy.storage,
 		"disks": guest.FormatBytes(d.backup.size), "memory": guest.FormatBytes(d.backup.memory), "checks": d.checks(),

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -27,6 +29,32 @@ type drill struct {
 	backup    drillBackup
 	copy      drillCopy
 	leftovers []drillCopy
+	// nextID is the datacenter's option. chosen is the copy's ID if that forbids the default.
+	nextID string
+	chosen int
+}
+
+// spare is the ID of the copy.
+func (d *drill) spare() int { return cmp.Or(d.chosen, d.drillArgs.spare()) }
+
+// chooseID gives the copy an ID that the datacenter allows.
+func (d *drill) chooseID(ctx context.Context, t module.Target, node string) error {
+	rule, err := readIDRule(ctx, t, node, d.nextID)
+	why := rule.forbids(d.spare())
+	switch {
+	case err != nil || why == "":
+		return err
+	case d.ID != 0:
+		return d.refuse(why, wantAllowedID, lookAtIDRule, "remove the \"id\" argument, so that pxrun chooses the ID")
+	}
+	taken := map[string]bool{strconv.Itoa(d.Guest): true}
+	for _, g := range d.site.Guests {
+		taken[g.ID] = true
+	}
+	if d.chosen = rule.highest(func(id int) bool { return taken[strconv.Itoa(id)] }); d.chosen == 0 {
+		return d.refuse("the range of the datacenter's next-id has no free ID", wantAllowedID, lookAtIDRule, "raise \"upper\" in the datacenter's next_id")
+	}
+	return nil
 }
 
 func (d *drill) gate() string { return fmt.Sprint("restore drill of guest ", d.Guest) }
@@ -85,6 +113,14 @@ func (d *drill) look(ctx context.Context, t module.Target, nodes []string) error
 		if err := storage.AskDefaults(ctx, conn, d.site.Storages); err != nil {
 			return err
 		}
+	}
+	options, err := pve.ReadDatacenter(ctx, nodes[0], conn)
+	if err != nil {
+		return err
+	}
+	d.nextID = options["next-id"]
+	if err := d.chooseID(ctx, t, nodes[0]); err != nil {
+		return err
 	}
 	found, err := iter.Mapper[string, drillNode]{MaxGoroutines: readers}.MapErr(nodes, func(node *string) (drillNode, error) {
 		r, err := runOn(ctx, t, *node, drillProbe(d.spare()))

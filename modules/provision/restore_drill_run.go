@@ -84,6 +84,10 @@ func (d *drill) perform(ctx context.Context, t module.Target) (drillOut, error) 
 	if err != nil {
 		return out, err
 	}
+	if err := d.chooseID(ctx, t, d.copy.node); err != nil { // a drill that was planned at the same time may have used it up
+		return out, err
+	}
+	d.copy.id = d.spare()
 	if err := d.stillFits(ctx, t, conn); err != nil {
 		return out, err
 	}

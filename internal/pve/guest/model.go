@@ -263,8 +263,8 @@ type Site struct {
 	// MigrationNetwork and MigrationType are of datacenter.cfg; "" is the nodes' own network and secure.
 	MigrationNetwork, MigrationType string
 	MaxWorkers                      int
-	// TagStyle is tag-style of datacenter.cfg.
-	TagStyle string
+	// TagStyle and NextID are tag-style and next-id of datacenter.cfg.
+	TagStyle, NextID string
 	// MigrationLimit is how many KiB a second a migration may take; 0 is without limit.
 	MigrationLimit int
 	// Scheduler is how the HA manager chooses nodes: basic (""), static or dynamic.

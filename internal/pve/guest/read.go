@@ -99,7 +99,7 @@ func (s *Site) datacenter(options pve.Datacenter) {
 	s.Scheduler, s.AutoRebalance = crs["ha"], config.Bool(crs["ha-auto-rebalance"])
 	limits := config.ParseProperties(options["bwlimit"], "default")
 	s.MigrationLimit = number(cmp.Or(limits["migration"], limits["default"]), 0)
-	s.TagStyle, s.MaxWorkers = options["tag-style"], number(options["max_workers"], 0)
+	s.TagStyle, s.NextID, s.MaxWorkers = options["tag-style"], options["next-id"], number(options["max_workers"], 0)
 }
 
 // join brings together what the files say of each guest. A guest that .vmlist has and whose config was not seen moved or came

@@ -81,6 +81,7 @@ func TestWhatOptionsAskOfTheTarget(t *testing.T) {
 		{ct("[pve:pending]", "mp0: /srv,mp=/srv"), "mp0 uses the local path /srv"},
 		{ct("[pve:pending]", "net0: name=eth0,bridge=vmbr9"), "no bridge vmbr9"},
 		{ct("dev0: /dev/ttyACM0", "[pve:pending]", "delete: !dev0"), ""},
+		{ct("[pve:pending]", "meta: uid=gaytemzugu3doobzmfrg"), ""}, // an unfinished restore leaves it
 	} {
 		s, o := equipped(tt.guest), Options{Restart: true}
 		m := CanMove(s, tt.guest, "pve2", o)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/plan/depends"
+	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -102,6 +104,21 @@ func (h holders) addRecovery(content string) error {
 func opens(t module.Target, things []Thing) bool {
 	r, _ := forecast.Last[Recovery](forecast.About(t, RecoveryChange))
 	return slices.ContainsFunc(things, r.holds)
+}
+
+// Restorer is the arguments of a task that may be the step in which a recovery restores its guests.
+type Restorer interface{ RestoresGuests() bool }
+
+// WhileGuestsReturn is Back for a change that could keep any guest of a recovery from being restored. It also holds for
+// the tasks that come before the recovery's record is written.
+func WhileGuestsReturn(ctx context.Context, t module.Target, change string) (bool, error) {
+	for _, args := range depends.Declared[Restorer](t) {
+		if args.RestoresGuests() {
+			t.Output().Found(finding.Finding{Subject: change, State: finding.Pending, Text: change + " is skipped: " + byRecovery})
+			return true, nil
+		}
+	}
+	return Back(ctx, t, change, anyRecovered)
 }
 
 // StillLost reports whether a guest that does not exist belongs to an open recovery, and no earlier task brings it back.
