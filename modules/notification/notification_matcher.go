@@ -77,7 +77,7 @@ func (a *matcherArgs) Validate() error {
 	for _, rule := range a.Calendar {
 		err = cmp.Or(err, schema.At("match_calendar", checkCalendar(rule)))
 	}
-	return cmp.Or(err, checkLines(matcherFields, o.Values),
+	return cmp.Or(err, checkLines(matcherFields, o.Values, expression), schema.At("options", checkExpression(o.Values)),
 		schema.At("match_severity", severity.check(a.Severity...)), schema.At("match_field", fieldRule.check(a.Field...)))
 }
 
@@ -126,6 +126,7 @@ func matcher() module.Module {
 // wantedMatcher spells rules as Proxmox VE returns them.
 func wantedMatcher(_ matcherArgs, o object.Object) []object.Object {
 	trim(o.Values)
+	replaceRules(o.Values)
 	for _, name := range []string{"match-field", "match-calendar"} {
 		rules := lines(o.Values[name])
 		for i := range rules {
@@ -149,6 +150,9 @@ func severalSeverityRules(have, want object.Values) bool {
 
 func diffMatcher(have, want object.Values) []object.Difference {
 	const name = "match-severity"
+	if want[expression] != "" {
+		return diffExpression(have, want)
+	}
 	diffs := matcherFields.Diff(have, want)
 	if want[name] != "" && severalSeverityRules(have, want) && matcherFields.Named(name).Same(have[name], want[name]) {
 		diffs = append(diffs, object.Difference{Name: name, Have: have[name], Want: want[name]})
@@ -157,7 +161,10 @@ func diffMatcher(have, want object.Values) []object.Difference {
 }
 
 func checkMatcher(ctx context.Context, s *reconcile.Session, _ matcherArgs, step reconcile.Step) error {
-	if err := checkEntry(ctx, s, step, targets); err != nil || step.Want.Absent || step.Action == "" {
+	if err := checkEntry(ctx, s, step, targets); err != nil || step.Want.Absent {
+		return err
+	}
+	if err := guardExpression(ctx, s, step); err != nil || step.Action == "" {
 		return err
 	}
 	for _, rule := range added(step, "match-field") { // Proxmox VE has accepted the others
