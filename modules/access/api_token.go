@@ -131,6 +131,9 @@ func checkToken(ctx context.Context, s *reconcile.Session, a tokenArgs, step rec
 	if err := refuseExpired(s, step); err != nil {
 		return err
 	}
+	if err := checkTokenPolicy(ctx, s, step); err != nil {
+		return err
+	}
 	isSeparated := cmp.Or(step.Want.Values["privsep"], step.Have["privsep"]) != "0"
 	if isSeparated && !s.Target.Performing() {
 		if err := warnOfNoRights(ctx, s, a.ID); err != nil {
