@@ -116,7 +116,7 @@ func (p *planning) checkIDRule() error {
 		p.forecast = cmp.Or(p.forecast, coming)
 		return nil
 	}
-	r := p.refuse(why, wantAllowedID, "put a datacenter task with next_id = { enforce = false } first")
+	r := p.refuse(why, wantAllowedID, "first turn off enforce in the next_id of a datacenter task")
 	if p.restore == nil {
 		r.Fix = "use another id, or " + r.Fix
 	}

@@ -45,14 +45,14 @@ func (d *drill) chooseID(ctx context.Context, t module.Target, node string) erro
 	case err != nil || why == "":
 		return err
 	case d.ID != 0:
-		return d.refuse(why, wantAllowedID, lookAtIDRule, "remove the \"id\" argument, so that pxrun chooses the ID")
+		return d.refuse(why, wantAllowedID, lookAtIDRule, "remove the \"id\" argument to get an allowed ID")
 	}
 	taken := map[string]bool{strconv.Itoa(d.Guest): true}
 	for _, g := range d.site.Guests {
 		taken[g.ID] = true
 	}
 	if d.chosen = rule.highest(func(id int) bool { return taken[strconv.Itoa(id)] }); d.chosen == 0 {
-		return d.refuse("the range of the datacenter's next-id has no free ID", wantAllowedID, lookAtIDRule, "raise \"upper\" in the datacenter's next_id")
+		return d.refuse("the range of the datacenter's next-id has no free ID", wantAllowedID, lookAtIDRule, "widen the range in the next_id of a datacenter task")
 	}
 	return nil
 }

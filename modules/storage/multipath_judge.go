@@ -169,7 +169,7 @@ func (n *nodeDisks) multipathRefusals(a multipathSetup, mayAppear bool) module.R
 	}
 	if m := findMultipaths.FindStringSubmatch(n.answers["configuration"]); a.shared && m != nil && m[1] != "strict" {
 		refuse("Proxmox VE manages multipath on the node, so pxrun cannot blacklist other disks, and find_multipaths is "+m[1],
-			"a multipathd that maps only listed WWIDs", "multipath -t", "set find_multipaths to strict in /etc/multipath.conf")
+			"a multipathd that maps only listed WWIDs", "multipath -t", "change that setting to strict in /etc/multipath.conf")
 	}
 	for _, wwid := range mapped {
 		if !a.shared && !slices.Contains(a.WWIDs, wwid) && !n.exceptedElsewhere(wwid) {

@@ -25,20 +25,23 @@ var files = []string{"backup", "images", "import", "iso", "rootdir", "snippets",
 
 // kinds is the table of types that pxrun knows (libpve-storage-perl 8.3.8, 9.0.13 and 9.1.7, and NVMeOFPlugin.pm of Proxmox VE 9.3).
 var kinds = map[string]Kind{
-	"dir":   {Required: []string{"path"}, Fixed: []string{"path", "snapshot-as-volume-chain"}, Content: append([]string{"none"}, files...), Normal: []string{"images", "rootdir"}, More: append([]string{"shared", "is_mountpoint"}, fileOptions...)},
-	"nfs":   {Required: []string{"server", "export"}, Fixed: []string{"server", "export", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"options"}, fileOptions...)},
-	"cifs":  {Required: []string{"server", "share"}, Fixed: []string{"server", "share", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"subdir", "username", "password", "domain", "smbversion", "options"}, fileOptions...)},
-	"iscsi": {Required: []string{"portal", "target"}, Fixed: []string{"portal", "target"}, Content: []string{"images", "none"}, Normal: []string{"images"}, Shared: true, Foreign: true, More: []string{"bwlimit", "managed-multipath"}},
-	"nvmeof": {
-		Required: []string{"subsysnqn", "portals"}, Fixed: []string{"subsysnqn"}, Content: []string{"images", "none"}, Normal: []string{"images"},
-		Shared: true, Foreign: true, More: []string{"bwlimit", "fast-io-fail-tmo"},
-	},
+	"dir":     {Required: []string{"path"}, Fixed: []string{"path", "snapshot-as-volume-chain"}, Content: append([]string{"none"}, files...), Normal: []string{"images", "rootdir"}, More: append([]string{"shared", "is_mountpoint"}, fileOptions...)},
+	"nfs":     {Required: []string{"server", "export"}, Fixed: []string{"server", "export", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"options"}, fileOptions...)},
+	"cifs":    {Required: []string{"server", "share"}, Fixed: []string{"server", "share", "path", "snapshot-as-volume-chain"}, Content: files, Normal: []string{"images"}, Shared: true, More: append([]string{"subdir", "username", "password", "domain", "smbversion", "options"}, fileOptions...)},
 	"lvm":     {Required: []string{"vgname"}, Fixed: []string{"vgname", "base"}, Content: []string{"images", "rootdir"}, Normal: []string{"images"}, More: []string{"shared", "saferemove", "saferemove_throughput", "tagged_only", "bwlimit", "saferemove-stepsize", "snapshot-as-volume-chain"}},
 	"lvmthin": {Required: []string{"vgname", "thinpool"}, Fixed: []string{"vgname", "thinpool"}, Content: []string{"images", "rootdir"}, Normal: []string{"images", "rootdir"}, More: []string{"bwlimit"}},
 	"zfspool": {Required: []string{"pool"}, Fixed: []string{"pool"}, Content: []string{"images", "rootdir"}, Normal: []string{"images", "rootdir"}, More: []string{"blocksize", "sparse", "bwlimit", "mountpoint"}},
 	"rbd":     {Content: []string{"images", "rootdir"}, Normal: []string{"images"}, Shared: true, More: []string{"monhost", "pool", "namespace", "username", "krbd", "keyring", "bwlimit", "data-pool"}},
 	"cephfs":  {Fixed: []string{"path"}, Content: []string{"backup", "import", "iso", "snippets", "vztmpl"}, Normal: []string{"backup"}, Shared: true, More: append([]string{"monhost", "subdir", "options", "username", "fuse", "keyring", "fs-name"}, fileOptions...)},
 	"pbs":     {Required: []string{"server", "datastore"}, Fixed: []string{"server", "datastore"}, Content: []string{"backup", "none"}, Normal: []string{"backup"}, Shared: true, More: []string{"namespace", "port", "username", "password", "encryption-key", "master-pubkey", "fingerprint", "max-protected-backups", "prune-backups"}},
+	"iscsi": {
+		Required: []string{"portal", "target"}, Fixed: []string{"portal", "target"}, Content: []string{"images", "none"}, Normal: []string{"images"},
+		Shared: true, Foreign: true, More: []string{"bwlimit", "managed-multipath"},
+	},
+	"nvmeof": {
+		Required: []string{"subsysnqn", "portals"}, Fixed: []string{"subsysnqn"}, Content: []string{"images", "none"}, Normal: []string{"images"},
+		Shared: true, Foreign: true, More: []string{"bwlimit", "fast-io-fail-tmo"},
+	},
 }
 
 // KindOf returns a type by its name.
