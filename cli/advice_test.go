@@ -39,7 +39,7 @@ var (
 )
 
 // afterPxrun are the words that follow "pxrun" where it is no command.
-var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then would choose shut removes")
+var afterPxrun = strings.Fields("never does cannot elsewhere on refuses starts itself will logs reaches passes was then would choose shut")
 
 // ofMigrations is advice that is replaced where the HA manager would make the move.
 const ofMigrations = "ignore_options target_storage with_local_disks"
