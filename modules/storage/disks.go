@@ -21,6 +21,13 @@ const readSeconds = 20
 // deviceRead has the columns that ceph.Disk lacks.
 var deviceRead = frame.Read{Name: "devices", Seconds: readSeconds, Command: "lsblk -J -l -o PATH,TYPE,TRAN,WWN,FSTYPE,LABEL"}
 
+// fabricsRead names the NVMe namespaces that come over a network, which lsblk does not tell from local ones.
+// With the kernel's multipath, the device of a namespace is the subsystem, which links to its controllers.
+var fabricsRead = frame.Read{
+	Name: "fabrics", Seconds: readSeconds,
+	Command: frame.Grep("-xE 'tcp|rdma|fc'", "/sys/block/nvme*/device/transport /sys/block/nvme*/device/nvme*/transport"),
+}
+
 // device is a row of deviceRead.
 type device struct {
 	Path      string `json:"path"`
@@ -157,6 +164,9 @@ func (n *nodeDisks) sharers(d *ceph.Disk) []string {
 	own := n.device(d)
 	if own.Transport == "iscsi" || own.Transport == "fc" {
 		out = append(out, "it is a LUN that other hosts may use ("+own.Transport+")")
+	}
+	if strings.Contains(n.answers[fabricsRead.Name], "/sys/block/"+d.Kernel+"/") {
+		out = append(out, "it is a LUN that other hosts may use (NVMe over fabrics)")
 	}
 	for _, other := range n.Disks {
 		if other.Path == d.Path {

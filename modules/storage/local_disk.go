@@ -132,6 +132,7 @@ func poolProbe(kind string) transport.Command {
 	return diskProbe(
 		frame.Read{Name: "pools", Seconds: readSeconds, Command: pools},
 		frame.Read{Name: "pvs", Seconds: readSeconds, Command: `pvs --noheadings --separator "|" -o pv_name,vg_name,pv_count,lv_count`},
+		fabricsRead,
 	)
 }
 

@@ -143,6 +143,22 @@ func TestLocalDiskRefusals(t *testing.T) {
 	})
 }
 
+func TestOnlyALocalNVMeNamespaceIsTaken(t *testing.T) {
+	t.Parallel()
+	for _, controller := range []string{"device", "device/nvme3"} {
+		synctest.Test(t, func(t *testing.T) {
+			target := diskTarget(t, disk.Spec{ID: "ata-near", Device: "nvme0n1"}, disk.Spec{ID: "ata-far", Device: "nvme0n10"})
+			for name, transport := range map[string]string{"nvme0n1": "pcie", "nvme0n10": "tcp"} {
+				target.Must("pve1", fmt.Sprintf("mkdir -p /sys/block/%s/%s && echo %s >/sys/block/%[1]s/%[2]s/transport", name, controller, transport))
+			}
+			refuses(t, target, localDisk(), poolTask("new", "", "far"), "a LUN that other hosts may use")
+			changes, err := target.Plan(localDisk(), poolTask("new", "", "near"))
+			require.NoError(t, err)
+			require.NotEmpty(t, changes)
+		})
+	}
+}
+
 func TestAWipeNeedsTheTokenOfWhatIsOnTheDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
