@@ -164,7 +164,7 @@ func (w *world) awaitCanarySoak(
 	}
 	for _, kind := range test.Kinds {
 		if !slices.ContainsFunc(guests, func(g rolling.Witness) bool { return g.Kind == kind }) {
-			t.Warn(test.First, fmt.Sprintf("the canary was not tested with a %s, because no such guest is running on that node",
+			t.Warn(test.First, fmt.Sprintf("no %s has passed the test on the canary, because none is running there",
 				rolling.Noun(kind)))
 		}
 	}
