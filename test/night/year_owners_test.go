@@ -10,6 +10,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/testkit"
+	"github.com/pxrun/pxrun/internal/testkit/admin"
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
@@ -110,6 +111,7 @@ func (y *year) actOn(ctx context.Context, g *visitor) {
 			return
 		}
 	}
+	admin.Excuse(y.lab) // No plan can announce the owner's stop.
 	switch g.act {
 	case stopModeBackup:
 		y.tries(s.Node, "vzdump", id, "--mode", "stop", "--storage", "local", "--prune-backups", "keep-last=1")
