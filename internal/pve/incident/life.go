@@ -49,6 +49,8 @@ type Event struct {
 	Done bool
 	// Arrives marks the start that receives a live migration.
 	Arrives bool
+	// Terminated marks a crash in which a program has ended QEMU in an orderly way.
+	Terminated bool
 	// Backup names the backup task that was running on the node; "" if there was none.
 	Backup string
 }
@@ -377,7 +379,7 @@ func (n node) eventOf(e end) Event {
 	case e.terminated && e.followsFailedStop(n.tasks): // The signal has done what the task could not.
 		event.Kind = Stopped
 	case e.terminated:
-		event.Detail = "a program on the node terminated QEMU"
+		event.Detail, event.Terminated = "a program on the node terminated QEMU", true
 	case e.poweredOff():
 		event.Kind = PoweredOff
 	case e.quiet && e.early:

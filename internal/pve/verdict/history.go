@@ -171,6 +171,9 @@ func (h *history) start(e incident.Event) {
 	if e.Node != h.node {
 		h.cameFrom = h.node
 	}
+	if e.ByTask {
+		h.stoppedIn = ""
+	}
 	if h.beforeStart = ""; e.ByTask && !e.Done {
 		h.beforeStart = h.cause
 	}
@@ -196,6 +199,10 @@ func (h *history) processEnded(e incident.Event) {
 		if e.Kind == incident.Crashed {
 			h.outages = append(h.outages, Outage{Cause: asfound.Crash, Node: e.Node, Detail: e.Detail, From: restart.At, Until: restart.Until})
 		}
+	case e.Terminated && h.cause == "" && e.Backup != "" && e.Backup == h.stoppedIn:
+		// A backup ends only the QEMU of a stopped VM, so the shutdown during that job was not the job's own.
+		e.Detail = ""
+		h.end(asfound.Person, e)
 	case e.Kind == incident.Crashed && (h.cause == "" || e.Backup == ""):
 		h.node = e.Node
 		h.end(asfound.Crash, e)

@@ -45,6 +45,16 @@ func (s *sample) moved() *sample {
 	return s.at(1, incident.Started)
 }
 
+// inBackup is a shutdown, a start and an end of QEMU during one backup job.
+func (s *sample) inBackup(startedByTask, terminated bool) *sample {
+	s.at(1, incident.Stopped).at(3, incident.Started).at(4, incident.Crashed)
+	for i := range s.Events {
+		s.Events[i].Backup = "job"
+	}
+	s.Events[1].ByTask, s.Events[2].Terminated = startedByTask, terminated
+	return s
+}
+
 func (s *sample) with(change func(*sample)) *sample {
 	change(s)
 	return s
@@ -75,6 +85,9 @@ func TestRule(t *testing.T) {
 		"it was removed":                  {vm().with(func(s *sample) { s.Gone = true }), left(asfound.Removed)},
 		"it has powered itself off":       {vm().moved().at(2, incident.PoweredOff), left(asfound.PowerOff)},
 		"a backup will restart it":        {vm().at(1, incident.Stopped).with(func(s *sample) { s.Task, s.Facts.Guest.Lock = "vzdump", "backup" }), left(asfound.Backup)},
+		"a job reads it after its stop":   {vm().inBackup(false, true), left(asfound.Person)},
+		"it dies after the job's restart": {vm().inBackup(false, false), started(asfound.Crash)},
+		"it is started, then terminated":  {vm().inBackup(true, true), started(asfound.Crash)},
 		"a person's migration is running": {ct().at(1, incident.Migrating).with(func(s *sample) { s.Task = "vzmigrate" }), left(asfound.Busy)},
 		"its start after a crash hangs":   {vm().at(1, incident.Crashed, incident.Started).with(func(s *sample) { s.Task, s.Events[1].Done = "qmstart", false }), named(asfound.Busy)},
 		"the site lets it stop":           {vm().at(1, incident.Crashed).with(func(s *sample) { s.Excuse = "may_stop" }), left(asfound.Crash)},
