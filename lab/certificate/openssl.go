@@ -38,7 +38,11 @@ func openssl(dial func(netip.Addr, int) (net.Conn, error)) machine.Program {
 			return p.Fail(1, "connect:errno=111")
 		}
 		defer func() { _ = raw.Close() }()
-		conn := tls.Client(raw, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // s_client goes on after any certificate
+		conn := tls.Client(raw, &tls.Config{
+			InsecureSkipVerify: true, //nolint:gosec // s_client goes on after any certificate
+			// A curve that the server must ask for would make both sides write at once, and the lab's pipe has no buffer.
+			CurvePreferences: []tls.CurveID{tls.X25519},
+		})
 		if err := conn.HandshakeContext(ctx); err != nil {
 			return p.Fail(1, "no peer certificate available")
 		}
