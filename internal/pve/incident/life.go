@@ -66,13 +66,11 @@ type life struct {
 	stoppedForBackup []string
 }
 
-const (
-	scopeStarted = `^Started [0-9]+\.scope`
+var (
+	scopeStartedLine = lazy.Compile(`^Started [0-9]+\.scope`)
 	// The container's unit ends well even if the kernel has killed its init for lack of memory.
-	containerStarved = `oom-kill:.*task_memcg=/lxc/([0-9]+)[/,]`
+	containerStarvedLine = lazy.Compile(`oom-kill:.*task_memcg=/lxc/([0-9]+)[/,]`)
 )
-
-var containerStarvedLine = lazy.Compile(containerStarved)
 
 // lifeSelections are the parts of the journal that tell when guests and their nodes began and ended.
 func lifeSelections() []selection {
@@ -80,7 +78,7 @@ func lifeSelections() []selection {
 		return slices.Contains([]string{"i_boots", "i_units", "i_containers", "i_ends"}, s.name)
 	})
 	return append(shared,
-		selection{name: "i_scopes", fields: []string{"MESSAGE_ID=" + unitStarted}, pattern: lazy.Compile(scopeStarted)},
+		selection{name: "i_scopes", fields: []string{"MESSAGE_ID=" + unitStarted}, pattern: scopeStartedLine},
 		selection{name: "i_starved", fields: []string{fromKernel}, pattern: containerStarvedLine})
 }
 
