@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/asfound"
@@ -16,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/pkgarchive"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/pve/verdict"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -140,17 +142,34 @@ func (w *world) recordFound(ctx context.Context, t module.Target, l ledger) {
 	editFound(ctx, t, w.Now, func(r *asfound.Record) {
 		w.addRunning(t, r)
 		addDrain(r, l)
-		if !t.Upgrade().RollsBack() {
-			return
-		}
-		for _, g := range w.Guests { // The update may have crashed a guest after its run had ended.
-			if _, known := r.Guests[g.ID]; !known && !g.Template {
-				entry := verdict.Entry(g, w.Now.Add(-asfound.Relevance))
-				entry.Cause = asfound.Unseen
-				r.Guests[g.ID] = entry
-			}
+		if t.Upgrade().RollsBack() {
+			w.addUnseen(ctx, t, r)
 		}
 	})
+}
+
+// addUnseen adds the stopped guests of upgraded nodes, which the update may have crashed after its run had ended.
+// What happened to them before the update does not count.
+func (w *world) addUnseen(ctx context.Context, t module.Target, r *asfound.Record) {
+	for _, node := range presentNodes(t) {
+		stopped := lists.Filter(w.Guests, func(g guest.Guest) bool {
+			_, known := r.Guests[g.ID]
+			return g.Node == node && !known && !g.Template
+		})
+		if len(stopped) == 0 {
+			continue
+		}
+		archive, _ := readRollbackArchive(ctx, t, node, pkgarchive.Probe()) // The next drain asks again.
+		upgraded, found := archive.LastUpgrade()
+		if !found {
+			continue
+		}
+		for _, g := range stopped {
+			entry := verdict.Entry(g, time.Unix(max(upgraded, w.Now.Add(-asfound.Relevance).Unix()), 0))
+			entry.Cause = asfound.Unseen
+			r.Guests[g.ID] = entry
+		}
+	}
 }
 
 func (w *world) addRunning(t module.Target, r *asfound.Record) {

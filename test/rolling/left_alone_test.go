@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -86,4 +87,21 @@ func TestScenarioAContainerThatTheUpdateKeepsEndingRunsWithoutIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScenarioARollbackStartsOnlyWhatWentDownSinceTheUpdate(t *testing.T) {
+	inWorld(t, three(noHA, shortUpdate), func(t *testing.T, w *world) {
+		crash := func(node string, id int) {
+			w.watch.addExcuse(id, "it crashes")
+			w.arm(lab.Fault{Kind: "guest-crash", Target: node, Value: strconv.Itoa(id)})
+			w.pass(time.Minute)
+		}
+		crash("pve1", 100)
+		c := w.controller()
+		c.expect(done, append(upgradeWords(w), "--auto-approve", "-i", w.path("site.hcl"))...)
+		crash(w.lab.Guests().Where(101)[0], 101)
+		out := c.expect(done, "apply", "rollback", "--auto-approve", "--arg", "containers=restart_container", "-i", w.path("site.hcl"))
+		require.Empty(t, w.lab.Guests().Where(100), out)
+		require.Len(t, w.lab.Guests().Where(101), 1, out)
+	})
 }

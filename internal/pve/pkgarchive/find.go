@@ -23,6 +23,15 @@ func (h Host) happened(r Record) bool {
 
 func (h Host) upgrades() []Record { return lists.Filter(h.Records, h.happened) }
 
+// LastUpgrade is when the installation of the host's last upgrade began, in seconds since 1970.
+func (h Host) LastUpgrade() (at int64, found bool) {
+	all := h.upgrades()
+	if len(all) == 0 {
+		return 0, false
+	}
+	return all[len(all)-1].Starts[0].At, true
+}
+
 // runs are those that have started apt on the host and are still on record.
 func (h Host) runs() (runs []string) {
 	for _, r := range h.Records {
