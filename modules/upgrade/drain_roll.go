@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -343,6 +344,9 @@ func (d drainer) whole(ctx context.Context, t module.Target, w *world, r module.
 			left = slices.DeleteFunc(left, func(name string) bool { return name == h.Name })
 		}
 		s.Nodes = append(s.Nodes, n)
+	}
+	if readiness.IsCheck(ctx) {
+		w.assumeCaughtUp(s.Nodes)
 	}
 	w.keepVersions(s.Nodes)
 	alike(s.Nodes)

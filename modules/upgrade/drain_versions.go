@@ -6,6 +6,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/forms"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
@@ -50,6 +51,22 @@ func (w *world) expectCurrentVersions(nodes []rolling.Node) {
 		if wouldDowngrade := estimate.Behind(present.Versions()); !wouldDowngrade {
 			nodes[i].Work.QEMU = cmp.Or(n.Work.QEMU, estimate.QEMU)
 			nodes[i].Work.Manager = cmp.Or(n.Work.Manager, estimate.Manager)
+		}
+	}
+}
+
+// assumeCaughtUp gives each node the newest versions that its major release has in the cluster. The readiness check
+// assumes only a new kernel, but the real upgrade would bring these too.
+func (w *world) assumeCaughtUp(nodes []rolling.Node) {
+	for i, n := range nodes {
+		own, work := w.Nodes[n.Name], &nodes[i].Work
+		if own == nil || work.Packages == 0 {
+			continue
+		}
+		for _, other := range w.Nodes {
+			if other != nil && pve.Major(other.Manager) == pve.Major(own.Manager) {
+				work.QEMU, work.Server, work.Manager = newest(work.QEMU, other.QEMU), newest(work.Server, other.Server), newest(work.Manager, other.Manager)
+			}
 		}
 	}
 }
