@@ -34,7 +34,7 @@ var otherFiles = []struct{ patterns, holds string }{
 	{"priv/acme/*", "keys of ACME accounts, data of ACME plugins, and unused ACME accounts and plugins"},
 	{"nodes/*/pveproxy-ssl.key", "keys of certificates"},
 	{"corosync.conf* datacenter.cfg storage.cfg jobs.cfg replication.cfg user.cfg vzdump.cron ceph.conf ceph/* ha/*", ""},
-	{"authkey.* pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},
+	{"authkey.* cluster-id pve-root-ca.pem pve-www.key priv/* priv/*/* nodes/*/* local/* lxc/* qemu-server/* openvz/*", ""},
 }
 
 // sectionKeys are the keys that are imported from each section config; nil stands for all.
