@@ -49,23 +49,16 @@ func (w *world) checkVersions(id, actor string, diffs []storage.Difference) modu
 	return out
 }
 
-// An older node reads a list with a volume type as the storage's default content, and drops an nvmeof storage when it writes
-// storage.cfg. So Proxmox VE accepts each only if all nodes know it (pve-storage, API2/Storage/Config.pm).
-var (
-	volumeTypes = pve.Feature{Package: "pve-manager", Since: "9.2.29"}
-	nvmeStorage = pve.Feature{Package: "pve-manager", Since: "9.2.38"}
-)
-
 // checkAllNodes refuses a new type of storage or content that a node does not know.
 func (w *world) checkAllNodes(a storageArgs, have config.Section) (out module.Refusals) {
 	for _, content := range config.SplitList(a.wanted()["content"]) {
 		if storage.Generic(content) != content && !slices.Contains(storage.Content(have), content) {
-			out = w.Lacking(gateOf(a.ID), "the content type "+content, volumeTypes, fmt.Sprintf("use %q until all nodes are upgraded", storage.Generic(content)))
+			out = w.Lacking(gateOf(a.ID), "the content type "+content, storage.VolumeTypes, fmt.Sprintf("use %q until all nodes are upgraded", storage.Generic(content)))
 			break
 		}
 	}
 	if a.Type == "nvmeof" && !slices.ContainsFunc(w.Storages, func(s config.Section) bool { return s.Type == a.Type }) {
-		return w.Lacking(gateOf(a.ID), "the storage type nvmeof", nvmeStorage, "upgrade all nodes first")
+		return w.Lacking(gateOf(a.ID), "the storage type nvmeof", storage.NVMeOF, "upgrade all nodes first")
 	}
 	return out
 }

@@ -109,6 +109,9 @@ func planDowngrade(ctx context.Context, t module.Target, a downgradeArgs) ([]mod
 		if err := plan.check(ctx, t); err != nil {
 			return nil, err
 		}
+		if refusals := plan.refuseMisreadStorages(ctx, t); len(refusals) > 0 {
+			return nil, refusals
+		}
 		if refusals := (upgradeArgs{}).refuseQDeviceStop(ctx, t, rollbackGate, plan.Packages); len(refusals) > 0 {
 			return nil, refusals
 		}

@@ -1,6 +1,7 @@
 package rolling_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -86,5 +87,27 @@ func TestScenarioOnlyAWayBackRemovesAUID(t *testing.T) {
 		admin.expect(done, append(upgradeWords(w), "--limit", "pve1", "--auto-approve", "-i", w.path("site.hcl"))...)
 		out := admin.expect(refused, "plan", "rolling_reboot", "--arg", "reboot=always", "--arg", "containers=restart_container", "--limit", "pve1", "-i", w.path("site.hcl"))
 		require.True(t, strings.Contains(out, "9.2.33"), out)
+	})
+}
+
+func TestScenarioAHalfUpgradedClusterIsReady(t *testing.T) {
+	inWorld(t, three(toNineThree, with("containers=restart_container")), func(t *testing.T, w *world) {
+		admin := w.controller()
+		admin.expect(done, append(upgradeWords(w), "--limit", "pve1,pve2", "--auto-approve", "-i", w.path("site.hcl"))...)
+		_, out := admin.run("status", "-i", w.path("site.hcl"))
+		require.Contains(t, out, "Readiness")
+		require.NotContains(t, out, "guest:vm")
+	})
+}
+
+func TestScenarioARollbackKeepsTheStoragesReadable(t *testing.T) {
+	inWorld(t, three(toNineThree, noHA), func(t *testing.T, w *world) {
+		admin := w.controller()
+		admin.expect(done, append(upgradeWords(w), "--auto-approve", "-i", w.path("site.hcl"))...)
+		w.must("pve1", "pvesm set local --content iso,vm-vol,ct-vol")
+		rollback := []string{"apply", "rollback", "--auto-approve", "--arg", "containers=restart_container", "-i", w.path("site.hcl")}
+		out := admin.expect(refused, rollback...)
+		w.must("pve1", regexp.MustCompile(`pvesm set .*`).FindString(out))
+		admin.requireFinished(admin.expect(done, rollback...))
 	})
 }
