@@ -49,8 +49,8 @@ Upgrade [Proxmox VE](../guides/major-upgrade.md) and [Ceph](../guides/ceph.md#up
 
 ## Proxmox VE 9.3
 
-**No program of 9.3 or of Ceph 21 has run with pxrun.** These changes were read in Proxmox's sources and changelogs, and tested only
-on [the lab and with written answers](../proved.md).
+These changes were read in Proxmox's sources and changelogs. [The uid and the content types were tested on real programs](../proved.md#upgrades),
+and the others only on the lab or with written answers.
 
 | change | source | what pxrun does |
 |---|---|---|
