@@ -231,8 +231,7 @@ func writeImported(a *app, o importOptions, result importedObject, inFolder bool
 		err = errors.New("the site is too large for one file, so nothing was written; specify a folder: -o FOLDER/")
 	}
 	if err == nil {
-		const folderMode = 0o755
-		err = os.MkdirAll(dir, folderMode)
+		err = os.MkdirAll(dir, 0o755) //nolint:gosec // a site holds no secret, and colleagues read it
 	}
 	switch {
 	case err != nil, o.out == "":

@@ -33,7 +33,7 @@ func hostWith(expr string) string {
 }
 
 func TestFilesFromWindowsAreReadOrNamed(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	require.NoError(t, err)
 	const sealed = "secret \"s\" {\nage_file = \"data\"\nidentity = \"id\"\n}"
 	for _, c := range []struct{ block, expr, data, problem string }{

@@ -81,7 +81,7 @@ secret "sealed" { age_file = "sealed.age" }
 `
 	writeSite := func() { ctl.write(folder+"/site.hcl", dueSite(app, "${secret.token} ${secret.sealed}")+blocks) }
 	writeSite()
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateX25519Identity() //nolint:staticcheck // the kind that users have
 	require.NoError(t, err)
 	var sealed bytes.Buffer
 	w, err := age.Encrypt(&sealed, identity.Recipient())

@@ -36,7 +36,7 @@ func openNtfy(u *url.URL) (sendFunc, error) {
 	}
 	address.User = u.User
 	return func(ctx context.Context, c *call) error {
-		c.tls().InsecureSkipVerify = o.SkipTLSVerify
+		c.tls().InsecureSkipVerify = o.SkipTLSVerify //nolint:gosec // the URL asks for it
 		off := map[bool]string{false: "no"}
 		r := request{url: address.String(), body: c.body, accepted: isJSON, skipVerify: "disabletlsverification"}
 		r.header = map[string]string{
@@ -75,7 +75,7 @@ func openGotify(u *url.URL) (sendFunc, error) {
 		r.url += "?token=" + url.QueryEscape(o.Token)
 	}
 	return func(ctx context.Context, c *call) error {
-		c.tls().InsecureSkipVerify = o.SkipTLSVerify
+		c.tls().InsecureSkipVerify = o.SkipTLSVerify //nolint:gosec // the URL asks for it
 		body := object{"title": c.subject, "message": c.body, "priority": o.Priority}
 		if o.Extras != nil {
 			body["extras"] = o.Extras

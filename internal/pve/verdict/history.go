@@ -155,15 +155,7 @@ func (h *history) start(e incident.Event) {
 	if h.restart = nil; h.cause == "" && e.Node == h.node && !migrated && h.facts.Guest.Kind == guest.VM {
 		h.restart = &e
 	}
-	upgraded := h.facts.Upgraded(e.Node, e.At)
-	firstAtHome := upgraded && h.found.Stops && e.Node == h.found.Home && !h.startedAtHome
-	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
-	restarted = restarted || upgraded && h.cause == asfound.Crash && h.since.Equal(h.endedAgain)
-	h.probation = restarted || upgraded && (firstAtHome || h.found.Moves && (migrated || e.Node != h.node))
-	h.startedAtHome = h.startedAtHome || firstAtHome
-	if !restarted {
-		h.lived = 0
-	}
+	h.setProbation(e, migrated)
 	if last := len(h.outages) - 1; last >= 0 && h.outages[last].Until.IsZero() {
 		h.outages = append(h.outages[:last:last], h.outages[last])
 		h.outages[last].Until = e.Until
@@ -179,6 +171,18 @@ func (h *history) start(e incident.Event) {
 	}
 	h.cause, h.detail, h.node, h.started = "", "", e.Node, e.At
 	h.noted, h.asked, h.migration, h.failedOn, h.failure = false, false, nil, "", ""
+}
+
+func (h *history) setProbation(start incident.Event, migrated bool) {
+	upgraded := h.facts.Upgraded(start.Node, start.At)
+	firstAtHome := upgraded && h.found.Stops && start.Node == h.found.Home && !h.startedAtHome
+	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
+	restarted = restarted || upgraded && h.cause == asfound.Crash && h.since.Equal(h.endedAgain)
+	h.probation = restarted || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
+	h.startedAtHome = h.startedAtHome || firstAtHome
+	if !restarted {
+		h.lived = 0
+	}
 }
 
 // arrived reports whether the live migration of a start has succeeded, or a later one has left from its node.

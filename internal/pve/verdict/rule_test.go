@@ -143,7 +143,7 @@ func TestOnlyTheLockOfPxrunsEndedMigrationIsItsOwn(t *testing.T) {
 func TestHAMayRestartAVMBeforeItsCrashIsLogged(t *testing.T) {
 	s := newSample(guest.VM).at(5, incident.Started, incident.Crashed).at(9, incident.Crashed).at(10, incident.Started)
 	s.Runs = true
-	minute := func(n time.Duration) time.Time { return found.Add(n * time.Minute) }
+	minute := func(n int) time.Time { return found.Add(time.Duration(n) * time.Minute) }
 	require.Equal(t, []verdict.Outage{
 		{Cause: asfound.Crash, Node: "a", From: minute(5), Until: minute(5)}, {Cause: asfound.Crash, Node: "a", From: minute(9), Until: minute(10)},
 	}, s.judge().Outages)
