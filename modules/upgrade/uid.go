@@ -11,7 +11,7 @@ import (
 )
 
 // A guest that has a uid cannot go back to older versions (guest.Versions.DropsUID). moves.Move removes it before a migration
-// of pxrun. This file does so for the ways back that others take: the HA manager, the undos of a drain, and apt.
+// of pxrun. This file removes it before the HA manager or the undo of a drain moves a guest, and before apt rolls a node back.
 
 func (plan rollback) dropsUIDs() bool {
 	manager, _ := plan.Packages.Find("pve-manager")

@@ -51,7 +51,7 @@ func RemoveUIDs(ctx context.Context, t module.Target, node string, guests ...gue
 	return nil
 }
 
-// RemoveUIDFor prepares a guest's way back to a node. It does nothing unless that node cannot read a uid.
+// RemoveUIDFor prepares a guest's return to a node. It does nothing unless that node cannot read a uid.
 func RemoveUIDFor(ctx context.Context, t module.Target, site *guest.Site, g guest.Guest, to string) error {
 	if !site.DropsUID(g.Node, to) {
 		return nil
