@@ -85,6 +85,9 @@ func stop(ctx context.Context, c *call) int {
 		}
 	}
 	return c.task(ctx, c.k.task+"stop", func(ctx context.Context, say func(string)) error {
+		if c.k == ct {
+			return c.powerDownLocked(ctx, 0, true, say)
+		}
 		if conf != nil && !c.o.Is("skiplock") {
 			if err := locked(c.k, conf); err != nil {
 				return err
@@ -111,16 +114,25 @@ func shutdown(ctx context.Context, c *call) int {
 		return c.fail(fmt.Errorf("CT %d not running", c.id))
 	}
 	return c.task(ctx, c.k.task+"shutdown", func(ctx context.Context, say func(string)) error {
-		unlock, err := c.lockFile(ctx, c.k, c.id)
-		if err != nil {
-			return err
-		}
-		defer unlock()
-		if err := locked(c.k, conf); err != nil && !c.o.Is("skiplock") {
-			return err
-		}
-		return c.powerDown(ctx, c.k, c.id, max(timeout, time.Millisecond), c.o.Is("forceStop"), say)
+		return c.powerDownLocked(ctx, max(timeout, time.Millisecond), c.o.Is("forceStop"), say)
 	})
+}
+
+// powerDownLocked reads the config only once it has the lock file, so it fails after a migration that held that lock.
+func (c *call) powerDownLocked(ctx context.Context, timeout time.Duration, force bool, say func(string)) error {
+	unlock, err := c.lockFile(ctx, c.k, c.id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	conf, err := c.load(c.k, c.id)
+	if err != nil {
+		return err
+	}
+	if err := locked(c.k, conf); err != nil && !c.o.Is("skiplock") {
+		return err
+	}
+	return c.powerDown(ctx, c.k, c.id, timeout, force, say)
 }
 
 // cleanupTime lies between the end of a VM's reboot task and the beginning of its start task.

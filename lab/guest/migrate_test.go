@@ -301,3 +301,14 @@ func TestAContainerThatIsStartedDuringItsMigrationRunsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestAStopFailsOnceTheMigrationOfItsContainerHasBegun(t *testing.T) {
+	for _, verb := range []string{"stop", "shutdown"} {
+		inCluster(t, nines(2), func(s *site) {
+			s.put(1, guest.Spec{ID: 201, Type: "lxc", Running: true})
+			out := s.must(1, "pct migrate 201 pve2 --restart 1 >/dev/null & sleep 1; pct "+verb+" 201; echo status $?; wait")
+			require.Contains(t, out, "status 255")
+			require.Equal(t, []string{"pve2"}, s.guests.Where(201))
+		})
+	}
+}
