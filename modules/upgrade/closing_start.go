@@ -247,7 +247,8 @@ func (s starter) prefers(refuge string, v verdict.Verdict) bool {
 	isQuick := len(s.moveWhileStopped(g, refuge).Copied) == 0
 	returnsHome := s.reverts && refuge == s.returning && !s.cluster.Upgraded(refuge, v.Now)
 	avoidsUpdate := v.Cause == asfound.Crash && s.cluster.Upgraded(g.Node, v.Now) && !s.cluster.Upgraded(refuge, v.Now)
-	return returnsHome || isQuick && avoidsUpdate
+	failsHere := v.WouldEndAgain() && !s.cluster.Upgraded(g.Node, v.Now)
+	return returnsHome || failsHere || isQuick && avoidsUpdate
 }
 
 // startOn starts a guest that is on a node, and proves that it runs. It waits for the guest's storages, servers and lock.

@@ -17,6 +17,9 @@ import (
 // ended soon after its start on an upgraded node is started once more, and the next node waits to see whether it ends again.
 func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, newEnds bool) (endedAgain map[string]time.Time, acted bool, _ error) {
 	record := t.Upgrade().Guests().Record()
+	if record == nil && newEnds { // A resume may have nothing left to drain.
+		record = readFound(ctx, t)
+	}
 	if record == nil {
 		return nil, false, nil
 	}
@@ -55,7 +58,7 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 		watch := module.Condition{Name: v.Guest.String() + " keeps running", Timeout: 15 * time.Minute, Every: 15 * time.Second, Check: func(ctx context.Context) error {
 			f = c.read(ctx)
 			if v, watched := lists.Find(f.verdicts, isWatched); watched && len(f.endedAgain()) == 0 {
-				return errors.New(v.Guest.String() + " had stopped soon after its start on an upgraded node")
+				return errors.New(v.Guest.String() + " had stopped soon after its start")
 			}
 			return nil
 		}}

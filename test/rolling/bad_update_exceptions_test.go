@@ -85,10 +85,6 @@ var exceptions = []*exception{
 		cannotLeave := guestRemains.MatchString(out) || strings.Contains(out, "cannot leave its node")
 		return d.has("start ") && cannotLeave && onNewerOut.MatchString(out)
 	}},
-	{name: "container-powers-off-at-its-start", stopsRun: func(_ shape, d deed, out string) bool {
-		endsItself := d.has("guest-poweroff") || d.ha && d.has("guest-reboot") // HA's start hides a reboot
-		return endsItself && strings.Contains(out, "stopped right after starting")
-	}},
 	{name: "users-migration-leaves-lock", stopsRun: func(_ shape, d deed, out string) bool {
 		return strings.Contains(d.output, "migration finished with problems") && strings.Contains(out, " unlock ")
 	}},

@@ -80,7 +80,7 @@ const (
 	Restart   Cause = "restart"   // A reboot or HA should have started it again.
 	NodeDown  Cause = "node_down" // It went down with its node.
 	Crash     Cause = "crash"
-	EarlyEnd  Cause = "early_end" // A container has ended soon after its start on an upgraded node.
+	EarlyEnd  Cause = "early_end" // A container has ended soon after its start.
 	Paused    Cause = "paused"    // An error has paused it.
 	Offline   Cause = "offline"   // Its node does not answer.
 	Unknown   Cause = "unknown"

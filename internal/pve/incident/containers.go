@@ -70,4 +70,4 @@ func (search) containerPoweroff(c candidate) bool {
 }
 
 // suspect reports whether a quiet end does not look like a poweroff.
-func (e end) suspect() bool { return e.count >= tooManyEnds || (e.count > 0 && e.early) || e.again }
+func (e end) suspect() bool { return e.count >= tooManyEnds || e.again }

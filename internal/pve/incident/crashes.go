@@ -58,8 +58,6 @@ func (e end) describe() string {
 		return "crashed: " + e.how
 	case !e.suspect():
 		return "stopped"
-	case e.early:
-		return "crashed: it stopped right after starting"
 	}
 	return fmt.Sprintf("crashed: it has stopped unexpectedly %d times", e.count)
 }

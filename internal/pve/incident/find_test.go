@@ -119,27 +119,22 @@ func TestOnlyTheGuestsOfARestartedNodeAreLeftDown(t *testing.T) {
 
 func TestQuietEndsOfContainers(t *testing.T) {
 	const crash = "crash:pve1:ct200"
+	twice := func(w *world) { w.pve1.lives(100, 60); w.pve1.lives(170, 60) }
+	third := func(explanation func(*world)) func(*world) {
+		return func(w *world) { twice(w); w.pve1.lives(300, 4); explanation(w) }
+	}
 	tell(t, []story{
 		{name: "powered off", after: func(w *world) { w.pve1.lives(100, 60) }},
-		{name: "dead at once", want: crash, after: func(w *world) { w.pve1.lives(100, 4) }},
-		{name: "healed by HA", want: crash, after: func(w *world) { w.pve1.lives(100, 4); w.pve1.lives(115, 900) }},
-		{name: "on an old node", after: func(w *world) { w.pve2.lives(100, 4) }},
-		{name: "stopped at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzstop:200", "OK") }},
-		{name: "backed up at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzdump:200", "OK") }},
-		{name: "rebooted at once", after: func(w *world) { w.pve1.lives(100, 4); w.pve1.container(105, unitStarted) }},
-		{name: "rebooted as its start ends", after: func(w *world) { w.pve1.lives(100, 1); w.pve1.container(102, unitStarted) }},
-		{name: "another is backed up", want: crash, after: func(w *world) { w.pve1.lives(100, 4); w.pve1.task(103, "vzdump:100", "OK") }},
-		{name: "twice", after: func(w *world) { w.pve1.lives(100, 60); w.pve1.lives(170, 60) }},
-		{name: "again and again", want: crash, after: func(w *world) {
-			for at := 100; at < 300; at += 70 {
-				w.pve1.lives(at, 60)
-			}
-		}},
-		{
-			name:   "a short job",
-			before: func(w *world) { w.pve1.text["i_running"] = "" },
-			after:  func(w *world) { w.pve1.lives(100, 4) },
-		},
+		{name: "dead at once: the verdict starts it again", after: func(w *world) { w.pve1.lives(100, 4) }},
+		{name: "twice", after: twice},
+		{name: "again and again", want: crash, after: third(func(*world) {})},
+		{name: "on an old node", after: func(w *world) { w.pve2.lives(60, 4); w.pve2.lives(80, 4); w.pve2.lives(100, 4) }},
+		{name: "stopped by a task", after: third(func(w *world) { w.pve1.task(303, "vzstop:200", "OK") })},
+		{name: "backed up", after: third(func(w *world) { w.pve1.task(303, "vzdump:200", "OK") })},
+		{name: "rebooted", after: third(func(w *world) { w.pve1.container(305, unitStarted) })},
+		{name: "rebooted as its start ends", after: func(w *world) { twice(w); w.pve1.lives(300, 1); w.pve1.container(302, unitStarted) }},
+		{name: "another is backed up", want: crash, after: third(func(w *world) { w.pve1.task(303, "vzdump:100", "OK") })},
+		{name: "a short job", before: func(w *world) { w.pve1.text["i_running"] = "" }, after: third(func(*world) {})},
 	})
 }
 

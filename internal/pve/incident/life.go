@@ -51,6 +51,8 @@ type Event struct {
 	Arrives bool
 	// Terminated marks a crash in which a program has ended QEMU in an orderly way.
 	Terminated bool
+	// AtOnce marks the end of a container that had only just started.
+	AtOnce bool
 	// Backup names the backup task that was running on the node; "" if there was none.
 	Backup string
 }
@@ -149,6 +151,9 @@ func (l Lives) Unread(host string) string {
 	}
 	return cmp.Or(n.silent, strings.Join(n.unread, "; "))
 }
+
+// Unanswered reports whether a node was asked, and has not answered.
+func (l Lives) Unanswered(host string) bool { return l.on(host).silent != "" }
 
 // Changed reports whether a node got packages, or booted, between two times.
 func (l Lives) Changed(host string, from, until time.Time) bool {
@@ -380,12 +385,10 @@ func (n node) eventOf(e end) Event {
 		event.Detail, event.Terminated = "a program on the node terminated QEMU", true
 	case e.poweredOff():
 		event.Kind = PoweredOff
-	case e.quiet && e.early:
-		event.Detail = "it stopped right after starting"
 	case e.quiet && slices.ContainsFunc(n.journal, starved):
 		event.Detail = "the kernel killed its init for lack of memory"
 	case e.quiet:
-		event.Kind = Ended
+		event.Kind, event.AtOnce = Ended, e.early
 	}
 	return event
 }

@@ -40,6 +40,9 @@ func summary(e Event) string {
 	if e.Arrives {
 		text += " arriving"
 	}
+	if e.AtOnce {
+		text += " at once"
+	}
 	if e.Backup != "" {
 		text += " in a backup"
 	}
@@ -112,14 +115,14 @@ func TestEventsAtTheEndOfAContainer(t *testing.T) {
 	}
 	tellLives(t, "ct200", []lifeStory{
 		{name: "quiet", want: "pve1 started@96, pve1 ended@160", happens: lives(60)},
-		{name: "at once", want: "pve1 started@96, pve1 crashed@104", detail: "right after", happens: lives(4)},
+		{name: "at once", want: "pve1 started@96, pve1 ended@104 at once", happens: lives(4)},
 		{name: "the OOM killer ends its init", want: "pve1 started@96, pve1 crashed@160", detail: "memory", happens: inOrder(lives(60), starves(159, 200))},
 		{name: "it has survived the OOM killer", want: "pve1 started@96, pve1 ended@160", happens: inOrder(lives(60), starves(130, 200))},
 		{name: "another container lacks memory", want: "pve1 started@96, pve1 ended@160", happens: inOrder(lives(60), starves(159, 2001))},
-		{name: "a short life, while the clock is set forward", want: "pve1 started@100, pve1 crashed@704", happens: livesAcross(600, 4)},
+		{name: "a short life, while the clock is set forward", want: "pve1 started@100, pve1 ended@704 at once", happens: livesAcross(600, 4)},
 		{name: "a long life, while the clock is set back", want: "pve1 started@100, pve1 ended@104", happens: livesAcross(-600, 604)},
 		{
-			name: "a task explains the end of one life", want: "pve1 stopped@95, pve1 started@97, pve1 crashed@98",
+			name: "a task explains the end of one life", want: "pve1 stopped@95, pve1 started@97, pve1 ended@98 at once",
 			happens: inOrder(runs(95, "vzshutdown:200", "OK"), func(w *world) {
 				w.pve1.container(96, unitEnded)
 				w.pve1.task(97, "vzstart:200", "OK")

@@ -110,6 +110,7 @@ func (c Cluster) Judge(ids []int) []Verdict {
 		f.Events = slices.Concat(events[""], events[key(g)])
 		slices.SortStableFunc(f.Events, func(a, b incident.Event) int { return a.At.Compare(b.At) })
 		f.Now, f.Written, f.Unread = c.Lives.Now(g.Node), time.Unix(c.Record.Written, 0), c.Lives.Unread(g.Node)
+		f.Unanswered = c.Lives.Unanswered(g.Node)
 		f.Task, f.StoppedForBackup = c.Lives.RunningTask(key(g), g.Lock == "backup"), g.Kind == guest.CT && c.Lives.StoppedForBackup(g.Node, id)
 		f.Upgraded, f.Worked, f.Named = c.Upgraded, c.Record.Worked[g.Node] > 0, c.Update.Names(key(g), g.Node) || f.Silent
 		v := Judge(found, f)

@@ -12,7 +12,8 @@ import (
 )
 
 // A container's power-off and its dead init leave the same traces. An end is suspect if the container had been running
-// for establishedAfter, and has not outlived suspectWithin after pxrun started it on an upgraded node.
+// for establishedAfter, and has not outlived suspectWithin after pxrun started it on an upgraded node. So is an end
+// that follows any start at once.
 const (
 	establishedAfter = time.Hour
 	suspectWithin    = 10 * time.Minute
@@ -55,10 +56,11 @@ type history struct {
 	failedOn, failure string
 	stoppedIn         string // the backup that may have shut the guest down, and then starts it without a task
 
-	// young says that the guest was started shortly before it was found. probation says that pxrun has caused its present
-	// start, on an upgraded node.
+	// young says that the guest may exist for one short job. probation says that pxrun has caused its present start, on an
+	// upgraded node or after a suspect end.
 	young, probation, startedAtHome bool
-	// lived is the length of the life that has ended suspiciously; endedAgain is when its next life did.
+	// lived is the length of the life that has ended suspiciously, until a later life has outlasted it. endedAgain is when
+	// a later life has ended in the same way.
 	lived      time.Duration
 	endedAgain time.Time
 
@@ -78,7 +80,7 @@ func replay(found asfound.Guest, f Facts) *history {
 		}
 		isEarlier := e.At.Before(began) || e.At.Equal(began) && e.Node == found.Node // Both times are whole seconds.
 		if e.Kind == incident.Started && e.ByTask && isEarlier {
-			h.young = h.young || began.Sub(e.At) < establishedAfter && !endsMigration(e, f.Events[:i])
+			h.young = h.young || began.Sub(e.At) < establishedAfter && !isService(f.Guest) && !continuesLife(e, f.Events[:i])
 		} else if !e.Until.Before(began) {
 			h.apply(e)
 		}
@@ -89,10 +91,13 @@ func replay(found asfound.Guest, f Facts) *history {
 	return h
 }
 
-// endsMigration reports whether a start only continues a guest's life on another node, such as in an earlier upgrade.
-func endsMigration(start incident.Event, before []incident.Event) bool {
+// isService reports whether a guest is configured to run at all times.
+func isService(g guest.Guest) bool { return g.OnBoot || g.ByHA() }
+
+// continuesLife reports whether a start only ends a reboot or a migration, such as that of an earlier upgrade.
+func continuesLife(start incident.Event, before []incident.Event) bool {
 	return slices.ContainsFunc(before, func(e incident.Event) bool {
-		return e.Kind == incident.Migrating && start.At.Sub(e.Until) < time.Minute
+		return (e.Kind == incident.Migrating || e.Kind == incident.Restarting) && start.At.Sub(e.Until) < time.Minute
 	})
 }
 
@@ -130,7 +135,7 @@ func (h *history) apply(e incident.Event) {
 	case incident.Migrating:
 		h.migration, h.hasMigrated = &e, true
 	case incident.NodeBooted:
-		if h.cause == "" && e.Node == h.node {
+		if h.cause == "" && e.Node == h.node && !h.hasLeft() {
 			h.end(asfound.NodeDown, e)
 		}
 	default:
@@ -138,6 +143,11 @@ func (h *history) apply(e incident.Event) {
 			h.processEnded(e)
 		}
 	}
+}
+
+// hasLeft reports whether the guest has migrated to a node whose traces show no start, perhaps because they cannot be read.
+func (h *history) hasLeft() bool {
+	return h.migration != nil && h.migration.Done && h.migration.Node == h.node && h.node != h.facts.Guest.Node
 }
 
 func (h *history) start(e incident.Event) {
@@ -180,9 +190,21 @@ func (h *history) setProbation(start incident.Event, migrated bool) {
 	restarted = restarted || upgraded && h.cause == asfound.Crash && h.since.Equal(h.endedAgain)
 	h.probation = restarted || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
-	if !restarted {
+	cutShort := h.probation && h.watchedFor(start.At) < h.lived+watchMargin // pxrun's own stop proves nothing
+	if !restarted && !cutShort {
 		h.lived = 0
 	}
+}
+
+// watchedFor is how long the guest's latest life has lasted, if the next one begins at a time.
+func (h *history) watchedFor(next time.Time) time.Duration {
+	switch {
+	case h.cause != "":
+		return h.since.Sub(h.started)
+	case h.migration != nil:
+		return h.migration.At.Sub(h.started)
+	}
+	return next.Sub(h.started)
 }
 
 // arrived reports whether the live migration of a start has succeeded, or a later one has left from its node.
@@ -215,13 +237,22 @@ func (h *history) processEnded(e incident.Event) {
 		h.end(asfound.Person, e)
 	case e.Kind == incident.Vanished:
 		h.end(asfound.Unknown, e)
-	case e.Kind == incident.Ended && h.probation && !h.young && e.Backup == "" && e.At.Sub(h.started) < suspectWithin+watchMargin:
+	case h.endsSoon(e) && !h.young:
 		h.endedOnProbation(e)
+	case h.endsSoon(e):
+		e.Detail = "or its init has died; it was started less than an hour before the run"
+		h.end(asfound.PowerOff, e)
 	case e.Kind == incident.Ended && e.Backup != "" && h.facts.StoppedForBackup:
 		h.end(asfound.Restart, e)
 	default:
 		h.end(asfound.PowerOff, e)
 	}
+}
+
+// endsSoon reports whether a container has ended unexplained, and soon after its start.
+func (h *history) endsSoon(e incident.Event) bool {
+	lived := e.At.Sub(h.started)
+	return e.Kind == incident.Ended && e.Backup == "" && (h.probation && lived < suspectWithin+watchMargin || e.AtOnce)
 }
 
 func (h *history) endedOnProbation(e incident.Event) {
@@ -230,7 +261,7 @@ func (h *history) endedOnProbation(e incident.Event) {
 		h.endedAgain, e.Detail = e.At, "it stopped again soon after its restart"
 		h.end(asfound.Crash, e)
 	case lived < suspectWithin:
-		h.lived = lived
+		h.lived = max(lived, time.Second) // The times of tasks are rounded.
 		h.end(asfound.EarlyEnd, e)
 	default:
 		h.end(asfound.PowerOff, e)

@@ -25,7 +25,9 @@ type Facts struct {
 	Gone  bool
 	// Runs says that it has a process on its node. Silent says that neither that node nor the cluster can tell.
 	Runs, Silent bool
-	Now          time.Time
+	// Unanswered says that its node was asked for traces, and has not answered.
+	Unanswered bool
+	Now        time.Time
 	// Events are its own and the boots of all nodes, oldest first. Unread says why those of its node are incomplete.
 	Events []incident.Event
 	Unread string
@@ -155,7 +157,7 @@ func (h *history) decide() (_ asfound.Cause, detail string) {
 		return h.cause, ""
 	case stopRequested:
 		return asfound.Person, ""
-	case f.Silent && (h.cause == "" || h.cause == asfound.Pxrun):
+	case f.Silent && (h.cause == "" || h.cause == asfound.Pxrun), f.Unanswered && h.cause == "":
 		return asfound.Offline, ""
 	case f.Task != "" && g.Lock == "backup" && (h.cause == asfound.Restart || h.cause == asfound.Person || h.cause == "" && f.StoppedForBackup):
 		return asfound.Backup, ""
@@ -220,7 +222,7 @@ var reasons = map[asfound.Cause]string{
 	asfound.Restart:   "it did not start again",
 	asfound.NodeDown:  "it went down with its node",
 	asfound.Crash:     "it crashed",
-	asfound.EarlyEnd:  "it stopped soon after its start on an upgraded node",
+	asfound.EarlyEnd:  "it stopped soon after its start",
 	asfound.Paused:    "an error has paused it",
 	asfound.Offline:   "its node does not answer",
 	asfound.Unknown:   "no trace shows why it has stopped",

@@ -45,6 +45,13 @@ func (s *sample) moved() *sample {
 	return s.at(1, incident.Started)
 }
 
+// endsAtOnce is an end right after the start of moved.
+func (s *sample) endsAtOnce() *sample {
+	s.at(1, incident.Ended)
+	s.Events[len(s.Events)-1].AtOnce = true
+	return s
+}
+
 // inBackup is a shutdown, a start and an end of QEMU during one backup job.
 func (s *sample) inBackup(startedByTask, terminated bool) *sample {
 	s.at(1, incident.Stopped).at(3, incident.Started).at(4, incident.Crashed)
@@ -72,6 +79,7 @@ func TestRule(t *testing.T) {
 	named := func(cause asfound.Cause) answer { return answer{cause: cause, difference: true} }
 	vm, ct := func() *sample { return newSample(guest.VM) }, func() *sample { return newSample(guest.CT) }
 	nextDay := func(s *sample) { s.Now = found.Add(25 * time.Hour) }
+	withoutUpdate := func(s *sample) { s.Upgraded = func(string, time.Time) bool { return false } }
 	for name, c := range map[string]struct {
 		*sample
 		want answer
@@ -106,6 +114,13 @@ func TestRule(t *testing.T) {
 		"a young container ends":          {ct().at(-30, incident.Started).moved().at(2, incident.Ended), left(asfound.PowerOff)},
 		"an earlier upgrade has moved it": {ct().at(-30, incident.Migrating, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
 		"it has left in its first second": {vm().at(0, incident.Migrating).with(func(s *sample) { s.Facts.Guest.Node = "b" }).at(0, incident.Started).at(1, incident.Crashed), started(asfound.Crash)},
+		"a young service ends":            {ct().at(-30, incident.Started).moved().at(2, incident.Ended).with(func(s *sample) { s.Facts.Guest.OnBoot = true }), started(asfound.EarlyEnd)},
+		"it was rebooted before the run":  {ct().at(-30, incident.Restarting, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
+		"it ends at once":                 {ct().moved().endsAtOnce(), started(asfound.EarlyEnd)},
+		"it ends at once on an old node":  {ct().moved().endsAtOnce().with(withoutUpdate), started(asfound.EarlyEnd)},
+		"it ends later on an old node":    {ct().moved().at(2, incident.Ended).with(withoutUpdate), left(asfound.PowerOff)},
+		"a young container ends at once":  {ct().at(-30, incident.Started).moved().endsAtOnce(), left(asfound.PowerOff)},
+		"its new node does not answer":    {ct().at(1, incident.Migrating).at(2, incident.NodeBooted).with(func(s *sample) { s.Facts.Guest.Node, s.Unanswered = "b", true }), named(asfound.Offline)},
 		"an unmoved container ends":       {ct().at(2, incident.Ended), left(asfound.PowerOff)},
 		"a restarted container ends":      {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), started(asfound.Crash)},
 		"another guest has its ID":        {vm().at(1, incident.StopNoted, incident.Stopped).at(2, incident.Destroyed), left(asfound.Removed)},
@@ -127,6 +142,19 @@ func TestRestartedContainerIsWatchedForItsLifeAndAMinute(t *testing.T) {
 	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started)
 	s.Retried, s.Runs = 1, true
 	require.Equal(t, found.Add(9*time.Minute), s.judge().WatchUntil)
+}
+
+func TestAMigrationDoesNotEndTheWatchOfAContainer(t *testing.T) {
+	migratedAt := func(minute int) *sample {
+		s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started).at(minute, incident.Migrating)
+		s.Retried, s.Facts.Guest.Node, s.Upgraded = 1, "a", func(string, time.Time) bool { return true }
+		return s.at(minute, incident.Started)
+	}
+	watched := migratedAt(6)
+	watched.Runs = true
+	require.Equal(t, found.Add(10*time.Minute), watched.judge().WatchUntil)
+	require.True(t, migratedAt(6).at(9, incident.Ended).judge().WouldEndAgain())
+	require.Equal(t, asfound.EarlyEnd, migratedAt(20).at(23, incident.Ended).judge().Cause, "it had outlived the watch")
 }
 
 func TestOnlyTheLockOfPxrunsEndedMigrationIsItsOwn(t *testing.T) {
