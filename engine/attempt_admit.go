@@ -67,7 +67,7 @@ func (a *attempt) checkApproval(kind passKind) error {
 // isImplied reports whether the approval of a task covers the change even if the plan has not shown it, such as a wait for HA.
 func isImplied(c module.Change) bool { return c.Implied }
 
-// checkIncidents asks the watch of a rolling block before a second drain, before the first change after a drain, and before an
+// checkIncidents asks the watch of a rolling block before each further pass of a drain, before the first change after a drain, and before an
 // installation.
 func (a *attempt) checkIncidents(ctx context.Context, kind passKind) error {
 	w := a.r.watchOf(a.n.block)
@@ -76,6 +76,8 @@ func (a *attempt) checkIncidents(ctx context.Context, kind passKind) error {
 		return nil
 	case kind == secondDrain: // After an incident, this host will not be upgraded, so no further guest must stop for it.
 		return a.r.checkWatchBeforeChange(ctx, w, a.subject)
+	case kind == laterPass && a.n == w.drainTask: // Guests have started since the last check, which did not see their agents.
+		return w.runCheck(ctx, a.r.watchTarget(w, a.subject), func(t module.Target) error { return w.Poll(ctx, t) })
 	case a.n.isSupportingTask(), len(withoutQuestions(a.changes)) == 0:
 		return nil
 	}
