@@ -123,6 +123,9 @@ func (f *evacuation) awaitEmpty(ctx context.Context, t module.Target) error {
 			}
 			f.busy = cmp.Or(f.busy, s.Now)
 			f.followAll(ctx, t, s)
+			if err := f.removeNewUIDs(ctx, t); err != nil {
+				return err
+			}
 			if locked, err = f.lockedGuest(ctx, t, waited); err != nil {
 				return err
 			}

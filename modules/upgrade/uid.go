@@ -2,10 +2,12 @@ package upgrade
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -28,6 +30,16 @@ func (w *world) removeUIDsForHA(ctx context.Context, t module.Target, plans []ro
 		}
 	}
 	return nil
+}
+
+// removeNewUIDs follows a failed attempt of the HA manager. A guest gets a uid again when it arrives or starts on the node.
+func (f *evacuation) removeNewUIDs(ctx context.Context, t module.Target) error {
+	isOlder := func(node string) bool { return f.drain.w.DropsUID(f.node, node) }
+	if len(f.failed) == 0 || !t.Upgrade().RollsBack() || !slices.ContainsFunc(t.Cluster().Nodes, isOlder) {
+		return nil
+	}
+	failed := lists.Map(f.failed, func(sid string) guest.Guest { return guest.Named(ha.Guest{SID: sid, Node: f.node}) })
+	return moves.RemoveUIDs(ctx, t, f.node, failed...)
 }
 
 // removeUIDsForRevert precedes the undos of a node's drain. If it fails, they report the guests that stay away.
