@@ -397,49 +397,49 @@ runbook "rolling_upgrade" {
   }
 
   # Time limits for each phase of a node.
-  argument "drain_within" {
+  argument "drain_within" { # @advised
     type        = string
     default     = "6h"
     description = "Time limit for draining a node"
     group       = "Time limits"
   }
-  argument "move_within" {
+  argument "move_within" { # @advised
     type        = string
     default     = "2h"
     description = "Time limit for migrating one guest"
     group       = "Time limits"
   }
-  argument "unlocked_within" {
+  argument "unlocked_within" { # @advised
     type        = string
     default     = null
     description = "How long to wait for a locked guest; by default as long as the window allows, and at least 30m"
     group       = "Time limits"
   }
-  argument "upgrade_within" {
+  argument "upgrade_within" { # @advised
     type        = string
     default     = "2h"
     description = "Time limit for installing a node's packages"
     group       = "Time limits"
   }
-  argument "return_within" {
+  argument "return_within" { # @advised
     type        = string
     default     = "30m"
     description = "Time limit for rebooting a node"
     group       = "Time limits"
   }
-  argument "healthy_within" {
+  argument "healthy_within" { # @advised
     type        = string
     default     = "1h"
     description = "Time limit for Ceph to recover after each node"
     group       = "Time limits"
   }
-  argument "stalled_within" {
+  argument "stalled_within" { # @advised
     type        = string
     default     = "10m"
     description = "How long to wait if Ceph recovery makes no progress"
     group       = "Time limits"
   }
-  argument "release_within" {
+  argument "release_within" { # @advised
     type        = string
     default     = "3h"
     description = "Time limit for returning a node to service"
