@@ -88,6 +88,9 @@ func drawSetting(r *rand.Rand, s *shape) setting {
 func (e *setting) drawPackages(r *rand.Rand, s *shape) {
 	if r.IntN(3) == 0 {
 		e.packages = []string{newRelease, newKernel, newManager, newQEMU}
+		if s.pve == firstNine { // the lab knows no QEMU of the next release
+			s.updates = []string{"release", "qemu", "pve-manager=" + s.next()}
+		}
 		return
 	}
 	manager := "pve-manager=" + map[string]string{eight: "8.4.2", nine: "9.1.9", lastNineTwo: firstNine, firstNine: "9.3.2"}[s.pve]

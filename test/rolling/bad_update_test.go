@@ -31,6 +31,12 @@ func TestScenarioBadUpdates(t *testing.T) {
 	if *seedFlag > 0 {
 		return
 	}
+	for _, seed := range keptWithOwners {
+		t.Run(fmt.Sprint("kept ", seed), func(t *testing.T) {
+			t.Parallel()
+			playDrawnNight(t, seed, true)
+		})
+	}
 	for seed, wanted := range keptNights {
 		t.Run(fmt.Sprint("kept ", seed), func(t *testing.T) {
 			t.Parallel()
@@ -91,7 +97,19 @@ var keptNights = map[uint64][]string{
 	20578:  {failsLast, sameQEMU, haVM, automaticRollback},
 }
 
-// playDrawnNight returns the features of the night. The kept nights were drawn without the acts of owners, and before 9.2.
+// keptWithOwners are seeds that have found faults among the acts of owners, or on the way to 9.3.
+var keptWithOwners = []uint64{
+	13290, // An HA container gets a uid while the rollback drains its node.
+	13331, // A VM starts during the drain, and the update silences its agent.
+	13413, // HA returns containers whose init has died, and the last soak is short.
+	13431, // A node resets, and has the only trace of an owner's stop.
+	13462, // An owner's stop meets the migration of a container.
+	13466, // A short-lived container ends right after its migration.
+	13475, // Containers end a second time while pxrun is dead.
+	13537, // The node of a rollback boots slowly.
+}
+
+// playDrawnNight returns the features of the night. The seeds of keptNights were drawn without the acts of owners, and before 9.2.
 func playDrawnNight(t *testing.T, seed uint64, withOwners bool) (had []string) {
 	r := rand.New(rand.NewPCG(seed, 3))
 	forSetting := rand.New(rand.NewPCG(seed, 4))
