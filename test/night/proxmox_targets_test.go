@@ -53,6 +53,20 @@ func TestProxmoxSendsFromAnyNodeThatAnswers(t *testing.T) {
 	}
 }
 
+func TestProxmoxSendsOnEachRelease(t *testing.T) {
+	for _, release := range []string{"8.4.1", "9.2.11", "9.3.1"} {
+		t.Run(release, func(t *testing.T) {
+			at(t, sunday, func(t *testing.T, n *night) {
+				n.release = release
+				n.cluster("pve", 1)
+				n.site += throughProxmox
+				n.laptop("ann").must("notify", "test", "pve")
+				require.Len(t, n.mailed("test message", "pve1"), 1)
+			})
+		})
+	}
+}
+
 func TestEachClusterSendsItsOwnMessagesThroughProxmox(t *testing.T) {
 	at(t, sunday, func(t *testing.T, n *night) {
 		n.cluster("east", 1)
