@@ -93,7 +93,7 @@ func (d DatacenterDiff) Needs() (string, Feature) {
 	case d.Option == "next-id":
 		for _, part := range []string{"enforce", "unique"} {
 			if config.ParseProperties(d.Want, "")[part] != "" {
-				return "next-id." + part, Release93
+				return "next-id." + part, EnforcedIDs
 			}
 		}
 	case d.Option == "crs":

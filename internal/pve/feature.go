@@ -9,8 +9,12 @@ import (
 // releases, so the number of the release does not say whether a node has one.
 type Feature struct{ Package, Since string }
 
-// Release93 stands for the features of Proxmox VE 9.3 whose first version is not known.
-var Release93 = Feature{Package: "pve-manager", Since: "9.3.0"}
+// These features of Proxmox VE 9.3 came with updates of 9.2, by the changelog of pve-manager.
+var (
+	MatcherExpressions = Feature{Package: "pve-manager", Since: "9.2.26"}
+	EnforcedIDs        = Feature{Package: "pve-manager", Since: "9.2.30"}
+	TokenPolicy        = Feature{Package: "pve-manager", Since: "9.2.31"}
+)
 
 // In reports whether a node with these packages, as ParsePackages returns them, has the feature. A package that is not
 // among them has no features; a version newer than any known has all.

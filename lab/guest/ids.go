@@ -16,7 +16,7 @@ import (
 
 const usedIDsFile = "/etc/pve/virtual-guest/used-guest-ids"
 
-func (a *actor) recordsIDs() bool { return a.node.Release().Has("pve-manager", "9.3.0") }
+func (a *actor) recordsIDs() bool { return a.node.Release().Has("pve-manager", "9.2.30") }
 
 // idFlag reports whether a flag of next-id is in effect.
 func (a *actor) idFlag(name string) bool {

@@ -70,7 +70,7 @@ func Install(node *cluster.Node) {
 		}
 		if kind == "matcher" {
 			all["expression"] = pvetool.Option{Check: func(string) string {
-				if !node.Release().Has("pve-manager", "9.3.0") {
+				if !node.Release().Has("pve-manager", "9.2.26") {
 					return "property is not defined in schema and the schema does not allow additional properties"
 				}
 				return ""

@@ -115,7 +115,7 @@ func (n *Node) datacenterOptions() map[string]pvetool.Option {
 			if name == "crs" && (strings.Contains(v, "dynamic") || strings.Contains(v, "ha-auto-rebalance")) && !n.n.Release().Has("pve-cluster", "9.1.2") {
 				return "invalid format - format error"
 			}
-			if name == "next-id" && (strings.Contains(v, "enforce") || strings.Contains(v, "unique")) && !n.n.Release().Has("pve-manager", "9.3.0") {
+			if name == "next-id" && (strings.Contains(v, "enforce") || strings.Contains(v, "unique")) && !n.n.Release().Has("pve-manager", "9.2.30") {
 				return "invalid format - format error"
 			}
 			return ""

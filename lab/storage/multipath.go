@@ -7,7 +7,7 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-func (n *Node) managesMultipath() bool { return n.n.Release().Has("pve-manager", "9.3.0") }
+func (n *Node) managesMultipath() bool { return n.n.Release().Has("pve-manager", "9.2.34") }
 
 // syncMultipath maps the LUNs that multipath.cfg and the iSCSI storages ask for (pve-storage, Multipath/Generator.pm). The lab's
 // LUNs belong to no target, so a storage asks for all of them. Overrides and aliases are not simulated.

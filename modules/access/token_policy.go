@@ -19,7 +19,7 @@ func checkTokenPolicy(ctx context.Context, s *reconcile.Session, step reconcile.
 		return nil
 	}
 	view, err := members.Recent(ctx, s.Target, tokens.Noun+" "+step.Want.Key)
-	if err != nil || !slices.ContainsFunc(view.States, func(n pve.NodeState) bool { return n.Host == s.Node && pve.Release93.In(n.Packages) }) {
+	if err != nil || !slices.ContainsFunc(view.States, func(n pve.NodeState) bool { return n.Host == s.Node && pve.TokenPolicy.In(n.Packages) }) {
 		return err
 	}
 	options, err := module.Remember(s.Target, "datacenter options "+s.Node, module.UntilWrite, func() (pve.Datacenter, error) {

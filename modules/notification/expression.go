@@ -83,7 +83,7 @@ func guardExpression(ctx context.Context, s *reconcile.Session, step reconcile.S
 	if err != nil {
 		return err
 	}
-	if refusals := view.Lacking(gate, "a matcher's expression", pve.Release93, "use rules until all nodes are upgraded"); len(refusals) > 0 {
+	if refusals := view.Lacking(gate, "a matcher's expression", pve.MatcherExpressions, "use rules until all nodes are upgraded"); len(refusals) > 0 {
 		return refusals
 	}
 	return nil
