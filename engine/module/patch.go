@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// PatchResult is what the module guest_upgrade has done to a guest.
+// PatchResult is what patching has done to a guest or another host.
 type PatchResult string
 
 // The results.
@@ -13,17 +13,39 @@ const (
 	PatchUpdated      PatchResult = "updated"
 	PatchUpToDate     PatchResult = "up to date"
 	PatchSkipped      PatchResult = "skipped"
+	PatchNotPatched   PatchResult = "not patched"
 	PatchNotAttempted PatchResult = "not attempted"
 	PatchRolledBack   PatchResult = "rolled back"
 	PatchFailed       PatchResult = "failed"
 )
 
-// PatchedGuest is a journal entry (Record) with the result of one guest.
+// PatchedGuest is a journal entry (Record) with the result of one machine.
 type PatchedGuest struct {
-	// Guest is a name such as "ct 200 (web)".
+	// Guest is a name such as "ct 200 (web)", or the name of a host.
 	Guest  string      `json:"guest"`
 	Result PatchResult `json:"result"`
-	Detail string      `json:"detail,omitempty"`
+	// Detail says the rest in one line: the count of packages, what is held, outdated services, or the cause of a failure.
+	Detail string   `json:"detail,omitempty"`
+	Tags   []string `json:"tags,omitempty"`
+	// Problem names the reason for PatchNotPatched. If the site has Accepted it, the row counts as a success.
+	Problem  string `json:"problem,omitempty"`
+	Accepted bool   `json:"accepted,omitempty"`
+	// NeedsReboot says that the updates take effect only after a reboot.
+	NeedsReboot bool `json:"needs_reboot,omitempty"`
+	// Packages are those that the run has installed.
+	Packages []PatchedPackage `json:"packages,omitempty"`
+}
+
+// PatchedPackage is one installed update. From is "" for a new package.
+type PatchedPackage struct {
+	Name string `json:"name"`
+	From string `json:"from,omitempty"`
+	To   string `json:"to"`
+}
+
+// IsUnsuccessful reports whether the row keeps its run from succeeding.
+func (r PatchedGuest) IsUnsuccessful() bool {
+	return r.Result == PatchFailed || r.Result == PatchRolledBack || r.Result == PatchNotPatched && !r.Accepted
 }
 
 // Kind implements Record.
