@@ -387,6 +387,8 @@ type Summary struct {
 	Judged bool `json:"guests_judged,omitempty"`
 	// Interrupted are the guests that have stopped, crashed or restarted in any attempt, or that HA has not returned.
 	Interrupted []Interruption `json:"guests_interrupted,omitempty"`
+	// Patched has the last result of each machine in any attempt, without its packages.
+	Patched []module.PatchedGuest `json:"patched,omitempty"`
 	// Findings are declared and not in effect.
 	Findings []finding.Finding `json:"findings,omitempty"`
 	// Undeclared is the access beyond the site, as the plan of the run has it.
