@@ -17,10 +17,10 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-// HardwareScript prints the locks, disks and devices of all guests in one pass, since pmxcfs serves their files one at
+// HardwareScript prints the locks, tags, disks and devices of all guests in one pass, since pmxcfs serves their files one at
 // a time. It exits with 2 if a file has vanished, and is then repeated.
 var HardwareScript = "cd /etc/pve/nodes && { " + frame.Glob("*/qemu-server/*.conf */lxc/*.conf") + `
-grep -aHsE '^\[|^(lock|lxc\.mount\.entry|` +
+grep -aHsE '^\[|^(lock|tags|lxc\.mount\.entry|` +
 	`(` + diskkey.Attached + `|hostpci|usb|serial|parallel|virtiofs|dev)[0-9]*) ?[:=]' /dev/null "$@"; }`
 
 // FailoverReads are what ParseFailover needs besides storage.cfg and HardwareScript.

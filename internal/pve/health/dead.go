@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"path"
 	"slices"
@@ -28,20 +29,30 @@ func (n Node) guestLines() string {
 // reportGap is for how many seconds a working storage may go unreported; pvestatd goes round every ten.
 const reportGap = 60
 
+// presentOptions yields each of the guestLines with its guest's ID, except those of snapshots and pending changes.
+func presentOptions(lines string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		inSnapshot := ""
+		for line := range strings.Lines(lines) {
+			file, option, _ := strings.Cut(strings.TrimSpace(line), ".conf:")
+			if strings.HasPrefix(option, "[") {
+				inSnapshot = file
+			}
+			if file != inSnapshot && !yield(int(number(path.Base(file))), option) {
+				return
+			}
+		}
+	}
+}
+
 // guestDisks are, by guest, the storages of its present disks, and the paths of those that are on none.
 func guestDisks(lines string) map[int][]string {
 	disks := map[int][]string{}
-	inSnapshot := ""
-	for line := range strings.Lines(lines) {
-		file, option, _ := strings.Cut(strings.TrimSpace(line), ".conf:")
-		if strings.HasPrefix(option, "[") {
-			inSnapshot = file
-		}
+	for id, option := range presentOptions(lines) {
 		key, value, _ := strings.Cut(option, ":")
-		if file == inSnapshot || !diskkey.Is(key) || strings.Contains(value, "media=cdrom") {
+		if !diskkey.Is(key) || strings.Contains(value, "media=cdrom") {
 			continue
 		}
-		id := int(number(path.Base(file)))
 		for part := range strings.SplitSeq(strings.TrimSpace(value), ",") {
 			volume := strings.TrimPrefix(strings.TrimPrefix(part, "file="), "volume=")
 			if place, _, _ := strings.Cut(volume, ":"); !strings.Contains(place, "=") {

@@ -207,6 +207,14 @@ func TestFindings(t *testing.T) {
 	}
 }
 
+func TestAGuestHasItsPresentTags(t *testing.T) {
+	const conf = "pve1/qemu-server/100.conf:"
+	r := judge(t, func(a, _ map[string]string) {
+		a["h_locks"] = conf + "tags: web;prod\n" + conf + "[old]\n" + conf + "tags: test\n"
+	})
+	require.Equal(t, []string{"prod", "web"}, r.GuestList[0].Tags)
+}
+
 func TestEveryFindingSaysHowToLookAndWhatToDo(t *testing.T) {
 	r := judge(t, func(a, b map[string]string) {
 		a["h_df"], a["h_ceph"], a["ha_manager"], b["h_failed"] = "Filesystem 1-blocks\n/dev/a 100 96 4 96% /\n", "rc1|Error", "{", "x.service loaded failed failed\n"

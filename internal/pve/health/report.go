@@ -129,6 +129,8 @@ type Guest struct {
 	Lock   string `json:"lock,omitempty"`
 	CPUs   int    `json:"cpus,omitempty"`
 	Memory int64  `json:"memory_bytes,omitempty"`
+
+	Tags []string `json:"tags,omitempty"`
 }
 
 // Storage is one entry of storage.cfg, as the nodes use it.

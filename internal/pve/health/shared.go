@@ -33,7 +33,7 @@ func (r *Report) guests(n Node, s *ha.State) {
 		id := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".conf")
 		locks[id] = strings.TrimSpace(lock)
 	}
-	r.GuestList = listGuests(s, locks)
+	r.GuestList = listGuests(s, locks, guestTags(n.guestLines()))
 	for _, g := range r.GuestList {
 		if g.Status == "unknown" {
 			r.noteUnseen(r.host(g.Node), "paused")
@@ -63,14 +63,25 @@ func guestKey(all []pve.Guest, id string) string {
 	return g.Key()
 }
 
-func listGuests(s *ha.State, locks map[string]string) (all []Guest) {
+// guestTags are the present tags, by guest.
+func guestTags(lines string) map[int][]string {
+	tags := map[int][]string{}
+	for id, option := range presentOptions(lines) {
+		if list, ok := strings.CutPrefix(option, "tags:"); ok {
+			tags[id] = config.SplitList(list)
+		}
+	}
+	return tags
+}
+
+func listGuests(s *ha.State, locks map[string]string, tags map[int][]string) (all []Guest) {
 	for _, g := range s.Guests {
 		kind, number, _ := strings.Cut(g.SID, ":")
 		id, _ := strconv.Atoi(number)
 		size := s.GuestUsage[id].Max
 		guest := Guest{
 			ID: id, Type: kind, Name: g.Name, Node: g.Node, Status: cmp.Or(g.Running, "unknown"), Lock: locks[number],
-			CPUs: int(size.CPUs), Memory: int64(size.Memory),
+			CPUs: int(size.CPUs), Memory: int64(size.Memory), Tags: tags[id],
 		}
 		if g.Template {
 			guest.Status = "template"
