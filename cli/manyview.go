@@ -161,8 +161,8 @@ func (v *view) Plans(parts []*controller.Part) error {
 	return write()
 }
 
-// rolledBack reports whether a run has rolled its update back, so that it cannot be resumed.
-func (v *view) rolledBack(run string) bool {
+// hasNothingToResume reports whether a failed run has rolled its update back, or has finished all its tasks.
+func (v *view) hasNothingToResume(run string) bool {
 	if run == "" {
 		return false
 	}
@@ -171,7 +171,7 @@ func (v *view) rolledBack(run string) bool {
 		return false
 	}
 	info, err := store.Info(run)
-	return err == nil && info.Ended != nil && info.Ended.RolledBack
+	return err == nil && info.Ended != nil && (info.Ended.RolledBack || info.Ended.TasksDone)
 }
 
 func (v *view) Outcome(parts []*controller.Part) error {
@@ -186,7 +186,7 @@ func (v *view) Outcome(parts []*controller.Part) error {
 		case p.Request.Rehearsal:
 		case p.Ready():
 			row.Result, row.Next = "not started", "repeat this command"
-		case p.Code() != exitOK && v.rolledBack(p.Run):
+		case p.Code() != exitOK && v.hasNothingToResume(p.Run):
 			row.Next = "pxrun runs show " + p.Run + v.stateFlag()
 		case p.Run != "" && (p.Code() == exitPartly || p.Code() == exitInterrupted):
 			row.Next = "pxrun resume " + p.Run + v.stateFlag()

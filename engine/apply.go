@@ -56,7 +56,7 @@ func (e *Engine) Apply(ctx context.Context, rb *Runbook, p *Plan) (event.Summary
 		r.checkFinishedWork(ctx)
 	}
 	status, err = r.rollback.completeSummary(&s, status, err)
-	s.Remedy = e.remedyOfRun(s, status, err)
+	s.Remedy, s.TasksDone = e.remedyOfRun(s, status, err), areTasksDone(err)
 	told := e.end(ctx, event.RunDone{Status: status, Summary: s, Reason: endReason(err), Duration: e.cfg.Clock.Now().Sub(start)})
 	return s, errors.Join(err, told)
 }
@@ -81,6 +81,10 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 	if down := r.e.verdict.failure(); down != nil && (err == nil || isPostponed) {
 		return event.Failed, down
 	}
+	if unpatched := r.e.unpatched.failure(); unpatched != nil && isPostponed {
+		unpatched.Reason += ". " + ended.Reason
+		return event.Failed, unpatched
+	}
 	if isPostponed {
 		return event.Deferred, err
 	}
@@ -94,6 +98,9 @@ func (r *run) verdict(ctx context.Context, s event.Summary, err error) (event.St
 		err = &RunError{Status: status, Reason: "the run did not complete all tasks: see the summary"}
 	} else if len(r.e.cfg.Postponed) > 0 {
 		return event.Deferred, &RunError{Status: event.Refused, Reason: "The run stays unfinished for the hosts outside --limit."}
+	} else if unpatched := r.e.unpatched.failure(); unpatched != nil {
+		unpatched.tasksDone = true
+		return event.Failed, unpatched
 	}
 	return status, err
 }

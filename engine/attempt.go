@@ -169,9 +169,7 @@ func (a *attempt) hasChanged() bool { return len(a.outcome.done) > a.doneEarlier
 // finish runs the after scripts, stores the task's result, and records that the task is complete. The scripts return the host
 // to its normal state, so they need no admission.
 func (a *attempt) finish(ctx context.Context) error {
-	if a.writable.output.unchanged { // The command's changed_when was false, and the command is the last change so far.
-		a.outcome.done = a.outcome.done[:len(a.outcome.done)-1]
-	}
+	a.dropDiscounted(ctx)
 	if err := a.makeChanges(ctx, a.after); err != nil {
 		return err
 	}

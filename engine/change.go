@@ -92,6 +92,7 @@ func (c *runningChange) recordStart(ctx context.Context, shown module.Change) (c
 func (c *runningChange) callModule(ctx context.Context) (event.ChangeDone, error) {
 	r, n := c.r, c.n
 	start := r.e.cfg.Clock.Now()
+	c.resetUnchanged()
 	over := r.e.links.calm.change()
 	if r.b.findings != nil {
 		r.b.findings.changesBegun.Add(1)

@@ -31,6 +31,7 @@ type Engine struct {
 	packages     packagePins
 	outside      outsideLog
 	accepted     acceptedLog
+	unpatched    unpatchedLog
 
 	asking chan struct{} // one question at a time: see attend
 

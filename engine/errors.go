@@ -56,6 +56,7 @@ type RunError struct {
 
 	postponed bool // nothing went wrong: a rolling block has used its time
 	partly    bool // the tasks are done, but a guest is down
+	tasksDone bool // a resume has nothing to continue
 }
 
 func (e *RunError) Error() string { return e.Reason }

@@ -26,8 +26,9 @@ import (
 // commandOutput holds the outputs that a module has handed over during one attempt.
 type commandOutput struct {
 	value any
-	// unchanged says that the command does not count as a change.
-	unchanged bool
+	// unchanged says that the latest change does not count. discounted lists all such changes of the attempt.
+	unchanged  bool
+	discounted []made
 }
 
 // KeepOutputs implements module.Output.

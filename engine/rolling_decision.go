@@ -341,6 +341,13 @@ func (t *target) OutOfTime() string {
 	return ""
 }
 
+// Defer implements module.Rules.
+func (t *target) Defer(reason string) {
+	if !t.isPlanning() {
+		t.run.failWith(&RunError{Status: event.Refused, Reason: reason, postponed: true})
+	}
+}
+
 // SpareTime implements module.Rules.
 func (t *target) SpareTime() time.Duration {
 	if t.isPlanning() || t.block == nil {

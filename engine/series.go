@@ -454,7 +454,7 @@ func (s *Series) End(ctx context.Context, failed error) (event.Summary, error) {
 	if err != nil {
 		s.readAfterStop(ctx)
 	}
-	sum.Remedy = s.e.remedyOfRun(sum, status, err)
+	sum.Remedy, sum.TasksDone = s.e.remedyOfRun(sum, status, err), areTasksDone(err)
 	told := s.e.end(ctx, event.RunDone{Status: status, Summary: sum, Reason: endReason(err), Duration: s.e.cfg.Clock.Now().Sub(s.began)})
 	return sum, errors.Join(err, told)
 }

@@ -221,6 +221,7 @@ func (t *target) Record(host string, r module.Record) {
 	t.e.failedStarts.forgetIfOutageEnded(r)
 	t.e.censuses.add(r)
 	t.e.accepted.add(r)
+	t.e.unpatched.add(r)
 	t.e.rollbacks.add(host, r)
 	if reading, ok := r.(module.Reading); ok && t.gates != nil && (reading.Took > 0 || reading.Gate == "") {
 		t.gates.add(GatePlan{Reading: reading})
@@ -264,6 +265,9 @@ func (t *target) Sleep(ctx context.Context, d time.Duration) error {
 func (t *target) waiting(ctx context.Context) (context.Context, func()) {
 	if t.run == nil {
 		return ctx, func() {}
+	}
+	if module.IsFinishing(ctx) {
+		return untilClosed(ctx, t.e.cfg.Shutdown, func() error { return ErrHandedOver })
 	}
 	return t.run.stopper.waiting(ctx)
 }

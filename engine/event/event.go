@@ -399,6 +399,8 @@ type Summary struct {
 	Accepted []module.Reading `json:"accepted,omitempty"`
 	// Remedy gets past the refusals; nil if none has an override for it.
 	Remedy *remedy.Remedy `json:"remedy,omitempty"`
+	// TasksDone says that a failed run has finished all its tasks, so that a resume has nothing to continue.
+	TasksDone bool `json:"tasks_done,omitempty"`
 	// Incomplete are the places from which a script may go another way than its plan. Only plans have them.
 	Incomplete []preview.Gap `json:"incomplete,omitempty"`
 	// Rollback is nil unless the run has failed after an upgrade that can be taken back, or has tried that itself.

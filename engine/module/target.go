@@ -117,6 +117,8 @@ type Rules interface {
 	Occupy(ctx context.Context, slots map[string]int) (leave func(), err error)
 	// OutOfTime names the time limit of the run, or of its earlier blocks, that has expired. It returns "" if none has.
 	OutOfTime() string
+	// Defer ends the run after the task, as unfinished but not failed. The task leaves work for the next run, because it is OutOfTime.
+	Defer(reason string)
 	// SpareTime is how long the work on the task's host may be delayed, and yet end within the schedule's window, the block's
 	// hours, and stop_after. It is not positive if there is no limit.
 	SpareTime() time.Duration
@@ -178,7 +180,7 @@ type Output interface {
 	KeepOutputs(outputs any)
 	// OutputsUsed reports whether a later task may use the outputs, so that they must be complete.
 	OutputsUsed() bool
-	// ReportUnchanged says that the command which has just run does not count as a change.
+	// ReportUnchanged says that the running change has changed nothing that counts. It is not for changes in a Group.
 	ReportUnchanged()
 	// ReportWait shows a wait that the module polls itself, without Target.WaitFor. name is the awaited state, such as "the gate opens".
 	// Call checkFailed after each unsuccessful check, and end once when the wait is over, with nil if it has succeeded.

@@ -74,6 +74,7 @@ func (g *groups) Gates() []module.Gate                                 { return 
 func (*groups) GateQuestion(string) module.GateQuestion                { return module.GateQuestion{} }
 func (*groups) Occupy(context.Context, map[string]int) (func(), error) { return func() {}, nil }
 func (*groups) OutOfTime() string                                      { return "" }
+func (*groups) Defer(string)                                           {}
 func (g *groups) SpareTime() time.Duration                             { return g.Spare }
 func (*groups) Unapproved() bool                                       { return false }
 

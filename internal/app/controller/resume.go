@@ -145,7 +145,7 @@ func Incomplete(run journal.Info, hasPlan bool) bool {
 		return hasPlan || !run.BeganHere() // a run from elsewhere was fetched from the nodes, which store only approved runs
 	}
 	approved := run.Ended.Began || run.Waited // it began its tasks, or waited for its window or the lease
-	return approved && !summary.Succeeded(run.Ended.Status)
+	return approved && !summary.Succeeded(run.Ended.Status) && !run.Ended.TasksDone
 }
 
 func rolledBack(run journal.Info) bool { return len(run.Rollbacks) > 0 }

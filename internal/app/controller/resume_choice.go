@@ -147,7 +147,7 @@ func unfinishedRuns(newestFirst []journal.Info) []journal.Info {
 		if r.State == journal.Running || endedBeforeFirstTask(r) || rolledBack(r) {
 			continue // it has nothing to resume
 		}
-		if hasSucceeded(r.Meta) {
+		if hasSucceeded(r.Meta) || r.Ended != nil && r.Ended.TasksDone {
 			succeeded = append(succeeded, r)
 			continue
 		}

@@ -332,7 +332,7 @@ func endOf(h event.History) *Ended {
 		RolledBack: h.Rollback.Last.State.Over(), Upgraded: h.Rollback.Ahead(),
 		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks, RejectedBy: rejectedBy(h),
 	}
-	end.GuestsDown = hasGuestsDown(h.Summary)
+	end.GuestsDown, end.TasksDone = hasGuestsDown(h.Summary), h.Summary.TasksDone
 	if end.RolledBack {
 		end.RolledBackOn = h.Rollback.Last.Hosts
 	}

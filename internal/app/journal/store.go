@@ -124,6 +124,8 @@ type Ended struct {
 	RejectedBy string `json:"rejected_by,omitempty"`
 	// GuestsDown says that a guest that should run was down.
 	GuestsDown bool `json:"guests_down,omitempty"`
+	// TasksDone says that the run has failed, but has left nothing to resume.
+	TasksDone bool `json:"tasks_done,omitempty"`
 	// Exit is the exit code of the process; 0 also if that is not known.
 	Exit int `json:"exit,omitempty"`
 }

@@ -294,6 +294,8 @@ func (t *tracker) next(b event.RunDone) (action, command string) {
 		return "check for remaining temporary changes", "pxrun release" + t.SharedFlags
 	case t.opening.Urgent:
 		return "when the power is back, start the cluster", "pxrun apply cluster_start" + t.Flags
+	case b.Summary.TasksDone:
+		return "fix or accept the problem", summary.ExplainUnpatched
 	case t.began:
 		action, command = "resume", "pxrun resume "+t.id+t.SharedFlags
 	case t.scheduled(): // without a change the cluster has no record of it

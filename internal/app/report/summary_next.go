@@ -74,6 +74,8 @@ func (t transcript) next(b event.RunDone) []string {
 		command = releaseAgain(b.Summary.Left) + t.Flags
 	case t.start.Command == rehearsal:
 		lead, command = "A rehearsal cannot be resumed. Repeat this command with the same arguments:", "pxrun rehearse"
+	case b.Summary.TasksDone:
+		lead, command = "Fix or accept each problem before the next run. See:", summary.ExplainUnpatched
 	case t.start.Urgent:
 		lead, command = afterUrgent, startCluster+t.Flags
 	case b.Status == event.Cancelled, b.Status == event.Deferred:

@@ -95,3 +95,6 @@ func onlyAdvisesRollback(fix remedy.Obstacle, r *remedy.Remedy) bool {
 	named := slices.ContainsFunc(r.Offers(), func(o remedy.Option) bool { return slices.Contains(o.Accept, fix.Problem) })
 	return named && fix.Risk == "" && fix.Fix == rollbacks.IncidentFix
 }
+
+// ExplainUnpatched replaces the advice to resume if all tasks are done, and a machine is not patched.
+const ExplainUnpatched = "pxrun explain patching"
