@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/aptget"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -32,10 +33,7 @@ const (
 
 // Get is apt-get that never asks anything (reference §7.3).
 func Get(args ...string) transport.Command {
-	return transport.Command{Argv: append([]string{"apt-get"}, args...), Env: map[string]string{
-		"DEBIAN_FRONTEND": "noninteractive", "DEBIAN_PRIORITY": "critical", "APT_LISTCHANGES_FRONTEND": "none",
-		"NEEDRESTART_MODE": "l", "NEEDRESTART_SUSPEND": "1", "UCF_FORCE_CONFFOLD": "1", "LC_ALL": "C",
-	}}
+	return transport.Command{Argv: append([]string{"apt-get"}, args...), Env: aptget.Env()}
 }
 
 // Job runs apt detached, to its end, and turns its last complaint into the error.
@@ -62,22 +60,12 @@ func Error(r transport.Result, c transport.Command) error {
 	if err == nil {
 		return nil
 	}
-	var said []string
-	unmet := false
-	for line := range strings.Lines(string(r.Stdout) + "\n" + string(r.Stderr)) {
-		text, complaint := strings.CutPrefix(strings.TrimSpace(line), "E: ")
-		if !strings.HasPrefix(line, " ") {
-			unmet = strings.HasPrefix(line, "The following packages have unmet dependencies")
-		}
-		if complaint || unmet && strings.HasPrefix(line, " ") {
-			said = lists.AppendNew(said, text)
-		}
-	}
-	if len(said) == 0 {
+	said := aptget.Complaints(outputOf(r))
+	if said == "" {
 		return err
 	}
 	program := strings.TrimSpace("apt-get " + verbOf(append(strings.Fields(c.Script), c.Argv...)))
-	return fmt.Errorf("%s: exit %d: %s%s", program, r.Exit, strings.Join(said, "; "), Failures(r))
+	return fmt.Errorf("%s: exit %d: %s%s", program, r.Exit, said, Failures(r))
 }
 
 func verbOf(argv []string) string {

@@ -1,0 +1,41 @@
+# Fedora, Red Hat and its relatives, with dnf 4 or 5. See machine.sh.
+dnf_packages() { rpm -qa --qf '%{NAME} %{ARCH} %{EVR}\n'; }
+
+dnf_lists() {
+  section lists
+  stat -c %Y /var/cache/dnf/*/repodata/primary* /var/cache/dnf/*.solv /var/cache/libdnf5/*/repodata/repomd.xml /var/cache/pxrun-refreshed 2>/dev/null
+}
+
+# dnf cannot run without a folder for its logs.
+dnf_read() {
+  logs=$(mktemp -d /run/pxrun-dnf.XXXXXX) || return
+  COLUMNS=400 dnf --cacheonly --setopt=logdir="$logs" '--setopt=*.skip_if_unavailable=0' "$@"
+  code=$?
+  rm -rf "$logs"
+  return $code
+}
+
+dnf_upgrades() { dnf_read -q repoquery --upgrades --latest-limit 1 --qf 'update %{name} %{arch} %{evr}\n' "$@"; }
+
+dnf_reboot() { ! dnf_read needs-restarting -r 2>/dev/null | grep -q '^Reboot is required' || section reboot-flag; }
+
+dnf_pending() {
+  dnf_reboot
+  all=$(attempt upgradable dnf_upgrades '--setopt=disable_excludes=all,*' --disableplugin=versionlock)
+  echo "$all"
+  echo "$all" | grep -q '^update ' || return 0
+  attempt unheld dnf_upgrades
+  attempt security dnf_upgrades --security
+  attempt plan dnf_read upgrade --assumeno --nobest
+}
+
+dnf_refresh() { dnf -y makecache --refresh '--setopt=*.skip_if_unavailable=0' && touch /var/cache/pxrun-refreshed; }
+
+# --nobest installs what can be installed. The lists stay those of the plan.
+dnf_change() { dnf -y '--setopt=*.metadata_expire=-1' upgrade --nobest "$@"; }
+
+dnf_download() { dnf_change --downloadonly; }
+
+dnf_install() { dnf_change; }
+
+dnf_clean() { dnf -q clean packages >/dev/null 2>&1; }

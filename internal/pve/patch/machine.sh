@@ -1,0 +1,216 @@
+# The steps of patching, for any package manager. $1 names the step. The files apt.sh, apk.sh and dnf.sh come before this one.
+# Each defines NAME_packages, NAME_lists, NAME_pending, NAME_refresh, NAME_download, NAME_install and NAME_clean.
+unit=pxrun-upgrade
+# The services and packages before the installation. The file exists until the upgrade is verified.
+baseline=/var/lib/$unit
+patched=/var/lib/pxrun-patched
+# These are in memory, so that they can be written when the disk is full. Without the log, the machine has booted since the baseline.
+stamp=/run/$unit.refreshed
+log=/run/$unit.log
+result=/run/$unit.exit
+started=/run/$unit.started
+
+section() { printf '\n@@pxrun %s\n' "$1"; }
+has() { command -v "$1" >/dev/null 2>&1; }
+
+# A second package manager may be installed as a tool, so its database must have content.
+manager=
+if has apt-get && [ -s /var/lib/dpkg/status ]; then
+  manager=apt
+elif has apk && [ -s /lib/apk/db/installed ]; then
+  manager=apk
+elif has dnf && has rpm; then
+  manager=dnf
+fi
+init=
+if has systemd-run && [ -d /run/systemd/system ]; then
+  init=systemd
+elif has rc-status && has setsid; then
+  init=openrc
+fi
+
+# attempt SECTION COMMAND... prints the output of a command and its exit status.
+attempt() {
+  name=$1
+  shift
+  section "$name"
+  "$@" 2>&1
+  status=$?
+  section "$name-exit"
+  echo $status
+  return $status
+}
+
+show_units() {
+  TZ=UTC systemctl show -p Id,Names,LoadState,ActiveState,SubState,NRestarts,MainPID,InvocationID,UnitFileState,Type,TriggeredBy \
+    -p WantedBy,ConditionResult,Job,ActiveEnterTimestamp -- "$@"
+}
+
+list_services() {
+  if [ $init = openrc ]; then
+    rc-status --all --nocolor || [ $? = 1 ] # 1 means that a service has crashed
+    return
+  fi
+  units=$(show_units '*.service') || return
+  echo "$units"
+  [ -e $baseline ] || return 0
+  # The pattern matches only loaded units. By its name, a stopped unit differs from a removed one.
+  echo "$units" | grep '^Id=' | grep -vxFf /dev/stdin $baseline | sed -n 's/^Id=//p' | while read -r id; do
+    echo
+    show_units "$id"
+  done
+}
+
+show_kernels() {
+  [ ! -e /run/reboot-required ] || { section reboot-flag && cat /run/reboot-required.pkgs 2>/dev/null; }
+  if [ -e /run/systemd/container ] || grep -qsa container= /proc/1/environ; then return; fi
+  section kernel
+  echo "running=$(uname -r)"
+  echo "uptime=$(cat /proc/uptime)"
+  echo "pin=$(cat /etc/kernel/proxmox-boot-pin 2>/dev/null)"
+  section kernel-files
+  stat -c '%Z %n' /boot/vmlinuz-* 2>/dev/null
+}
+
+show_outdated() {
+  section maps
+  maps=$(grep -HE -m 1 ' r-xp [^/]* /(usr|lib|lib64|bin|sbin|opt)/.* \(deleted\)$' /proc/[0-9]*/maps 2>&1)
+  echo "$maps"
+  section processes
+  files=$(echo "$maps" | sed -n 's|^\(/proc/[0-9]*\)/maps:.*|\1/comm \1/cgroup|p')
+  # shellcheck disable=SC2086 # a list of paths without spaces
+  [ -z "$files" ] || grep -sH . $files
+}
+
+show_state() {
+  "${manager}_lists"
+  attempt packages "${manager}_packages"
+  "${manager}_pending"
+  show_kernels
+}
+
+show_health() {
+  if [ -e $baseline ]; then
+    section before-services
+    cat $baseline
+    [ -e $log ] || section rebooted
+  fi
+  attempt services list_services
+  attempt packages "${manager}_packages"
+  [ $manager != dnf ] || dnf_reboot
+  show_kernels
+  show_outdated
+}
+
+write_baseline() {
+  list_services || return
+  section before-time
+  date +%s
+  section before-packages
+  "${manager}_packages"
+}
+
+begin() {
+  if [ ! -e $baseline ]; then
+    # A shell ignores a failed write in the middle of a function, so the text is written at once.
+    text=$(write_baseline) && echo "$text" >$baseline.new && mv $baseline.new $baseline || return
+    sync $baseline 2>/dev/null
+  elif [ ! -e $log ]; then
+    section rebooted >>$baseline
+  fi
+  : >>$log
+}
+
+installing() {
+  if [ $init = systemd ]; then
+    systemctl is-active --quiet $unit
+  else
+    grep -qsa $unit "/proc/$(cat /run/$unit.pid 2>/dev/null || echo 0)/cmdline"
+  fi
+}
+
+# start TOKEN SCRIPT detaches the installation, because a child of the guest agent would die with the agent.
+start() {
+  if installing || [ "$(cat $started 2>/dev/null)" = "$1" ]; then return; fi
+  begin && rm -f $result && printf '%s\n' "$2" >/run/$unit.sh || return
+  if [ $init = systemd ]; then
+    systemd-run --quiet --collect --unit $unit --description $unit -- sh /run/$unit.sh install || return
+  else
+    setsid sh /run/$unit.sh install </dev/null >/dev/null 2>&1 &
+    echo $! >/run/$unit.pid
+  fi
+  echo "$1" >$started
+}
+
+finish() {
+  [ -z "$1" ] || echo "$1" >$stamp # A reboot has removed it.
+  "${manager}_clean"
+  if [ "$2" = patched ]; then
+    date +%s >$patched.new && mv $patched.new $patched || return
+  fi
+  rm -f $baseline $baseline.new $started $result
+}
+
+step=$1
+if [ "$step" = refresh ] && [ -n "$manager" ] && [ -n "$init" ]; then
+  echo "$2 failed" >$stamp
+  attempt refresh "${manager}_refresh" && echo "$2" >$stamp
+fi
+section facts
+echo "manager=$manager"
+echo "init=$init"
+echo "now=$(date +%s)"
+echo "refreshed=$(cat $stamp 2>/dev/null)"
+echo "patched=$(cat $patched 2>/dev/null)"
+[ ! -e $baseline ] || echo begun=yes
+[ -n "$manager" ] || step=none
+[ -n "$init" ] || [ "$step" = status ] || step=none
+
+case $step in
+status)
+  read_only=yes
+  show_state
+  ;;
+inspect | refresh)
+  show_state
+  show_outdated
+  ;;
+download)
+  attempt step "${manager}_download" || "${manager}_clean"
+  ;;
+begin)
+  attempt step begin
+  ;;
+start)
+  attempt step start "$2" "$3"
+  ;;
+install)
+  exec </dev/null >$log 2>&1
+  "${manager}_install"
+  echo "pxrun-exit=$?" >$result.new
+  mv $result.new $result
+  exit
+  ;;
+poll)
+  for _ in 1 2 3 4 5 6 7 8 9 10; do
+    if [ -e $result ] || ! installing; then break; fi
+    sleep 1
+  done
+  if installing && [ ! -e $result ]; then
+    section running
+  else
+    show_health
+    section result
+    cat $result 2>/dev/null
+    section log
+    cat $log 2>/dev/null
+  fi
+  ;;
+observe)
+  show_health
+  ;;
+finish)
+  attempt step finish "$2" "$3"
+  ;;
+esac
+section end

@@ -1,0 +1,109 @@
+package patch
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/pxrun/pxrun/internal/remote/transport"
+)
+
+// Reason is the last part of a problem such as patching:vm105:dead_repository. Callers may add their own.
+type Reason string
+
+// The reasons that this package finds.
+const (
+	NoAgent          Reason = "no_agent"
+	Forbidden        Reason = "commands_forbidden"
+	NoManager        Reason = "no_package_manager"
+	NoServiceManager Reason = "no_service_manager"
+	DeadRepository   Reason = "dead_repository"
+	DownloadFailed   Reason = "download_failed"
+	KeptBack         Reason = "kept_back"
+	DiskFull         Reason = "disk_full"
+	// Locked means that another program uses the package manager. Try again for some minutes before reporting it.
+	Locked Reason = "locked"
+	// Unresolved means that the package manager cannot say what it would install, as with unmet dependencies or without lists.
+	Unresolved Reason = "unresolved"
+	// InstallRefused means that the installation has failed before it changed a package.
+	InstallRefused Reason = "install_refused"
+)
+
+// Obstacle is why a machine is "not patched".
+type Obstacle struct {
+	Reason Reason
+	// Detail is a clause about the machine. Only its first line belongs in a row.
+	Detail string
+}
+
+func (o *Obstacle) Error() string { return o.Detail }
+
+func (o *Obstacle) orNil() error {
+	if o == nil {
+		return nil
+	}
+	return o
+}
+
+// ReasonOf returns the reason of the *Obstacle in an error, or "".
+func ReasonOf(err error) Reason {
+	if o, found := errors.AsType[*Obstacle](err); found {
+		return o.Reason
+	}
+	return ""
+}
+
+// Explain takes the results of guest.Exec. It returns an *Obstacle if the guest cannot run a shell, and otherwise err.
+// NoAgent may pass, as during a boot or an update of the agent.
+func Explain(r transport.Result, err error) error {
+	if err == nil && r.Exit == 0 {
+		return nil
+	}
+	said := strings.ToLower(string(r.Stderr))
+	switch {
+	case containsAny(said, "has been disabled", "command is not allowed", "command guest-exec has not been found"):
+		return &Obstacle{Forbidden, "its guest agent forbids commands (guest-exec)"}
+	case strings.Contains(said, "failed to execute child process") && strings.Contains(said, "permission denied"):
+		return &Obstacle{Forbidden, "its guest agent may not start a shell, as under SELinux"}
+	case containsAny(said, "failed to execute child process", "failed to execute helper program", `failed to exec "sh"`):
+		return &Obstacle{NoManager, "it has no shell, and so none of apt, apk and dnf"}
+	case err != nil && containsAny(said, "guest agent", "qga command", "qmp command 'guest-"):
+		return &Obstacle{NoAgent, "its guest agent does not answer: " + strings.TrimSpace(string(r.Stderr))}
+	}
+	return err
+}
+
+func containsAny(text string, parts ...string) bool {
+	for _, part := range parts {
+		if strings.Contains(text, part) {
+			return true
+		}
+	}
+	return false
+}
+
+var obstacleTitles = map[Reason]string{
+	DeadRepository: "its package lists cannot be refreshed", DownloadFailed: "the download has failed", DiskFull: "its disk is full",
+	Locked: "another program uses its package manager", Unresolved: "its updates cannot be determined", InstallRefused: "nothing was installed",
+}
+
+// obstacle explains the failure in a section, with the given reason unless the output shows a more exact one.
+func (a answer) obstacle(section string, reason Reason) *Obstacle {
+	if o := a.knownObstacle(section); o != nil {
+		return o
+	}
+	return a.obstacleFor(section, reason)
+}
+
+func (a answer) knownObstacle(section string) *Obstacle {
+	switch {
+	case containsAny(a.sections[section], "No space left on device", "Disk quota exceeded", "enough free space", "more space needed", "more space on the"):
+		return a.obstacleFor(section, DiskFull)
+	case containsAny(a.complaint(section), "Could not get lock", "Unable to lock database", "Failed to obtain rpm transaction lock"):
+		return a.obstacleFor(section, Locked)
+	}
+	return nil
+}
+
+func (a answer) obstacleFor(section string, reason Reason) *Obstacle {
+	return &Obstacle{reason, obstacleTitles[reason] + ": " + a.complaint(section)}
+}
