@@ -159,5 +159,6 @@ func (a *app) page(word string) (*report.Page, error) {
 		Arguments:     record.Arguments,
 		OutputRemoved: record.OutputRemoved,
 		Rollbacks:     record.Rollbacks,
+		ListsPackages: a.global.verbose > 0,
 	}, record.Events), nil
 }

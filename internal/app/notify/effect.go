@@ -32,6 +32,9 @@ func (t *tracker) effectOf(s event.Summary, run summary.Run) string {
 	if s.Recovery != nil && len(s.Recovery.Guests) > 0 {
 		return "guests: " + strings.Join(s.Recovery.Counts(), ", ")
 	}
+	if len(run.Patched) > 0 {
+		return run.Patched.Counts()
+	}
 	installed := run.Installed.Headline()
 	if installed != "" && len(t.changedHosts(s, "replacement")) == 0 {
 		return installed

@@ -53,7 +53,7 @@ func (t *tracker) ended(b event.RunDone) Message {
 	if !summary.Succeeded(b.Status) { // no command works until then
 		end.next = slices.Concat(capped(t.rescue), end.next)
 	}
-	return t.compose("", subject, slices.Concat(end.result, t.standing(b, run), end.next, []string{t.footer()}))
+	return t.compose("", subject, slices.Concat(end.result, t.standing(b, run), end.next, patchedRows(run.Patched, roomForRows), []string{t.footer()}))
 }
 
 // remedies has the cause and the remedy of each guest that a verdict has judged.
@@ -69,7 +69,7 @@ func remedies(down summary.Outages) (lines []string) {
 // standing describes the hosts after the run.
 func (t *tracker) standing(b event.RunDone, run summary.Run) []string {
 	s := b.Summary
-	lines := capped(report.HandledFailures(s, ""))
+	lines := append(capped(report.HandledFailures(s, "")), t.patchedTotal(run.Patched))
 	if t.changed || len(s.Nodes) > 0 {
 		lines = append(lines, run.HostsText())
 	}
@@ -80,7 +80,7 @@ func (t *tracker) standing(b event.RunDone, run summary.Run) []string {
 	left := lists.Map(summary.Leftovers(s, false), func(l summary.Leftover) string { return "Left on " + l.Host + ": " + l.Text + "." })
 	chores := lists.Map(t.chores(b), func(c chore) string { return c.text })
 	accepted := lists.Map(s.Accepted, report.AcceptedText)
-	return slices.Concat(lines, capped(run.Installed.Lines()), run.Patched, run.GuestLines(), capped(left), capped(t.results), capped(chores), capped(accepted))
+	return slices.Concat(lines, capped(run.Installed.Lines()), run.GuestLines(), capped(left), capped(t.results), capped(chores), capped(accepted))
 }
 
 // finished describes a run that has succeeded.
@@ -142,6 +142,9 @@ func (t *tracker) stopped(b event.RunDone, run summary.Run) ending {
 		if situation != state(s.Left) { // the temporary changes have their own line
 			first += "; " + situation
 		}
+	}
+	if behind := lists.Filter(run.Patched, summary.Machine.IsBehind); len(behind) > 0 {
+		what += " (" + behind.Counts() + ")"
 	}
 	action, command := t.next(b)
 	resume := rollbacks.Way{Lead: strings.ToUpper(action[:1]) + action[1:] + ":", Command: command}

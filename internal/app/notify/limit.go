@@ -64,6 +64,9 @@ func (u unit) cut(text string, most int) string {
 // fix and the risk that precede an override.
 var essential = lazy.Compile(`^(?:.*\s)?(pxrun [a-z].*)$|^ *((?:Delayed:|Page:|fix:|Risk of) .*)$`)
 
+// machineRow matches a result of patching. Hundreds of them may mention pxrun, and must not take the room of the counts and the advice.
+var machineRow = lazy.Compile(`^[^:]+: (failed|rolled back|not patched|not attempted|updated|up to date|skipped), `)
+
 // fit shortens a text. Commands get their room first, then all lines in order.
 func (u unit) fit(text string, most int) string {
 	if u.size(text) <= most {
@@ -73,7 +76,7 @@ func (u unit) fit(text string, most int) string {
 	kept, commands := make([]string, len(lines)), make([]string, len(lines))
 	room := most - u.size(shortened)
 	for i, line := range lines {
-		if m := essential.FindStringSubmatch(line); m != nil {
+		if m := essential.FindStringSubmatch(line); m != nil && !machineRow.MatchString(line) {
 			command := m[1] + m[2]
 			if short := u.cut(strings.TrimSuffix(line, command), lead) + command; u.size(short)+u('\n') <= room {
 				kept[i], commands[i], room = short, command, room-u.size(short)-u('\n')

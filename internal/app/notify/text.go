@@ -92,6 +92,7 @@ func (t *tracker) chores(b event.RunDone) []chore {
 			reboots = append(reboots, chore{"reboot " + humanize.Few(hosts, 3),
 				fmt.Sprintf("%s still needs a reboot: %s. Drain and reboot it, or let the runbook do so.", host, summary.Gist(t.rebootDue[host]))})
 		}
+		reboots = append(reboots, t.patchedChores()...)
 	}
 	for f, hosts := range t.kept {
 		files = append(files, chore{"review kept configuration files", fmt.Sprintf(

@@ -36,6 +36,8 @@ type PageOf struct {
 	Limit, Arguments []string
 	// Place is repeated by a suggested resume.
 	Place remedy.Place
+	// ListsPackages adds the packages of patched machines to the Markdown form. The other forms always have them.
+	ListsPackages bool
 }
 
 // Page is the report of one run: everything that its events tell, in the order in which people ask. Its JSON form is what
@@ -81,6 +83,8 @@ type Page struct {
 	Versions      []PageVersion  `json:"versions,omitempty"`
 	Kept          []PageKept     `json:"kept_files,omitempty"`
 
+	// Patched has the result of each guest or host that the run was to patch. Those that need attention come first.
+	Patched []module.PatchedGuest `json:"patched,omitempty"`
 	// Down are the guests that were running before, and do not run now. The differences come first.
 	Down []module.GuestDown `json:"guests_down,omitempty"`
 	// Nodes are the states at the run's end, corrected by later releases and by Rollbacks.
@@ -102,6 +106,7 @@ type Page struct {
 	refused          module.Refusals // those that ended the last attempt
 	rollback         *rollbacks.Report
 	recovery         *salvage.Report
+	listsPackages    bool
 	hurried          bool // see event.RunStarted.Urgent
 }
 

@@ -51,7 +51,7 @@ func newPageMaker(of PageOf) *pageMaker {
 		p: &Page{
 			Type: "report", Run: of.Run, Command: of.Command, Runbook: of.Runbook, Cluster: of.Cluster, By: of.By, Version: of.Version, Lab: of.Lab,
 			Running: of.Running, Damaged: of.Damaged, OutputRemoved: of.OutputRemoved, changed: map[string]bool{}, location: of.Location,
-			flags: of.Flags, site: of.Site, limit: of.Limit, arguments: of.Arguments, resumeFlags: of.Place.Flags(true),
+			flags: of.Flags, site: of.Site, limit: of.Limit, arguments: of.Arguments, resumeFlags: of.Place.Flags(true), listsPackages: of.ListsPackages,
 		},
 		activities: map[string][]*PageSpan{}, running: map[[3]string]*PageSpan{},
 		of: of, cells: map[[2]string]int{}, modules: map[string]string{}, index: map[string]int{}, open: map[[2]string]time.Time{},

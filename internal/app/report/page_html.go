@@ -150,7 +150,7 @@ func (p *Page) mark() string {
 	case p.Running:
 		return ""
 	case summary.Succeeded(p.Status):
-		if len(p.overall.Down)+len(p.inPlace())+len(p.Rollbacks) > 0 {
+		if len(p.overall.Down)+len(p.inPlace())+len(p.Rollbacks) > 0 || slices.ContainsFunc(p.overall.Patched, summary.Machine.NeedsAttention) {
 			return "warn"
 		}
 		return "ok"

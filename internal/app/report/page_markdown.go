@@ -32,7 +32,7 @@ func (p *Page) Markdown(w io.Writer) error {
 		markdownSection(&b, s)
 	}
 	p.markdownChart(&b)
-	for _, s := range slices.Concat(p.sections(), p.planned()) {
+	for _, s := range slices.Concat(p.sections(), p.planned(), pageFilled(p.packagesSection())) {
 		markdownSection(&b, s)
 	}
 	fmt.Fprintf(&b, "\n%s\n", markdownText(p.footer()))

@@ -71,6 +71,7 @@ func (m *pageMaker) page() *Page {
 	p.Moves = lists.Map(p.overall.Moves, func(m summary.Move) PageMove { return PageMove(m) })
 	p.Guests = lists.Map(p.overall.Guests, func(g event.Interruption) PageGuest { return PageGuest(g) })
 	p.Down = lists.Map(slices.Concat(p.overall.Down, p.overall.Mentioned), func(o summary.Outage) module.GuestDown { return o.GuestDown })
+	p.Patched = lists.Map(p.overall.Patched, func(m summary.Machine) module.PatchedGuest { return module.PatchedGuest(m) })
 	m.foldTimes()
 	m.left()
 	m.notDone()
@@ -252,6 +253,9 @@ func (p *Page) bottom() string {
 	}
 	if n := len(p.overall.Down); n > 0 {
 		parts = append(parts, Count(n, "guest")+" still down")
+	}
+	if n := len(lists.Filter(p.overall.Patched, summary.Machine.IsBehind)); n > 0 && !p.Running {
+		parts = append(parts, Count(n, "machine")+" left unpatched")
 	}
 	if n := len(p.inPlace()); n > 0 {
 		parts = append(parts, Count(n, "temporary change")+" left in place")

@@ -38,13 +38,15 @@ type pageColumn struct {
 // pageField is a cell. Mark is "", ok, warn, bad or dim: it colours what the text says anyway.
 type pageField struct {
 	Text, Mark string
+	// Folded are lines that HTML shows when the reader opens Text.
+	Folded string
 }
 
 // pageLong is from how many rows on a table is folded up.
 const pageLong = 30
 
 func pageText(text string) pageField         { return pageField{Text: text} }
-func pageMarked(text, mark string) pageField { return pageField{text, mark} }
+func pageMarked(text, mark string) pageField { return pageField{Text: text, Mark: mark} }
 
 // add appends a row. A cell is a pageField, or a value to print.
 func (t *pageTable) add(cells ...any) {
@@ -129,9 +131,9 @@ func (p *Page) lowest() PageVotes {
 // urgent are the chapters that stand above the picture, sections those below it. Chapters without content are left out.
 func (p *Page) urgent() []pageSection {
 	if p.well() {
-		return pageFilled(p.downSection(), p.recoverySection(), p.leftSection())
+		return pageFilled(p.downSection(), p.recoverySection(), p.leftSection(), p.patchedSection())
 	}
-	return pageFilled(p.downSection(), p.recoverySection(), p.errorsSection(), p.leftSection())
+	return pageFilled(p.downSection(), p.recoverySection(), p.errorsSection(), p.leftSection(), p.patchedSection())
 }
 
 // well reports whether the run ended well, so that errors on the way are history.

@@ -179,13 +179,13 @@ func (t transcript) result(e event.Event, b event.RunDone, run summary.Run, stan
 			standing, t.left(b.Summary), t.next(b))
 	}
 	if !t.acted && isDone(b.Status) {
-		return slices.Concat(t.hang(t.verdict(b, run, tallies)), t.guestLines(run), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
+		return slices.Concat(t.hang(t.verdict(b, run, tallies)), t.patchedLines(run.Patched), t.guestLines(run), t.partial(b.Summary.Partial), t.offline(b.Summary.Offline),
 			t.undeclaredAfter(b.Summary.Undeclared), t.notInEffect(b.Summary.Findings, ""),
 			t.recovery(b.Summary.Recovery), t.acceptedLines(b.Summary.Accepted), t.handledFailures(b.Summary))
 	}
 	lines := append(t.hang("", t.verdict(b, run, tallies)), t.causes(run)...)
 	if !t.acted && t.start.Command != "" && !slices.ContainsFunc(tallies, func(h hostTally) bool { return len(h.counts) != 1 || h.counts[event.NotRun] == 0 }) {
-		return lines // nothing was begun: why follows, with what to do
+		return append(lines, t.patchedLines(run.Patched)...) // nothing was begun: why follows, with what to do
 	}
 	if t.Level >= Verbose {
 		lines = append(lines, t.againstPlan(b)...)
@@ -336,11 +336,15 @@ func (t transcript) notDone(s event.Summary) []string {
 	if len(lines) == 0 {
 		return nil
 	}
-	recorded := (t.Logs != nil || t.Replay && t.isScreen()) && t.start.Command != rehearsal
-	if more := len(lines) - notDoneLines; more > 2 && recorded && t.Level < Verbose {
+	if more := len(lines) - notDoneLines; more > 2 && t.isRecorded() && t.Level < Verbose {
 		lines = append(lines[:notDoneLines], fmt.Sprintf("  and %d more: pxrun runs show %s -v%s", more, t.run, t.Flags))
 	}
 	return append([]string{"", "Not done:"}, lines...)
+}
+
+// isRecorded reports whether the reader can ask for more with the run's ID.
+func (t transcript) isRecorded() bool {
+	return (t.Logs != nil || t.Replay && t.isScreen()) && t.start.Command != rehearsal
 }
 
 func notDoneTexts(h event.HostSummary) []string {
@@ -361,9 +365,10 @@ func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []st
 			lines = append(lines, t.hang("  "+Clean(line))...)
 		}
 	}
-	for _, line := range slices.Concat(run.Installed.Lines(), run.Patched, run.GuestLines()) {
+	for _, line := range run.Installed.Lines() {
 		lines = append(lines, t.beside("", plain, line)...)
 	}
+	lines = slices.Concat(lines, t.patchedLines(run.Patched), t.guestLines(run))
 	if len(lines) == 0 {
 		return nil
 	}
@@ -374,7 +379,7 @@ func (t transcript) standing(run summary.Run, nodes nodestate.Nodes) (lines []st
 func (t transcript) compactStanding(run summary.Run, nodes nodestate.Nodes) []string {
 	states := strings.Join(run.Hosts.Lines(), "; ") + "."
 	lines := t.beside("Nodes: ", plain, strings.Join(append([]string{states}, nodes.Cautions()...), " "))
-	return slices.Concat(lines, t.beside("", plain, strings.Join(run.Installed.Lines(), "\n")), t.guestLines(run))
+	return slices.Concat(lines, t.beside("", plain, strings.Join(run.Installed.Lines(), "\n")), t.patchedLines(run.Patched), t.guestLines(run))
 }
 
 // causes repeats why the run has stopped, since the error itself may have left the screen.

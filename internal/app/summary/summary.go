@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/lists"
 )
 
 // Run is the summary of a run, over all of its attempts.
@@ -25,8 +24,7 @@ type Run struct {
 	Causes    []Cause
 	Hosts     Hosts
 	Installed Installations
-	// Patched has a line for each guest of a guest_upgrade task.
-	Patched []string
+	Patched   Machines
 	// Began says that the latest attempt got beyond its plan.
 	Began bool
 	// Drains says that the runbook takes nodes out of service. The nodes' states then say more than the tasks do.
@@ -46,7 +44,7 @@ type Builder struct {
 	guests   guestLog
 	hosts    hostLog
 	packages packageLog
-	patched  []module.PatchedGuest // the latest row of each guest
+	patched  patchLog
 }
 
 // Add takes the next event.
@@ -63,7 +61,7 @@ func (b *Builder) Add(e event.Event) {
 	case event.RunDone:
 		b.end = body
 	case module.PatchedGuest:
-		b.patched = body.AddTo(b.patched)
+		b.patched.add(body)
 	}
 	b.guests.add(e)
 	b.hosts.add(e)
@@ -75,10 +73,14 @@ func (b *Builder) NotRunning() (down, mentioned Outages) {
 	return b.guests.notRunning(b.end.Summary.Nodes)
 }
 
+// Patched returns Run.Patched, without the cost of the rest.
+func (b *Builder) Patched() Machines { return b.patched.machines() }
+
 // Complete takes the end of an attempt before it is stored, and returns it with the guests of all attempts.
 func (b *Builder) Complete(at time.Time, end event.RunDone) event.RunDone {
 	b.Add(event.Event{Time: at, Body: end})
 	end.Summary.Interrupted = b.guests.interruptions(true).Noticeable()
+	end.Summary.Patched = b.Patched().withoutPackages()
 	if end.Summary.Judged {
 		end.Summary.Nodes = correctNodes(end.Summary.Nodes, end.Summary.Down)
 	}
@@ -101,7 +103,7 @@ func (b *Builder) EndedBy(end event.RunDone) Run {
 		Causes:    causesOf(end, b.runbook),
 		Hosts:     b.hosts.list(end),
 		Installed: b.packages.installations(end.Summary.Nodes),
-		Patched:   lists.Map(b.patched, module.PatchedGuest.String),
+		Patched:   b.Patched(),
 		Began:     b.began,
 		Drains:    hasDrain || len(end.Summary.Nodes) > 0,
 	}
