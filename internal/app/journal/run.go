@@ -19,6 +19,7 @@ import (
 	"github.com/gofrs/flock"
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -333,6 +334,13 @@ func endOf(h event.History) *Ended {
 		Elapsed: h.Elapsed, Pending: h.Pending, Undone: h.Undone, Hooks: h.Hooks, RejectedBy: rejectedBy(h),
 	}
 	end.GuestsDown, end.TasksDone = hasGuestsDown(h.Summary), h.Summary.TasksDone
+	for _, row := range h.Summary.Patched {
+		if summary.Machine(row).IsBehind() {
+			end.Unpatched = append(end.Unpatched, row.Guest)
+		} else if row.Result != module.PatchSkipped {
+			end.Patched = append(end.Patched, row.Guest)
+		}
+	}
 	if end.RolledBack {
 		end.RolledBackOn = h.Rollback.Last.Hosts
 	}

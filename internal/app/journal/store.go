@@ -126,6 +126,9 @@ type Ended struct {
 	GuestsDown bool `json:"guests_down,omitempty"`
 	// TasksDone says that the run has failed, but has left nothing to resume.
 	TasksDone bool `json:"tasks_done,omitempty"`
+	// Unpatched are the machines that patching has left behind, and Patched those that need nothing more. Skipped ones are in neither.
+	Unpatched []string `json:"unpatched,omitempty"`
+	Patched   []string `json:"patched,omitempty"`
 	// Exit is the exit code of the process; 0 also if that is not known.
 	Exit int `json:"exit,omitempty"`
 }

@@ -1,13 +1,14 @@
 package fleet
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
 // maxPrinted is how many bytes of a run's prints are shown, from their end, and maxLogEntries how much of its log.
@@ -34,10 +35,13 @@ func (f *Fleet) logOf(events []event.Event, withoutAdvice bool) (log []LogEntry)
 	var lines strings.Builder
 	sink := report.NewPlain(&lines, report.Options{RolledBack: withoutAdvice, Now: f.now, Replay: true})
 	for i, e := range events {
+		if _, hasOwnTable := e.Body.(module.PatchedGuest); hasOwnTable { // The rows would push the advice out of the last entry.
+			continue
+		}
 		lines.Reset()
 		_ = sink.Handle(f.ctx, e) // a Builder takes every write
 		if text := strings.Trim(lines.String(), "\n"); text != "" {
-			log = append(log, LogEntry{i, e.Time, fmt.Sprintf("%.2000s", text)})
+			log = append(log, LogEntry{i, e.Time, humanize.Shorten(text, 2000)})
 		}
 	}
 	return log[max(0, len(log)-maxLogEntries):]

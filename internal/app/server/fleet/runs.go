@@ -38,6 +38,18 @@ func (f *Fleet) Runs(q RunQuery) RunPage {
 	return page
 }
 
+// PatchRuns are all runs that have ended with results of patching, the newest first.
+func (f *Fleet) PatchRuns() (runs []Run) {
+	f.index.mu.RLock()
+	defer f.index.mu.RUnlock()
+	for _, e := range slices.Backward(f.index.entries) {
+		if len(e.Patched)+len(e.Unpatched) > 0 {
+			runs = append(runs, e.Run)
+		}
+	}
+	return runs
+}
+
 func (q *RunQuery) matches(e *entry) bool {
 	is := func(wanted, value string) bool { return wanted == "" || wanted == value }
 	return e.State != "" && is(q.Site, e.Site) && is(q.Cluster, e.Cluster) && is(q.Runbook, e.Runbook) && is(q.Schedule, e.Schedule) &&
@@ -57,6 +69,7 @@ func (f *Fleet) runOf(info journal.Info) Run {
 	if info.Ended != nil {
 		r.Duration, r.Elapsed, r.Changes = info.Ended.Duration, info.Elapsed(), info.Ended.Changes
 		r.Began, r.RejectedBy = info.Ended.Began, info.Ended.RejectedBy
+		r.Unpatched, r.Patched = info.Ended.Unpatched, info.Ended.Patched
 	}
 	if info.State != journal.Running {
 		return r

@@ -151,6 +151,9 @@ type Run struct {
 	Rollback  string         `json:"rollback,omitempty"`
 	// Upgraded are the nodes that still have the update of a run that has ended, and can roll it back.
 	Upgraded []string `json:"upgraded,omitempty"`
+	// Unpatched are the machines that a run which has ended has left without their updates. Patched need nothing more.
+	Unpatched []string `json:"unpatched,omitempty"`
+	Patched   []string `json:"-"`
 }
 
 // StatusWaiting is the status of a run with a question.

@@ -61,11 +61,11 @@ func (p *Pages) cluster(r *http.Request) (view, error) {
 	}}, err
 }
 
-// listGuests finds the guests on a node whose ID, name or state contains a text.
+// listGuests finds the guests on a node whose ID, name, tag or state contains a text.
 func listGuests(guests []health.Guest, text, node string, all bool) guestList {
 	list, wanted := guestList{Text: text, Node: node}, strings.ToLower(strings.TrimSpace(text))
 	for _, g := range guests {
-		words := strings.ToLower(strings.Join([]string{g.Type + " " + strconv.Itoa(g.ID), g.Name, g.Status, g.HA, g.Lock}, "\n"))
+		words := strings.ToLower(strings.Join([]string{g.Type + " " + strconv.Itoa(g.ID), g.Name, strings.Join(g.Tags, "\n"), g.Status, g.HA, g.Lock}, "\n"))
 		if node != "" && g.Node != node || !strings.Contains(words, wanted) {
 			continue
 		}

@@ -102,10 +102,12 @@ func TestManyGuestsAreListedInParts(t *testing.T) {
 	for id := 100; id < 600; id++ {
 		guests = append(guests, health.Guest{ID: id, Type: "vm", Name: fmt.Sprint("Web", id), Node: fmt.Sprint("pve", id%2), Status: "running"})
 	}
+	guests[7].Tags = []string{"db", "patch"}
 	counts := func(l guestList) [2]int { return [2]int{len(l.Shown), l.Matches} }
 	assert.Equal(t, [2]int{guestsShown, 500}, counts(listGuests(guests, "", "", false)))
 	assert.Equal(t, [2]int{250, 250}, counts(listGuests(guests, "running", "pve1", true)))
 	assert.Equal(t, [2]int{10, 10}, counts(listGuests(guests, " web59", "", false)))
+	assert.Equal(t, [2]int{1, 1}, counts(listGuests(guests, "patch", "", false)))
 }
 
 func TestTimesOfSchedulesAreShownInTheServersZone(t *testing.T) {

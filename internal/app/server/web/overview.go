@@ -23,12 +23,13 @@ const interruptedFor = 7 * 24 * time.Hour
 type overviewData struct {
 	// Troubled are the clusters with a guest down, then those with an open incident, and then those with a stopped upgrade.
 	Troubled []situation
-	// Attention counts Waiting, Interrupted, Failed, Asking, Stalled, Plans and the Rollouts that are held.
+	// Attention counts Waiting, Interrupted, Failed, Unpatched, Asking, Stalled, Plans and the Rollouts that are held.
 	Attention            int
 	Waiting, Interrupted fleet.RunPage
 	Asking, Upcoming     []fleet.Schedule
 	// Failed are the runs that have failed since the last attempt of their runbook, and that Troubled does not lead to.
-	Failed []fleet.Run
+	Failed    []fleet.Run
+	Unpatched []unpatchedRun
 	// Stalled are the schedules whose runs do not succeed, unless that is accepted.
 	Stalled  []fleet.Schedule
 	Plans    []fleet.Plan
@@ -54,7 +55,10 @@ func (p *Pages) overview(*http.Request) (view, error) {
 	hasCard := func(r fleet.Run) bool {
 		return slices.ContainsFunc(d.Troubled, func(s situation) bool { return s.Stopped().ID == r.ID })
 	}
-	d.Failed = slices.DeleteFunc(p.openFailures(), hasCard)
+	d.Unpatched = stillUnpatched(p.fleet.PatchRuns(), time.Now())
+	d.Failed = slices.DeleteFunc(p.openFailures(), func(r fleet.Run) bool {
+		return hasCard(r) || slices.ContainsFunc(d.Unpatched, func(u unpatchedRun) bool { return u.ID == r.ID })
+	})
 	d.Interrupted.Runs = slices.DeleteFunc(d.Interrupted.Runs, func(r fleet.Run) bool {
 		return time.Since(r.Created) > interruptedFor || len(r.Rollbacks) > 0 || r.OldLab || hasCard(r)
 	})
@@ -74,7 +78,7 @@ func (p *Pages) overview(*http.Request) (view, error) {
 	if urgent := questions + len(d.Troubled); urgent > 0 {
 		title = fmt.Sprintf("(%d) %s", urgent, title)
 	}
-	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Failed) + len(d.Plans) + len(d.Stalled)
+	d.Attention = questions + len(d.Interrupted.Runs) + len(d.Failed) + len(d.Unpatched) + len(d.Plans) + len(d.Stalled)
 	for _, r := range d.Rollouts {
 		if r.Held != "" {
 			d.Attention++
