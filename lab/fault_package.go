@@ -6,7 +6,10 @@ import (
 	"sync"
 )
 
-const installedPhase = "apt:installed"
+const (
+	setupPhase     = "apt:setup"
+	installedPhase = "apt:installed"
+)
 
 // tie binds a fault to the bad version of a package. A nil tie holds everywhere.
 type tie struct {
@@ -58,12 +61,12 @@ func (t *tie) keep(host string, undo func() error) func() error {
 	return undo
 }
 
-// untie ends the symptoms of versions that a host no longer has.
-func (l *Lab) untie(host string) {
+// untie ends the symptoms of versions that a host no longer has. A broken script is gone before the next version's script runs.
+func (l *Lab) untie(host, phase string) {
 	var undos []func() error
 	l.faults.mu.Lock()
 	for _, p := range l.faults.list {
-		if !p.tie.holds(l, host) {
+		if (phase == installedPhase || p.Kind == "apt-broken") && !p.tie.holds(l, host) {
 			undos = append(undos, p.tie.undo[host]...)
 			delete(p.tie.undo, host)
 			delete(p.calls, host)
@@ -77,10 +80,13 @@ func (l *Lab) untie(host string) {
 
 // phase is the one that triggers the fault, or "".
 func (p *planned) phase() string {
-	if p.tie != nil && p.Phase == "" && p.Match == "" {
-		return installedPhase + ":" + p.tie.name
+	switch {
+	case p.tie == nil || p.Phase != "" || p.Match != "":
+		return p.Phase
+	case p.Kind == "apt-broken": // once the package is installed, its script can no longer fail
+		return setupPhase + ":" + p.tie.name
 	}
-	return p.Phase
+	return installedPhase + ":" + p.tie.name
 }
 
 // victim is the host that the fault strikes when it is triggered on one.

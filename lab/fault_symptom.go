@@ -30,6 +30,7 @@ func symptomFaults(add addKind) {
 	}
 	add("daemon-crash", "a daemon crashes; systemd restarts it if its unit is configured to restart",
 		"unit, such as pveproxy or ceph-mon (default: pvedaemon)", true, whileUp(crashDaemon))
+	serviceFaults(add)
 	add("kernel-oops", "the kernel logs an oops and keeps running", "", true, whileUp(oops))
 	add("nic-hang", "a NIC's transmit queue hangs and its driver resets it", "NIC (default: eno1)", true, whileUp(hangNIC))
 	add("reset", "the node resets without a shutdown, as after a panic or a fence", "", true, whileUp(reset))

@@ -116,7 +116,12 @@ func updateFaults(add addKind) {
 	add("apt-hold", "a package is on hold", "package", true, holdPackage)
 	add("apt-removes", "an update conflicts with proxmox-ve: apt would remove it", "package to remove instead", true, removesPackage)
 	add("apt-major", "the repositories offer the next major release", "ceph (default: Proxmox VE)", true, nextMajor)
-	add("apt-broken", "a package's script fails during configuration", "package", true, breakPackage)
+	add("apt-broken", "a package's script fails during configuration", "package", true,
+		listPackage(func(a *machine.AptFaults) *[]string { return &a.Broken }))
+	add("apt-phased", "a package's update waits for its turn in a phased roll-out", "package", true,
+		listPackage(func(a *machine.AptFaults) *[]string { return &a.Phased }))
+	add("apt-no-space", "the disk has no space to unpack a package: dpkg restores the old version", "package", true,
+		listPackage(func(a *machine.AptFaults) *[]string { return &a.TooLarge }))
 	add("dpkg-lock", "another program holds the dpkg lock", "duration (default: forever)", true, lockDpkg)
 	add("apt-lists-lock", "another program holds the lock of the package lists", "", true, lockLists)
 	add("dpkg-interrupted", "dpkg was killed: a package is half configured", "package (default: pve-manager)", true, interruptDpkg)
@@ -139,7 +144,7 @@ func changeConffile(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 func changeFaults(m *machine.Machine, on, off func(*machine.AptFaults)) func() error {
 	set := func(change func(*machine.AptFaults)) {
 		f := m.AptFaults()
-		f.Unauthorized, f.Unreachable, f.Broken = slices.Clone(f.Unauthorized), slices.Clone(f.Unreachable), slices.Clone(f.Broken)
+		f.Unauthorized, f.Unreachable = slices.Clone(f.Unauthorized), slices.Clone(f.Unreachable)
 		change(&f)
 		m.SetAptFaults(f)
 	}
@@ -180,13 +185,18 @@ func slowRepository(_ context.Context, _ *Lab, h *host, f Fault) (func() error, 
 	return changeFaults(h.machine, func(a *machine.AptFaults) { a.Speed = speed << 10 }, func(a *machine.AptFaults) { a.Speed = 0 }), nil
 }
 
-func breakPackage(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
-	if f.Value == "" {
-		return nil, errors.New("apt-broken needs the name of a package")
+// listPackage makes a fault that adds a package to a list: the one in the value, or else the one to which the fault is tied.
+func listPackage(list func(*machine.AptFaults) *[]string) strike {
+	return func(_ context.Context, _ *Lab, h *host, f Fault) (func() error, error) {
+		tied, _, _ := strings.Cut(f.Package, "=")
+		name := cmp.Or(f.Value, tied)
+		if name == "" {
+			return nil, fmt.Errorf("%s needs the name of a package", f.Kind)
+		}
+		return changeFaults(h.machine,
+			func(a *machine.AptFaults) { *list(a) = append(slices.Clone(*list(a)), name) },
+			func(a *machine.AptFaults) { *list(a) = without(slices.Clone(*list(a)), name) }), nil
 	}
-	return changeFaults(h.machine,
-		func(a *machine.AptFaults) { a.Broken = append(a.Broken, f.Value) },
-		func(a *machine.AptFaults) { a.Broken = without(a.Broken, f.Value) }), nil
 }
 
 func lockLists(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, error) {

@@ -16,6 +16,8 @@ func (a *apt) setting(key, value string) {
 		if value == "-1" {
 			a.lockWait = 1 << 62
 		}
+	case "apt::get::always-include-phased-updates":
+		a.takesPhased = on
 	case "debug::nolocking":
 		a.noLock = on
 	case "apt::get::assume-yes":

@@ -45,6 +45,7 @@ func (a *apt) perform(c *change) int {
 			return a.failed([]string{r.Name})
 		}
 	}
+	var tooLarge []string
 	for _, x := range c.unpackOrder() {
 		p.Printf("Preparing to unpack .../%s ...\n", archiveName(x.to))
 		if x.upgrade {
@@ -58,11 +59,19 @@ func (a *apt) perform(c *change) int {
 		if err := m.atPhase(a.ctx, "apt:unpack", x.to.Name); err != nil {
 			return a.stopped(err)
 		}
-		if err := a.extract(x); err != nil {
+		if slices.Contains(m.AptFaults().TooLarge, x.to.Name) { // dpkg restores the old version
+			archive, file := a.dirs.archives()+archiveName(x.to), "/usr/share/"+x.to.Name+"/data"
+			fmt.Fprintf(p.Stderr, "dpkg: error processing archive %s (--unpack):\n cannot copy extracted data for '.%s' to '%[2]s.dpkg-new': "+
+				"failed to write (No space left on device)\n", archive, file)
+			tooLarge = append(tooLarge, archive)
+		} else if err := a.extract(x); err != nil {
 			return a.stopped(err)
 		}
 	}
 	m.packages.torn.Store(false)
+	if len(tooLarge) > 0 { // what has been unpacked is not set up
+		return a.failed(tooLarge)
+	}
 	bad, code := a.setUpAll(c)
 	if code != 0 {
 		return code

@@ -19,7 +19,10 @@ func (a *apt) planUpgrade(c *change, full bool) int {
 			held[strings.Join(f["package"], "")] = true
 		}
 	}
-	frozen := maps.Clone(held)
+	if a.ignoresHolds {
+		clear(held)
+	}
+	frozen, phased := maps.Clone(held), m.AptFaults().Phased
 	for {
 		*c = change{repair: c.repair}
 		for _, name := range a.have.names() {
@@ -27,7 +30,9 @@ func (a *apt) planUpgrade(c *change, full bool) int {
 			if !ok || target.Version == a.have[name].Version {
 				continue
 			}
-			if !a.installable(target, frozen, full, map[string]bool{}) {
+			if slices.Contains(phased, name) && !a.takesPhased {
+				c.phased = append(c.phased, name)
+			} else if !a.installable(target, frozen, full || a.withNew, map[string]bool{}) {
 				c.kept = append(c.kept, name)
 			} else if code := a.add(c, target); code != 0 {
 				return code

@@ -69,6 +69,8 @@ type Unit struct {
 	RestartAfter time.Duration
 	// OnCrash is called in place of OnStop when CrashUnit ends the daemon.
 	OnCrash func(by Signal)
+	// restartsAlways is Restart=always. limitsStarts is systemd's default start limit, which the models' own units lack.
+	restartsAlways, limitsStarts bool
 	// before names the units that a boot starts only after this one.
 	before string
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
+	"time"
 )
 
 // CrashUnit ends a daemon by a signal, and lets systemd restart it if its unit says so.
@@ -17,6 +19,56 @@ func (m *Machine) CrashUnit(name string, by Signal) {
 	m.ScheduleRestart(name)
 }
 
+const awaitsRestart = "auto-restart"
+
+// hitsStartLimit counts a restart. systemd permits five starts in ten seconds.
+func (m *Machine) hitsStartLimit(u *unit) bool {
+	now := m.clock.Elapsed()
+	m.units.mu.Lock()
+	defer m.units.mu.Unlock()
+	u.recentStarts = slices.DeleteFunc(append(u.recentStarts, now), func(at time.Duration) bool { return now-at > 10*time.Second })
+	return len(u.recentStarts) >= 5
+}
+
+// UnitFlaw is what a daemon does wrong after each start.
+type UnitFlaw struct {
+	// CrashesAfter is how long it runs, and ReadyAfter how long it is shown as starting. Zero is no flaw.
+	CrashesAfter, ReadyAfter time.Duration
+}
+
+// SetUnitFlaw takes effect at the unit's next start.
+func (m *Machine) SetUnitFlaw(name string, flaw UnitFlaw) {
+	m.units.mu.Lock()
+	defer m.units.mu.Unlock()
+	if m.units.flaws == nil {
+		m.units.flaws = map[string]UnitFlaw{}
+	}
+	m.units.flaws[canonicalUnit(name)] = flaw
+}
+
+func (m *Machine) showFlaw(u *unit) {
+	m.units.mu.Lock()
+	name, flaw, invocation := u.Name, m.units.flaws[u.Name], u.Invocation
+	m.units.mu.Unlock()
+	later := func(d time.Duration, active string, f func()) {
+		m.clock.AfterFunc(d, func() {
+			if now, _ := m.Unit(name); now.Invocation == invocation && now.Active == active {
+				f()
+			}
+		})
+	}
+	if flaw.ReadyAfter > 0 {
+		m.SetUnitState(name, "activating", "start", "success")
+		later(flaw.ReadyAfter, "activating", func() { m.SetUnitState(name, "active", "running", "success") })
+	}
+	if flaw.CrashesAfter > 0 {
+		later(flaw.CrashesAfter, "active", func() {
+			m.ExitUnit(name, 1)
+			m.ScheduleRestart(name)
+		})
+	}
+}
+
 // ScheduleRestart does to a failed unit what Restart=on-failure does.
 func (m *Machine) ScheduleRestart(name string) {
 	state, _ := m.Unit(name)
@@ -24,10 +76,13 @@ func (m *Machine) ScheduleRestart(name string) {
 	if u == nil || state.RestartAfter == 0 {
 		return
 	}
-	const waiting = "auto-restart"
-	m.SetUnitState(name, "activating", waiting, state.Result)
+	if state.limitsStarts && m.hitsStartLimit(u) {
+		m.SetUnitState(name, "failed", "failed", state.Result)
+		return
+	}
+	m.SetUnitState(name, "activating", awaitsRestart, state.Result)
 	m.clock.AfterFunc(state.RestartAfter, func() {
-		if now, _ := m.Unit(name); now.Sub != waiting { // it was stopped or started, or the power went
+		if now, _ := m.Unit(name); now.Sub != awaitsRestart { // it was stopped or started, or the power went
 			return
 		}
 		m.setState(u, func(s *UnitState) { s.Restarts++ })
@@ -56,6 +111,9 @@ func (m *Machine) daemonKilled(pid int, by Signal) {
 			m.CrashUnit(u.Name, by)
 		default:
 			m.KillUnit(u.Name, by)
+			if u.restartsAlways {
+				m.ScheduleRestart(u.Name)
+			}
 		}
 	}
 }

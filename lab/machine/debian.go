@@ -53,6 +53,7 @@ func (m *Machine) installBase() {
 	for path, content := range m.baseFiles() {
 		must(m.disk.Seed(path, modeOf(path), []byte(content)))
 	}
+	must(m.FS.Chtimes("/boot/vmlinuz-"+m.opt.Kernel, m.upSince, m.upSince)) // the running kernel is not younger than the boot
 	m.installDevices()
 	m.proc = newProcFS(m)
 	must(m.FS.Mount("/proc", m.proc))

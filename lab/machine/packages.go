@@ -77,6 +77,8 @@ type AptFaults struct {
 	Unauthorized []string
 	// Broken names packages whose installation fails in their post-installation script.
 	Broken []string
+	// Phased names packages whose updates wait for their turn in a roll-out. TooLarge names those that the disk has no space to unpack.
+	Phased, TooLarge []string
 	// Offline: no repository can be reached. Unreachable names some (URI prefixes) that cannot be.
 	Offline     bool
 	Unreachable []string

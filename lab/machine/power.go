@@ -140,7 +140,7 @@ func (m *Machine) boot(ctx context.Context) {
 	m.mu.Unlock()
 	m.logBoot(m.Now())
 	m.clearRun()
-	m.rereadUnitFiles()
+	m.loadUnitFiles()
 	for _, name := range m.units.enabled() {
 		if u := m.units.find(name); u != nil && u.BootDelay > 0 && m.clock.Sleep(ctx, u.BootDelay) != nil {
 			return

@@ -29,6 +29,8 @@ type apt struct {
 	force    conffileRule
 	dpkg     []string // options for dpkg
 
+	withNew, ignoresHolds, takesPhased bool
+
 	fix       bool // repair unmet dependencies
 	reinstall bool
 	mayGoBack bool
@@ -46,6 +48,7 @@ type change struct {
 	install []pkgChange // in order of installation
 	remove  []Package
 	kept    []string
+	phased  []string
 	manual  []string // named on the command line
 	repair  bool     // dependencies are unmet to begin with
 }
@@ -59,13 +62,14 @@ type pkgChange struct {
 
 func runAptGet(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("yqsdfo:t:uVmb", "yes=y", "assume-yes=y", "quiet=q", "simulate=s", "dry-run=s", "just-print=s", "download-only=d", "fix-broken=f", "option=o", "no-install-recommends", "install-recommends",
-		"allow-downgrades", "allow-remove-essential", "allow-change-held-packages", "allow-releaseinfo-change", "only-upgrade", "purge", "auto-remove", "autoremove", "reinstall", "target-release=t", "fix-missing=m", "with-new-pkgs", "no-remove", "print-uris", "force-yes", "allow-unauthenticated", "no-upgrade", "error-on=", "upgradable")
+		"allow-downgrades", "allow-remove-essential", "allow-change-held-packages", "allow-releaseinfo-change", "only-upgrade", "purge", "auto-remove", "autoremove", "reinstall", "target-release=t", "fix-missing=m", "with-new-pkgs", "ignore-hold", "no-remove", "print-uris", "force-yes", "allow-unauthenticated", "no-upgrade", "error-on=", "upgradable")
 	if !ok {
 		return p.quit(aptError, "E: Command line option is not understood")
 	}
 	a := &apt{
 		p: p, ctx: ctx, simulate: opts.has("s"), quiet: opts.has("q"), purge: opts.has("purge"), upgrade: opts.has("only-upgrade"),
 		silent: len(opts.all("q")) > 1, uris: opts.has("print-uris"), fetch: opts.has("d"),
+		withNew: opts.has("with-new-pkgs"), ignoresHolds: opts.has("ignore-hold"),
 		fix: opts.has("f"), noRemove: opts.has("no-remove"), strict: opts.last("error-on") == "any",
 		mayGoBack: opts.has("allow-downgrades", "force-yes"), mayUnhold: opts.has("allow-change-held-packages", "force-yes"),
 	}
@@ -245,6 +249,7 @@ func (a *apt) announce(c *change) {
 		names []string
 	}{
 		{"The following additional packages will be installed:", extra}, {"The following packages will be REMOVED:", removed}, {"The following NEW packages will be installed:", added},
+		{"The following upgrades have been deferred due to phasing:", c.phased},
 		{"The following packages have been kept back:", c.kept}, {"The following packages will be upgraded:", upgraded},
 		{"The following packages will be DOWNGRADED:", downgraded},
 	} {
@@ -257,7 +262,7 @@ func (a *apt) announce(c *change) {
 	if len(downgraded) > 0 {
 		a.p.Printf("%d downgraded, ", len(downgraded))
 	}
-	a.p.Printf("%d to remove and %d not upgraded.\n", len(removed), len(c.kept))
+	a.p.Printf("%d to remove and %d not upgraded.\n", len(removed), len(c.kept)+len(c.phased))
 	if n := len(a.p.Machine.unreadyPackages()); n > 0 {
 		a.p.Printf("%d not fully installed or removed.\n", n)
 	}
@@ -267,6 +272,21 @@ func (a *apt) announce(c *change) {
 		}
 		a.p.Println("After this operation, 0 B of additional disk space will be used.")
 	}
+}
+
+// origins are all places that have a version, as a simulation shows them.
+func (a *apt) origins(p Package) string {
+	if !p.Security || !a.hasSecuritySuite() {
+		return p.origin()
+	}
+	_, release, _ := strings.Cut(p.origin(), ":")
+	number, suite, _ := strings.Cut(release, "/")
+	major, _, _ := strings.Cut(number, ".")
+	return fmt.Sprintf("%s, Debian-Security:%s/%s-security", p.origin(), major, suite)
+}
+
+func (a *apt) hasSecuritySuite() bool {
+	return slices.ContainsFunc(a.p.Machine.sources(a.dirs), func(s source) bool { return strings.HasSuffix(s.suite, "-security") })
 }
 
 // show prints a simulation.
@@ -283,9 +303,9 @@ func (a *apt) show(c *change) {
 		if x.upgrade {
 			old = "[" + x.from.Version + "] "
 		}
-		a.p.Printf("Inst %s %s(%s %s [%s])\n", x.to.Name, old, x.to.Version, x.to.origin(), x.to.arch())
+		a.p.Printf("Inst %s %s(%s %s [%s])\n", x.to.Name, old, x.to.Version, a.origins(x.to), x.to.arch())
 	}
 	for _, x := range c.install {
-		a.p.Printf("Conf %s (%s %s [%s])\n", x.to.Name, x.to.Version, x.to.origin(), x.to.arch())
+		a.p.Printf("Conf %s (%s %s [%s])\n", x.to.Name, x.to.Version, a.origins(x.to), x.to.arch())
 	}
 }

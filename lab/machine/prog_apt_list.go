@@ -17,7 +17,7 @@ func (a *apt) listUpgradable() int {
 	a.say("Listing...")
 	m := a.p.Machine
 	x := m.readIndex(a.dirs)
-	security := slices.ContainsFunc(m.sources(a.dirs), func(s source) bool { return strings.HasSuffix(s.suite, "-security") })
+	security := a.hasSecuritySuite()
 	for _, have := range m.InstalledPackages() {
 		next, ok := x.candidate(have.Name)
 		if !ok || CompareVersions(next.Version, have.Version) <= 0 {

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -216,14 +217,23 @@ func properties(u UnitState) [][2]string {
 	if u.Enabled {
 		wantedBy = "multi-user.target"
 	}
+	restart, invocation := "no", ""
+	if u.restartsAlways {
+		restart = "always"
+	} else if u.RestartAfter > 0 {
+		restart = "on-failure"
+	}
+	if u.Invocation > 0 && u.Active != "inactive" {
+		invocation = fmt.Sprintf("%032x", u.Invocation)
+	}
 	return [][2]string{
-		{"Type", kind}, {"Restart", "no"}, {"MainPID", strconv.Itoa(u.MainPID)}, {"Result", u.Result}, {"NRestarts", strconv.Itoa(u.Restarts)},
+		{"Type", kind}, {"Restart", restart}, {"MainPID", strconv.Itoa(u.MainPID)}, {"Result", u.Result}, {"NRestarts", strconv.Itoa(u.Restarts)},
 		{"ReloadResult", map[bool]string{true: "exit-code", false: "success"}[u.reloadFailed]},
 		{"ExecMainPID", strconv.Itoa(u.MainPID)}, {"ExecMainCode", strconv.Itoa(u.ExitCode)}, {"ExecMainStatus", strconv.Itoa(u.ExitStatus)},
 		{"Id", u.Name}, {"Names", u.Name}, {"Description", descriptionOf(u)}, {"LoadState", u.Load}, {"ActiveState", u.Active}, {"FreezerState", "running"}, {"SubState", u.Sub},
 		{"FragmentPath", fragment}, {"UnitFileState", fileState(u)}, {"StateChangeTimestamp", enter}, {"ActiveEnterTimestamp", active}, {"InactiveEnterTimestamp", ""},
 		{"CanStart", "yes"}, {"CanStop", "yes"}, {"CanReload", reload}, {"NeedDaemonReload", "no"}, {"Transient", map[bool]string{true: "yes", false: "no"}[u.Transient]},
-		{"InvocationID", ""}, {"WantedBy", wantedBy}, {"ConditionResult", "yes"}, {"CollectMode", "inactive"},
+		{"InvocationID", invocation}, {"WantedBy", wantedBy}, {"ConditionResult", "yes"}, {"CollectMode", "inactive"},
 	}
 }
 

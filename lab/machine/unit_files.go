@@ -1,15 +1,18 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // loadUnitFiles makes units of the files in /etc/systemd/system, which is what daemon-reload is for. Their ExecStart runs
 // as a process of the machine.
 func (m *Machine) loadUnitFiles() int {
+	m.forgetRemovedUnits()
 	list, err := m.FS.ReadDir("/etc/systemd/system")
 	if err != nil {
 		return 0
@@ -36,15 +39,17 @@ func (m *Machine) loadUnitFiles() int {
 	return 0
 }
 
-// rereadUnitFiles is what a boot does: it finds new unit files, and knows nothing of those that were removed.
-func (m *Machine) rereadUnitFiles() {
+// forgetRemovedUnits drops the inactive units whose files are gone.
+func (m *Machine) forgetRemovedUnits() {
 	m.units.mu.Lock()
+	defer m.units.mu.Unlock()
 	m.units.list = slices.DeleteFunc(m.units.list, func(u *unit) bool {
+		if !u.fromFile || u.Active != "inactive" {
+			return false
+		}
 		_, err := m.disk.Lstat("/etc/systemd/system/" + u.Name)
-		return u.fromFile && err != nil
+		return err != nil
 	})
-	m.units.mu.Unlock()
-	m.loadUnitFiles()
 }
 
 // unitFromFile reads the few settings that matter here.
@@ -85,6 +90,10 @@ func (m *Machine) unitFromFile(name, content string) Unit {
 	}
 	if reload := settings["ExecReload"]; reload != "" {
 		u.OnReload = func(context.Context) error { m.NotTried("the reload of " + name); return nil }
+	}
+	if restart := settings["Restart"]; restart == "always" || restart == "on-failure" {
+		pause, _ := duration(settings["RestartSec"])
+		u.RestartAfter, u.restartsAlways, u.limitsStarts = cmp.Or(pause, 100*time.Millisecond), restart == "always", true
 	}
 	u.before = settings["Before"]
 	wants := []string{"sysinit.target.wants", "multi-user.target.wants", "timers.target.wants"}

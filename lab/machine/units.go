@@ -23,7 +23,9 @@ type UnitState struct {
 	ExitCode    int // 1 exited, 2 killed, as CLD_* codes
 	MainPID     int
 	Restarts    int
-	Since       time.Time
+	// Invocation counts the starts of all units, up to this unit's last one.
+	Invocation int
+	Since      time.Time
 	// Began is the uptime at which its process began.
 	Began     time.Duration
 	Transient bool
@@ -39,6 +41,8 @@ type units struct {
 	mu     sync.Mutex
 	list   []*unit // in the order of boot
 	losses int     // of power
+	starts int
+	flaws  map[string]UnitFlaw
 }
 
 type unit struct {
@@ -49,6 +53,8 @@ type unit struct {
 	collect bool
 	// fromFile says that it was made of a file in /etc/systemd/system.
 	fromFile bool
+	// recentStarts are the times of its last starts, for the start limit.
+	recentStarts []time.Duration
 }
 
 // unitAliases are the second names that Debian gives units.
@@ -233,7 +239,13 @@ func (m *Machine) startLocked(ctx context.Context, u *unit) error {
 		return nil
 	}
 	life := 0
-	m.setState(u, func(s *UnitState) { s.Active, s.Sub, life = "activating", "start", m.units.losses })
+	m.setState(u, func(s *UnitState) {
+		if s.Sub != awaitsRestart {
+			s.Restarts = 0
+		}
+		m.units.starts++
+		s.Active, s.Sub, s.Invocation, life = "activating", "start", m.units.starts, m.units.losses
+	})
 	m.logJob(u.Name, messageStarting, "Starting %s - %s...")
 	if hook := m.startHook(u); hook != nil {
 		err := hook(ctx)
@@ -262,6 +274,7 @@ func (m *Machine) startLocked(ctx context.Context, u *unit) error {
 		}
 	})
 	m.logJob(u.Name, messageStarted, "Started %s - %s.")
+	m.showFlaw(u)
 	return nil
 }
 

@@ -13,9 +13,9 @@ started=/run/$unit.started
 section() { printf '\n@@pxrun %s\n' "$1"; }
 has() { command -v "$1" >/dev/null 2>&1; }
 
-# A second package manager may be installed as a tool, so its database must have content.
+# A second package manager may be installed as a tool, so the distribution decides.
 manager=
-if has apt-get && [ -s /var/lib/dpkg/status ]; then
+if has apt-get && [ -e /etc/debian_version ]; then
   manager=apt
 elif has apk && [ -s /lib/apk/db/installed ]; then
   manager=apk
@@ -55,10 +55,10 @@ list_services() {
   echo "$units"
   [ -e $baseline ] || return 0
   # The pattern matches only loaded units. By its name, a stopped unit differs from a removed one.
-  echo "$units" | grep '^Id=' | grep -vxFf /dev/stdin $baseline | sed -n 's/^Id=//p' | while read -r id; do
-    echo
-    show_units "$id"
-  done
+  unloaded=$(grep '^Id=' $baseline | grep -vxF -e "$(echo "$units" | grep '^Id=')" | cut -d= -f2-)
+  echo
+  # shellcheck disable=SC2086 # names of units have no spaces
+  [ -z "$unloaded" ] || show_units $unloaded
 }
 
 show_kernels() {
@@ -66,6 +66,7 @@ show_kernels() {
   if [ -e /run/systemd/container ] || grep -qsa container= /proc/1/environ; then return; fi
   section kernel
   echo "running=$(uname -r)"
+  echo "now=$(date +%s)"
   echo "uptime=$(cat /proc/uptime)"
   echo "pin=$(cat /etc/kernel/proxmox-boot-pin 2>/dev/null)"
   section kernel-files
@@ -76,10 +77,19 @@ show_outdated() {
   section maps
   maps=$(grep -HE -m 1 ' r-xp [^/]* /(usr|lib|lib64|bin|sbin|opt)/.* \(deleted\)$' /proc/[0-9]*/maps 2>&1)
   echo "$maps"
+  pids=$(echo "$maps" | sed -n 's|^/proc/\([0-9]*\)/maps:.*|\1|p')
+  [ -n "$pids" ] || return 0
+  set --
+  for pid in $pids; do set -- "$@" "/proc/$pid/comm" "/proc/$pid/cgroup"; done
   section processes
-  files=$(echo "$maps" | sed -n 's|^\(/proc/[0-9]*\)/maps:.*|\1/comm \1/cgroup|p')
-  # shellcheck disable=SC2086 # a list of paths without spaces
-  [ -z "$files" ] || grep -sH . $files
+  grep -sH . "$@"
+  # pxrun's own shells and SSH session may have begun before the installation.
+  set --
+  for pid in $pids; do set -- "$@" "/proc/$pid/cmdline"; done
+  section own-processes
+  grep -lsa "$unit" "$@"
+  section own-session
+  grep -s '/session-.*\.scope$' /proc/$$/cgroup
 }
 
 show_state() {

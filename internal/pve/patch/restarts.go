@@ -3,6 +3,7 @@ package patch
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,11 +47,13 @@ func (a answer) newKernel() (newest string) {
 		return ""
 	}
 	const rounding = 2 * time.Second
-	booted := seconds(a.facts["now"]).Add(rounding - time.Duration(uptime*float64(time.Second)))
+	now := seconds(facts["now"])
+	booted := now.Add(rounding - time.Duration(uptime*float64(time.Second)))
 	for line := range strings.Lines(a.sections["kernel-files"]) {
 		changed, name, _ := strings.Cut(strings.TrimSpace(line), " /boot/vmlinuz-")
 		switch {
 		case name == "" || !seconds(changed).After(booted):
+		case seconds(changed).After(now.Add(time.Hour)): // The clock was wrong, and no reboot would end this.
 		case facts["pin"] != "" && name != facts["pin"]:
 		case name[0] < '0' || name[0] > '9': // Alpine names only the flavour.
 			if strings.HasSuffix(facts["running"], "-"+name) {
@@ -69,7 +72,11 @@ func (a answer) outdated() (names []string, unknown bool) {
 		isError := strings.TrimSpace(line) != "" && !strings.HasPrefix(line, "/proc/")
 		unknown = unknown || isError && (strings.Contains(line, "*") || !containsAny(line, "No such file", "No such process"))
 	}
-	programs, services, nested := map[string]string{}, map[string]string{}, map[string]bool{}
+	programs, services, ignored := map[string]string{}, map[string]string{}, map[string]bool{}
+	for file := range strings.FieldsSeq(a.sections["own-processes"]) {
+		ignored[path.Dir(file)] = true
+	}
+	ownSession := strings.Fields(a.sections["own-session"])
 	for line := range strings.Lines(a.sections["processes"]) {
 		file, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		process := path.Dir(file)
@@ -78,7 +85,7 @@ func (a answer) outdated() (names []string, unknown bool) {
 			continue
 		}
 		// The machine's packages are not those of the containers in it.
-		nested[process] = nested[process] || containsAny(value, "/docker-", "/docker/", "/libpod-", "/kubepods", "/lxc/", "/lxc.payload")
+		ignored[process] = ignored[process] || slices.Contains(ownSession, value) || containsAny(value, "/docker-", "/docker/", "/libpod-", "/kubepods", "/lxc/", "/lxc.payload")
 		for part := range strings.SplitSeq(value, "/") {
 			if name, isService := strings.CutSuffix(part, ".service"); isService {
 				services[process] = name
@@ -87,7 +94,7 @@ func (a answer) outdated() (names []string, unknown bool) {
 		}
 	}
 	for process, program := range programs {
-		if name := cmp.Or(services[process], program); !nested[process] && name != ownUnit {
+		if name := cmp.Or(services[process], program); !ignored[process] && name != ownUnit {
 			names = append(names, name)
 		}
 	}
