@@ -106,6 +106,7 @@ type Page struct {
 	refused          module.Refusals // those that ended the last attempt
 	rollback         *rollbacks.Report
 	recovery         *salvage.Report
+	tasksDone        bool // see event.Summary.TasksDone
 	listsPackages    bool
 	hurried          bool // see event.RunStarted.Urgent
 }

@@ -100,6 +100,7 @@ func (m *pageMaker) add(e event.Event) {
 		m.p.Remedy = summary.BesideRollback(b.Summary.Remedy, b.Summary.Rollback)
 		m.p.rollback = b.Summary.Rollback
 		m.p.recovery = b.Summary.Recovery
+		m.p.tasksDone = b.Summary.TasksDone
 		m.settle(e.Time, false)
 		for _, left := range b.Summary.LeftOut {
 			e.Step = left.Step
@@ -128,7 +129,7 @@ func (m *pageMaker) begin(e event.Event, b event.RunStarted) {
 		m.settle(m.last, true)
 	}
 	m.p.Status, m.p.elapsed, m.p.hurried = "", 0, m.p.hurried || b.Urgent
-	m.p.refused = nil
+	m.p.refused, m.p.tasksDone = nil, false
 	m.p.Remedy = nil
 	m.p.Attempts = append(m.p.Attempts, PageAttempt{Command: b.Command, Began: e.Time})
 	m.p.Runbook = cmp.Or(b.Runbook, m.p.Runbook)

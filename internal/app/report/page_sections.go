@@ -192,7 +192,7 @@ func (p *Page) errorsSection() pageSection {
 		s.Tables = append(s.Tables, t)
 	}
 	switch {
-	case p.Running || p.Run == "" || p.well() || p.Command == rehearsal || p.superseded:
+	case p.Running || p.Run == "" || p.well() || p.tasksDone || p.Command == rehearsal || p.superseded:
 	case p.hurried:
 		s.Notes, s.Commands = []string{afterUrgent}, []string{startCluster + p.site + p.flags}
 	case p.Rollbacks.ByOthers(p.Run):

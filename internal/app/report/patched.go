@@ -53,7 +53,7 @@ func (t transcript) patchedLines(all summary.Machines) (lines []string) {
 // patchedSection has a row for each machine. Its packages are folded.
 func (p *Page) patchedSection() pageSection {
 	all := slices.Clone(p.overall.Patched)
-	t := pageTable{Columns: pageColumns("machine", "result", "details", "problem", "tags", "packages")}
+	t := pageTable{Columns: pageColumns("machine", "result", "details", "tags", "packages")}
 	for i, m := range all {
 		result := pageMarked(string(m.Result), machineRole(m).class())
 		switch {
@@ -68,10 +68,13 @@ func (p *Page) patchedSection() pageSection {
 		if len(m.Packages) > 0 {
 			packages.Text = Count(len(m.Packages), "package")
 		}
-		details := strings.TrimPrefix(m.Details()+", ", packages.Text+", ") // The count has its own column.
-		t.add(m.Name(), result, strings.TrimSuffix(details, ", "), m.Problem, strings.Join(m.Tags, ", "), packages)
+		details := strings.TrimSuffix(strings.TrimPrefix(m.Details()+", ", packages.Text+", "), ", ") // The count has its own column.
+		if m.Problem != "" {
+			details = strings.TrimSpace(details + " (" + m.Problem + ")")
+		}
+		t.add(m.Name(), result, details, strings.Join(m.Tags, ", "), packages)
 	}
-	return pageSection{ID: "patched", Title: "Patched machines", Lead: withoutEmpty([]string{all.Total()}), Tables: []pageTable{t}}
+	return pageSection{ID: "patched", Title: "Results of patching", Lead: withoutEmpty([]string{all.Total()}), Tables: []pageTable{t}}
 }
 
 // packagesSection replaces the folded lists in Markdown, which is also read on a terminal.
@@ -82,7 +85,7 @@ func (p *Page) packagesSection() pageSection {
 			t.add(m.Name(), installed.Name, installed.From, installed.To)
 		}
 	}
-	s := pageSection{ID: "packages", Title: "Packages of patched machines", Tables: []pageTable{t}}
+	s := pageSection{ID: "packages", Title: "Installed packages", Tables: []pageTable{t}}
 	if !p.listsPackages && len(t.Rows) > 0 {
 		s.Tables, s.always = nil, true
 		s.Notes, s.Commands = []string{"To list the packages:"}, []string{"pxrun report " + p.Run + " -v" + p.flags}

@@ -78,3 +78,14 @@ func TestNoneOf500MachinesIsCutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestAReportAdvisesNoResumeIfAllTasksAreDone(t *testing.T) {
+	for _, tasksDone := range []bool{false, true} {
+		events := []event.Event{
+			{Run: "01RUN", Body: event.RunStarted{Command: "apply"}},
+			{Step: "guests", Host: "pve1", Body: event.HostDone{Status: event.Failed, Error: "of the first attempt"}},
+			{Body: event.RunDone{Status: event.Failed, Summary: event.Summary{TasksDone: tasksDone}}},
+		}
+		require.Equal(t, !tasksDone, strings.Contains(asMarkdown(t, report.NewPage(report.PageOf{}, events)), "pxrun resume"))
+	}
+}

@@ -133,7 +133,7 @@ func (all Machines) Total() string {
 }
 
 // Names is a short list of the machines.
-func (all Machines) Names() string { return humanize.Few(lists.Map(all, Machine.Name), mostNames/2) }
+func (all Machines) Names() string { return humanize.Few(lists.Map(all, Machine.ShortName), mostNames) }
 
 // withoutPackages are the rows for the end of a run, which would otherwise repeat megabytes of its journal.
 func (all Machines) withoutPackages() []module.PatchedGuest {
