@@ -48,7 +48,7 @@ func (r *run) callClosingStep(ctx context.Context, when module.Closing) (down []
 	r.e.links.anew()
 	n := &node{task: &Task{Name: "guests"}, spec: module.Spec{Name: "guests_running"}}
 	t := r.newTarget(n, r.b.inventory(cluster.Nodes))
-	t.acts = !when.ReadOnly
+	t.acts = !when.ReadOnly || when.Reverting != "" // The undos run after an interrupt too, and the step prepares them.
 	err = guard(n.spec.Name, func() (err error) {
 		down, err = r.e.cfg.CloseGuests(ctx, t, when)
 		return err
@@ -117,7 +117,7 @@ func (v guestVerdict) failure() error {
 }
 
 // startDrainedGuests has the closing step start the guests of a node whose drain is being reverted. It returns those that are down.
-// After an interrupt, it only reads.
+// After an interrupt, it starts none.
 func (r *run) startDrainedGuests(ctx context.Context, node string, hurried bool) []module.GuestDown {
 	if r == nil {
 		return nil

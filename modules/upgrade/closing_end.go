@@ -34,9 +34,7 @@ func CloseGuests(ctx context.Context, t module.Target, when module.Closing) ([]m
 		c.selects = func(_ int, g asfound.Guest) bool { return g.Home == when.Reverting }
 		if when.Hurried { // The undos start the guests that the drain has shut down, but cannot know which servers these need.
 			l, _ := readLedger(ctx, t, when.Reverting) // A node that does not answer starts no guest.
-			if !when.ReadOnly {
-				removeUIDsForRevert(ctx, t, when.Reverting, l)
-			}
+			removeUIDsForRevert(ctx, t, when.Reverting, l)
 			c.mayStart = func(v verdict.Verdict) bool {
 				entry, _ := l.Find(v.Guest.SID())
 				return !v.Found.Stops || len(entry.Serves) > 0

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/pxrun/pxrun/lab"
@@ -79,6 +80,24 @@ func TestScenarioAContainerLeavesABrokenNineThree(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestScenarioAnInterruptReturnsContainersFromNineThree(t *testing.T) {
+	s := three(toNineThree, noHA)
+	s.guests[2].node = "pve2"
+	inWorld(t, s, func(t *testing.T, w *world) {
+		admin := w.controller()
+		var person sync.WaitGroup
+		person.Go(func() {
+			w.until(w.runs("pve1", 102))
+			admin.interrupt()
+		})
+		code, out := admin.upgrade()
+		person.Wait()
+		require.Equal(t, interrupted, code, out)
+		require.True(t, w.hasUpdate("pve1") && !w.hasUpdate("pve2"), out)
+		require.Equal(t, []string{"pve2"}, w.lab.Guests().Where(102), out)
+	})
 }
 
 func TestScenarioOnlyAWayBackRemovesAUID(t *testing.T) {
