@@ -55,7 +55,8 @@ type starter struct {
 }
 
 func (c closing) newStarter(ctx context.Context, f guestStates) (starter, error) {
-	w, err := readClusterWithRecords(ctx, c.t, "", lists.Without(c.t.Cluster().Nodes, presentNodes(c.t)...))
+	isAbsent := func(node string) bool { return f.cluster.Lives.Unread(node) != "" } // A node in its soak is not present yet, but answers.
+	w, err := readClusterWithRecords(ctx, c.t, "", lists.Filter(lists.Without(c.t.Cluster().Nodes, presentNodes(c.t)...), isAbsent))
 	s := starter{closing: c, world: w, cluster: f.cluster, nodeFacts: map[string]func() drainrecord.Facts{}}
 	for _, node := range c.t.Cluster().Nodes {
 		s.nodeFacts[node] = sync.OnceValue(func() drainrecord.Facts { return drainrecord.ReadFacts(ctx, node, c.t.Conn) })
@@ -154,7 +155,9 @@ func (s starter) startOne(ctx context.Context, v verdict.Verdict, onLocked func(
 // rollback, or until its incident is accepted.
 func (s starter) mustAvoidUpdate(v verdict.Verdict) bool {
 	isRolledBack := s.t.Upgrade().RollsBack() && !s.failed
-	isSuspect := v.WouldEndAgain() && !isRolledBack && s.cluster.Update.Names(problemSubject(v.Guest), v.Guest.Node)
+	// A failed run has not seen the ends that followed its first incident.
+	missedByWatch := s.failed && !s.t.Upgrade().RollsBack() && len(s.cluster.Update.Open) > 0 && s.cluster.Upgraded(v.Guest.Node, v.Now)
+	isSuspect := v.WouldEndAgain() && !isRolledBack && (missedByWatch || s.cluster.Update.Names(problemSubject(v.Guest), v.Guest.Node))
 	return isSuspect || s.avoidsUpdate != nil && s.avoidsUpdate(v)
 }
 

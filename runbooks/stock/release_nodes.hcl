@@ -15,6 +15,10 @@ runbook "release_nodes" {
     }
   }
 
+  task "guests_running" "guests" {
+    may_stop = arg.may_stop
+  }
+
   # Arguments.
   arguments "rolling_upgrade" "may_stop" {}
 }

@@ -50,6 +50,8 @@ type history struct {
 	migration *incident.Event
 	// hasMigrated says that any migration has begun since the guest was found.
 	hasMigrated bool
+	// switchedOn is the latest of its starts that no migration has caused.
+	switchedOn time.Time
 	// restart is the start of a VM that seemed to be running. The trace of its end may follow by seconds.
 	restart *incident.Event
 	// failedOn is the node on which the guest's latest start has failed.
@@ -73,14 +75,18 @@ func replay(found asfound.Guest, f Facts) *history {
 		h.cause = asfound.Unseen
 	}
 	began, remembered := time.Unix(found.Found, 0), found.Judged == 0
-	for i, e := range f.Events {
-		if !remembered && e.At.Unix() >= found.Judged {
+	events := slices.Clone(f.Events)
+	for i := range events {
+		h.bringForward(events[i:])
+		e := events[i]
+		gaveCause := e.Kind == incident.Ended && e.At.Unix() == found.Down // It may have been judged in the same second.
+		if !remembered && e.At.Unix() >= found.Judged && !gaveCause {
 			h.remember()
 			remembered = true
 		}
 		isEarlier := e.At.Before(began) || e.At.Equal(began) && e.Node == found.Node // Both times are whole seconds.
 		if e.Kind == incident.Started && e.ByTask && isEarlier {
-			h.young = h.young || began.Sub(e.At) < establishedAfter && !isService(f.Guest) && !continuesLife(e, f.Events[:i])
+			h.young = h.young || began.Sub(e.At) < establishedAfter && !isService(f.Guest) && !continuesLife(e, events[:i])
 		} else if !e.Until.Before(began) {
 			h.apply(e)
 		}
@@ -89,6 +95,17 @@ func replay(found asfound.Guest, f Facts) *history {
 		h.remember()
 	}
 	return h
+}
+
+// bringForward orders the events of one second, which is all that tasks record: a guest leaves its node before it arrives on another.
+func (h *history) bringForward(rest []incident.Event) {
+	for i := 0; i < len(rest) && rest[i].At.Equal(rest[0].At); i++ {
+		if e := rest[i]; e.Node == h.node {
+			copy(rest[1:], rest[:i])
+			rest[0] = e
+			return
+		}
+	}
 }
 
 // isService reports whether a guest is configured to run at all times.
@@ -166,6 +183,9 @@ func (h *history) start(e incident.Event) {
 		h.restart = &e
 	}
 	h.setProbation(e, migrated)
+	if !migrated {
+		h.switchedOn = e.At
+	}
 	if last := len(h.outages) - 1; last >= 0 && h.outages[last].Until.IsZero() {
 		h.outages = append(h.outages[:last:last], h.outages[last])
 		h.outages[last].Until = e.Until
@@ -232,6 +252,9 @@ func (h *history) processEnded(e incident.Event) {
 	case e.Kind == incident.Crashed && (h.cause == "" || e.Backup == ""):
 		h.node = e.Node
 		h.end(asfound.Crash, e)
+	case h.diedWithUpdate(e):
+		e.Detail = "it ended by itself after the update"
+		h.end(asfound.Crash, e)
 	case h.cause != "": // pxrun's note or a task explains it
 	case h.asked:
 		h.end(asfound.Person, e)
@@ -240,13 +263,21 @@ func (h *history) processEnded(e incident.Event) {
 	case h.endsSoon(e) && !h.young:
 		h.endedOnProbation(e)
 	case h.endsSoon(e):
-		e.Detail = "or its init has died; it was started less than an hour before the run"
+		e.Detail = "or its init has died soon after its restart"
 		h.end(asfound.PowerOff, e)
 	case e.Kind == incident.Ended && e.Backup != "" && h.facts.StoppedForBackup:
 		h.end(asfound.Restart, e)
 	default:
 		h.end(asfound.PowerOff, e)
 	}
+}
+
+// diedWithUpdate reports whether a rollback finds a container down that should be running, by its settings or its recent move.
+// The rollback is the admin's word that the update is bad, so an unexplained end is not taken for a power-off.
+func (h *history) diedWithUpdate(e incident.Event) bool {
+	unexplained := e.Kind == incident.Ended && e.Backup == "" && !h.asked && (h.cause == "" || h.cause == asfound.Unseen)
+	justMoved := !h.young && h.started.Sub(h.switchedOn) >= establishedAfter && e.At.Sub(h.started) < suspectWithin
+	return h.found.Cause == asfound.Unseen && unexplained && (isService(h.facts.Guest) || justMoved)
 }
 
 // endsSoon reports whether a container has ended unexplained, and soon after its start.

@@ -79,57 +79,62 @@ func TestRule(t *testing.T) {
 	named := func(cause asfound.Cause) answer { return answer{cause: cause, difference: true} }
 	vm, ct := func() *sample { return newSample(guest.VM) }, func() *sample { return newSample(guest.CT) }
 	nextDay := func(s *sample) { s.Now = found.Add(25 * time.Hour) }
+	unseen := func(s *sample) { s.Cause, s.Moves = asfound.Unseen, false }
 	withoutUpdate := func(s *sample) { s.Upgraded = func(string, time.Time) bool { return false } }
 	for name, c := range map[string]struct {
 		*sample
 		want answer
 	}{
-		"it runs":                         {vm().at(1, incident.Crashed).with(func(s *sample) { s.Runs = true }), answer{}},
-		"a person has stopped it":         {vm().at(1, incident.Stopped, incident.Vanished), left(asfound.Person)},
-		"it obeys a late shutdown":        {vm().at(1, incident.StopFailed).at(9, incident.Vanished), left(asfound.Person)},
-		"a person was before pxrun":       {vm().at(1, incident.Stopped).at(2, incident.StopNoted), left(asfound.Person)},
-		"a person stops it again":         {vm().at(1, incident.StopNoted, incident.Stopped).at(5, incident.Started).at(6, incident.Stopped), left(asfound.Person)},
-		"a person stops it after crash":   {vm().at(1, incident.Crashed).at(2, incident.Stopped), left(asfound.Person)},
-		"it was removed":                  {vm().with(func(s *sample) { s.Gone = true }), left(asfound.Removed)},
-		"it has powered itself off":       {vm().moved().at(2, incident.PoweredOff), left(asfound.PowerOff)},
-		"a backup will restart it":        {vm().at(1, incident.Stopped).with(func(s *sample) { s.Task, s.Facts.Guest.Lock = "vzdump", "backup" }), left(asfound.Backup)},
-		"a job reads it after its stop":   {vm().inBackup(false, true), left(asfound.Person)},
-		"it dies after the job's restart": {vm().inBackup(false, false), started(asfound.Crash)},
-		"it is started, then terminated":  {vm().inBackup(true, true), started(asfound.Crash)},
-		"a person's migration is running": {ct().at(1, incident.Migrating).with(func(s *sample) { s.Task = "vzmigrate" }), left(asfound.Busy)},
-		"its start after a crash hangs":   {vm().at(1, incident.Crashed, incident.Started).with(func(s *sample) { s.Task, s.Events[1].Done = "qmstart", false }), named(asfound.Busy)},
-		"the site lets it stop":           {vm().at(1, incident.Crashed).with(func(s *sample) { s.Excuse = "may_stop" }), left(asfound.Crash)},
-		"the run has not touched it":      {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home = "" }), left(asfound.Crash)},
-		"an incident names it":            {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home, s.Named = "", true }), started(asfound.Crash)},
-		"pxrun has stopped it":            {vm().at(1, incident.StopNoted, incident.Stopped), started(asfound.Pxrun)},
-		"pxrun stopped it yesterday":      {vm().at(1, incident.StopNoted, incident.Stopped).with(nextDay), started(asfound.Pxrun)},
-		"it went down with its node":      {vm().at(1, incident.NodeBooted), started(asfound.NodeDown)},
-		"it has crashed":                  {vm().at(1, incident.Crashed), started(asfound.Crash)},
-		"it crashed yesterday":            {vm().at(1, incident.Crashed).with(nextDay), named(asfound.Crash)},
-		"pxrun's migration has failed":    {ct().at(1, incident.Migrating).with(func(s *sample) { s.Moves = true }), started(asfound.Migration)},
-		"a person's migration failed":     {ct().at(1, incident.Migrating), named(asfound.Migration)},
-		"a container ends early":          {ct().moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
-		"it ends early, source unread":    {ct().moved().at(2, incident.Ended).with(func(s *sample) { s.Events = s.Events[1:] }), started(asfound.EarlyEnd)},
-		"a container ends later":          {ct().moved().at(12, incident.Ended), left(asfound.PowerOff)},
-		"a young container ends":          {ct().at(-30, incident.Started).moved().at(2, incident.Ended), left(asfound.PowerOff)},
-		"an earlier upgrade has moved it": {ct().at(-30, incident.Migrating, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
-		"it has left in its first second": {vm().at(0, incident.Migrating).with(func(s *sample) { s.Facts.Guest.Node = "b" }).at(0, incident.Started).at(1, incident.Crashed), started(asfound.Crash)},
-		"a young service ends":            {ct().at(-30, incident.Started).moved().at(2, incident.Ended).with(func(s *sample) { s.Facts.Guest.OnBoot = true }), started(asfound.EarlyEnd)},
-		"it was rebooted before the run":  {ct().at(-30, incident.Restarting, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
-		"it ends at once":                 {ct().moved().endsAtOnce(), started(asfound.EarlyEnd)},
-		"it ends at once on an old node":  {ct().moved().endsAtOnce().with(withoutUpdate), started(asfound.EarlyEnd)},
-		"it ends later on an old node":    {ct().moved().at(2, incident.Ended).with(withoutUpdate), left(asfound.PowerOff)},
-		"a young container ends at once":  {ct().at(-30, incident.Started).moved().endsAtOnce(), left(asfound.PowerOff)},
-		"its new node does not answer":    {ct().at(1, incident.Migrating).at(2, incident.NodeBooted).with(func(s *sample) { s.Facts.Guest.Node, s.Unanswered = "b", true }), named(asfound.Offline)},
-		"an unmoved container ends":       {ct().at(2, incident.Ended), left(asfound.PowerOff)},
-		"a restarted container ends":      {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), started(asfound.Crash)},
-		"another guest has its ID":        {vm().at(1, incident.StopNoted, incident.Stopped).at(2, incident.Destroyed), left(asfound.Removed)},
-		"an error has paused it":          {vm().with(func(s *sample) { s.Runs, s.Facts.Guest.Status = true, "io-error" }), named(asfound.Paused)},
-		"its node is offline":             {vm().with(func(s *sample) { s.Silent = true }), named(asfound.Offline)},
-		"the cause is unknown":            {vm().at(1, incident.Vanished), named(asfound.Unknown)},
-		"that has already failed a run":   {vm().at(1, incident.Vanished).with(func(s *sample) { s.Reported = true }), left(asfound.Unknown)},
-		"only the record has the cause":   {vm().with(func(s *sample) { s.Cause, s.Down, s.Judged = asfound.Crash, found.Unix()+60, found.Unix()+90 }), started(asfound.Crash)},
-		"an event is newer than a cause":  {vm().at(5, incident.Stopped).with(func(s *sample) { s.Cause, s.Judged = asfound.Crash, found.Unix()+90 }), left(asfound.Person)},
+		"it runs":                          {vm().at(1, incident.Crashed).with(func(s *sample) { s.Runs = true }), answer{}},
+		"a person has stopped it":          {vm().at(1, incident.Stopped, incident.Vanished), left(asfound.Person)},
+		"it obeys a late shutdown":         {vm().at(1, incident.StopFailed).at(9, incident.Vanished), left(asfound.Person)},
+		"a person was before pxrun":        {vm().at(1, incident.Stopped).at(2, incident.StopNoted), left(asfound.Person)},
+		"a person stops it again":          {vm().at(1, incident.StopNoted, incident.Stopped).at(5, incident.Started).at(6, incident.Stopped), left(asfound.Person)},
+		"a person stops it after crash":    {vm().at(1, incident.Crashed).at(2, incident.Stopped), left(asfound.Person)},
+		"it was removed":                   {vm().with(func(s *sample) { s.Gone = true }), left(asfound.Removed)},
+		"it has powered itself off":        {vm().moved().at(2, incident.PoweredOff), left(asfound.PowerOff)},
+		"a backup will restart it":         {vm().at(1, incident.Stopped).with(func(s *sample) { s.Task, s.Facts.Guest.Lock = "vzdump", "backup" }), left(asfound.Backup)},
+		"a job reads it after its stop":    {vm().inBackup(false, true), left(asfound.Person)},
+		"it dies after the job's restart":  {vm().inBackup(false, false), started(asfound.Crash)},
+		"it is started, then terminated":   {vm().inBackup(true, true), started(asfound.Crash)},
+		"a person's migration is running":  {ct().at(1, incident.Migrating).with(func(s *sample) { s.Task = "vzmigrate" }), left(asfound.Busy)},
+		"its start after a crash hangs":    {vm().at(1, incident.Crashed, incident.Started).with(func(s *sample) { s.Task, s.Events[1].Done = "qmstart", false }), named(asfound.Busy)},
+		"the site lets it stop":            {vm().at(1, incident.Crashed).with(func(s *sample) { s.Excuse = "may_stop" }), left(asfound.Crash)},
+		"the run has not touched it":       {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home = "" }), left(asfound.Crash)},
+		"an incident names it":             {vm().at(1, incident.Crashed).with(func(s *sample) { s.Home, s.Named = "", true }), started(asfound.Crash)},
+		"pxrun has stopped it":             {vm().at(1, incident.StopNoted, incident.Stopped), started(asfound.Pxrun)},
+		"pxrun stopped it yesterday":       {vm().at(1, incident.StopNoted, incident.Stopped).with(nextDay), started(asfound.Pxrun)},
+		"it went down with its node":       {vm().at(1, incident.NodeBooted), started(asfound.NodeDown)},
+		"it has crashed":                   {vm().at(1, incident.Crashed), started(asfound.Crash)},
+		"it crashed yesterday":             {vm().at(1, incident.Crashed).with(nextDay), named(asfound.Crash)},
+		"pxrun's migration has failed":     {ct().at(1, incident.Migrating).with(func(s *sample) { s.Moves = true }), started(asfound.Migration)},
+		"a person's migration failed":      {ct().at(1, incident.Migrating), named(asfound.Migration)},
+		"a container ends early":           {ct().moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
+		"it ends early, source unread":     {ct().moved().at(2, incident.Ended).with(func(s *sample) { s.Events = s.Events[1:] }), started(asfound.EarlyEnd)},
+		"a container ends later":           {ct().moved().at(12, incident.Ended), left(asfound.PowerOff)},
+		"a young container ends":           {ct().at(-30, incident.Started).moved().at(2, incident.Ended), left(asfound.PowerOff)},
+		"an earlier upgrade has moved it":  {ct().at(-30, incident.Migrating, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
+		"it has left in its first second":  {vm().at(0, incident.Migrating).with(func(s *sample) { s.Facts.Guest.Node = "b" }).at(0, incident.Started).at(1, incident.Crashed), started(asfound.Crash)},
+		"a young service ends":             {ct().at(-30, incident.Started).moved().at(2, incident.Ended).with(func(s *sample) { s.Facts.Guest.OnBoot = true }), started(asfound.EarlyEnd)},
+		"it was rebooted before the run":   {ct().at(-30, incident.Restarting, incident.Started).moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
+		"it ends at once":                  {ct().moved().endsAtOnce(), started(asfound.EarlyEnd)},
+		"it ends at once on an old node":   {ct().moved().endsAtOnce().with(withoutUpdate), started(asfound.EarlyEnd)},
+		"it ends later on an old node":     {ct().moved().at(2, incident.Ended).with(withoutUpdate), left(asfound.PowerOff)},
+		"a young container ends at once":   {ct().at(-30, incident.Started).moved().endsAtOnce(), left(asfound.PowerOff)},
+		"its new node does not answer":     {ct().at(1, incident.Migrating).at(2, incident.NodeBooted).with(func(s *sample) { s.Facts.Guest.Node, s.Unanswered = "b", true }), named(asfound.Offline)},
+		"a rollback finds a service down":  {ct().at(30, incident.Ended).with(unseen).with(func(s *sample) { s.Facts.Guest.OnBoot = true }), started(asfound.Crash)},
+		"it has ended after its move":      {ct().moved().at(5, incident.Ended).with(unseen), started(asfound.Crash)},
+		"it has ended long after its move": {ct().moved().at(30, incident.Ended).with(unseen), left(asfound.PowerOff)},
+		"a rollback finds a finished job":  {ct().at(1, incident.Started).moved().at(5, incident.Ended).with(unseen), left(asfound.PowerOff)},
+		"an unmoved container ends":        {ct().at(2, incident.Ended), left(asfound.PowerOff)},
+		"a restarted container ends":       {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), started(asfound.Crash)},
+		"another guest has its ID":         {vm().at(1, incident.StopNoted, incident.Stopped).at(2, incident.Destroyed), left(asfound.Removed)},
+		"an error has paused it":           {vm().with(func(s *sample) { s.Runs, s.Facts.Guest.Status = true, "io-error" }), named(asfound.Paused)},
+		"its node is offline":              {vm().with(func(s *sample) { s.Silent = true }), named(asfound.Offline)},
+		"the cause is unknown":             {vm().at(1, incident.Vanished), named(asfound.Unknown)},
+		"that has already failed a run":    {vm().at(1, incident.Vanished).with(func(s *sample) { s.Reported = true }), left(asfound.Unknown)},
+		"only the record has the cause":    {vm().with(func(s *sample) { s.Cause, s.Down, s.Judged = asfound.Crash, found.Unix()+60, found.Unix()+90 }), started(asfound.Crash)},
+		"an event is newer than a cause":   {vm().at(5, incident.Stopped).with(func(s *sample) { s.Cause, s.Judged = asfound.Crash, found.Unix()+90 }), left(asfound.Person)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := c.judge()
@@ -155,6 +160,21 @@ func TestAMigrationDoesNotEndTheWatchOfAContainer(t *testing.T) {
 	require.Equal(t, found.Add(10*time.Minute), watched.judge().WatchUntil)
 	require.True(t, migratedAt(6).at(9, incident.Ended).judge().WouldEndAgain())
 	require.Equal(t, asfound.EarlyEnd, migratedAt(20).at(23, incident.Ended).judge().Cause, "it had outlived the watch")
+}
+
+func TestASecondEndThatWasJudgedInItsOwnSecondStaysOne(t *testing.T) {
+	s := newSample(guest.CT).moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended)
+	s.Retried = 1
+	s.Cause, s.Down, s.Judged = asfound.Crash, found.Unix()+240, found.Unix()+240
+	require.True(t, s.judge().WouldEndAgain())
+}
+
+func TestAMoveWithinOneSecondIsNoOutage(t *testing.T) {
+	s := newSample(guest.CT)
+	s.Facts.Guest.Node, s.Facts.Guest.Managed, s.Runs = "b", guest.Managed{State: "started"}, true
+	s.at(1, incident.Started, incident.Stopped, incident.Migrating)
+	s.Events[1].Node, s.Events[2].Node = "a", "a"
+	require.Empty(t, s.judge().Outages)
 }
 
 func TestOnlyTheLockOfPxrunsEndedMigrationIsItsOwn(t *testing.T) {
