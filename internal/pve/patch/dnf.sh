@@ -3,7 +3,8 @@ dnf_packages() { rpm -qa --qf '%{NAME} %{ARCH} %{EVR}\n'; }
 
 dnf_lists() {
   section lists
-  stat -c %Y /var/cache/dnf/*/repodata/primary* /var/cache/dnf/*.solv /var/cache/libdnf5/*/repodata/repomd.xml /var/cache/pxrun-refreshed 2>/dev/null
+  dnf_dates=$(stat -c %Y /var/cache/dnf/*/repodata/repomd.xml /var/cache/dnf/*/repodata/*primary* /var/cache/libdnf5/*/repodata/*primary* 2>/dev/null)
+  [ -z "$dnf_dates" ] || { echo "$dnf_dates" && stat -c %Y /var/cache/pxrun-refreshed 2>/dev/null; }
 }
 
 # dnf cannot run without a folder for its logs.
@@ -20,6 +21,7 @@ dnf_upgrades() { dnf_read -q repoquery --upgrades --latest-limit 1 --qf 'update 
 dnf_reboot() { ! dnf_read needs-restarting -r 2>/dev/null | grep -q '^Reboot is required' || section reboot-flag; }
 
 dnf_pending() {
+  [ -n "$dnf_dates" ] || return 0 # dnf would create its cache
   dnf_reboot
   all=$(attempt upgradable dnf_upgrades '--setopt=disable_excludes=all,*' --disableplugin=versionlock)
   echo "$all"
