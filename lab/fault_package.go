@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+
+	"github.com/pxrun/pxrun/lab/machine"
 )
 
 const (
 	setupPhase     = "apt:setup"
 	installedPhase = "apt:installed"
+	restoredPhase  = machine.RestoredPhase
 )
 
 // tie binds a fault to the bad version of a package. A nil tie holds everywhere.
@@ -66,7 +69,7 @@ func (l *Lab) untie(host, phase string) {
 	var undos []func() error
 	l.faults.mu.Lock()
 	for _, p := range l.faults.list {
-		if (phase == installedPhase || p.Kind == "apt-broken") && !p.tie.holds(l, host) {
+		if (phase != setupPhase || p.Kind == "apt-broken") && !p.tie.holds(l, host) {
 			undos = append(undos, p.tie.undo[host]...)
 			delete(p.tie.undo, host)
 			delete(p.calls, host)

@@ -290,7 +290,7 @@ func (l *Lab) onTarget(p *planned, host string) bool {
 
 // interrupt is asked by the model's long programs at their phases.
 func (l *Lab) interrupt(ctx context.Context, node, phase string) error {
-	if phase == setupPhase || phase == installedPhase {
+	if phase == setupPhase || phase == installedPhase || phase == restoredPhase {
 		l.untie(node, phase)
 	}
 	for _, p := range l.due(node, func(p *planned) bool { return p.phase() == phase }) {

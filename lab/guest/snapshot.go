@@ -16,7 +16,7 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// Snapshots follow pve-guest-common 6.0.2, AbstractConfig.pm. They hold the config; the lab's disks have no content.
+// Snapshots follow pve-guest-common 6.0.2, AbstractConfig.pm. They hold the config, and the disk of the machine inside (snapshot_content.go).
 
 var snapshotName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{1,39}$`)
@@ -76,6 +76,7 @@ func takeSnapshot(ctx context.Context, c *call) int {
 		if err != nil {
 			return err
 		}
+		c.saveContent(name)
 		return c.finishSnapshot(ctx, func(conf *Config) {
 			delete(conf.Snapshots[name], "snapstate")
 			conf.Values["parent"] = name
@@ -142,6 +143,9 @@ func noSnapshot(name string) error { return fmt.Errorf("snapshot '%s' does not e
 func deleteSnapshot(ctx context.Context, c *call) int {
 	name := c.args[0]
 	return c.task(ctx, c.k.task+"delsnapshot", func(ctx context.Context, _ func(string)) error {
+		if err := c.refuseNeededByReplication(name); err != nil {
+			return err
+		}
 		err := c.changeUnlocked(ctx, func(conf *Config) error {
 			if conf.Snapshots[name] == nil {
 				return noSnapshot(name)
@@ -153,6 +157,7 @@ func deleteSnapshot(ctx context.Context, c *call) int {
 		if err != nil {
 			return err
 		}
+		c.w.snapshots.Delete(snapshotKey{c.id, name})
 		return c.finishSnapshot(ctx, func(conf *Config) {
 			snap := conf.Snapshots[name]
 			delete(conf.Snapshots, name)
@@ -168,7 +173,7 @@ func deleteSnapshot(ctx context.Context, c *call) int {
 	})
 }
 
-// rollback stops the guest and restores the config of a snapshot.
+// rollback stops the guest and restores a snapshot.
 func rollback(ctx context.Context, c *call) int {
 	name := c.args[0]
 	return c.task(ctx, c.k.task+"rollback", func(ctx context.Context, say func(string)) error {
@@ -181,6 +186,9 @@ func rollback(ctx context.Context, c *call) int {
 		})
 		if err == nil && c.runs(c.id) {
 			err = c.halt(ctx, c.k, c.id, 0, true)
+		}
+		if err == nil {
+			err = c.restoreContent(ctx, name)
 		}
 		if err == nil && c.o.Is("start") {
 			err = c.launch(ctx, c.k, c.id, startOptions{}, say)

@@ -38,6 +38,8 @@ type World struct {
 	pools   sync.Mutex   // held while a guest joins or leaves a pool
 	draws   atomic.Int64 // of MAC addresses and UUIDs
 
+	snapshots sync.Map // *snapshotContent by snapshotKey
+
 	// mu guards what follows and the hosts' state. Neither the cluster's model nor a file system is asked while it is held.
 	mu        sync.Mutex
 	hosts     map[string]*Host
