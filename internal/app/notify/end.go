@@ -193,6 +193,9 @@ func stopHeadings(b event.RunDone, run summary.Run) (subject, first string) {
 		event.Refused: "A safety check stopped the run", event.Unreachable: "The run could not connect",
 		event.Cancelled: "The run was cancelled", event.Deferred: "The run postponed some nodes",
 	}[b.Status], "The run failed")
+	if b.Status == event.Deferred && len(run.Patched) > 0 {
+		first = "The run postponed some machines"
+	}
 	return string(b.Status) + where, first + where
 }
 

@@ -81,7 +81,7 @@ func outlookOf(p *engine.Plan) outlook {
 	installed, removed := packagesOf(p).names()
 	o.packages = len(installed) + len(removed)
 	o.final = ListsOf(p).Final
-	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops)+len(o.interrupted()) > 0
+	o.worthAttention = o.worthAttention || len(o.final)+len(o.disruptive)+len(o.stops)+len(o.possibleStops.keys)+len(o.interrupted()) > 0
 	return o
 }
 
@@ -195,7 +195,8 @@ func (o *outlook) task(name string, t engine.TaskPlan, timed bool) {
 		losesData := c.Action == module.Delete || c.Final != "" && c.Action != module.Run // a Run may also cut a node's power
 		removal := c.Risk == module.RiskDestructive && losesData                          // "Cannot be undone" has it
 		risky := c.Risk != module.RiskNone && !removal
-		named := len(c.Impact.Stops) > 0 || c.Impact.Unit != "" // guests and units have lines of their own
+		isCertain := func(s module.Stop) bool { return s.If == "" }
+		named := slices.ContainsFunc(c.Impact.Stops, isCertain) || c.Impact.Unit != "" // guests and units have lines of their own
 		if (risky && !named) || c.Action == module.Reboot {
 			o.disruptive = lists.AppendNew(o.disruptive, name)
 			o.interruptions = lists.AppendNew(o.interruptions, cmp.Or(summary.Stage(t.Module), `the task "`+name+`"`))

@@ -208,6 +208,8 @@ func riskNote(c module.Change) string {
 		return "cannot be reverted"
 	case c.Risk != module.RiskDisruptive:
 		return ""
+	case len(c.Impact.Stops) == 1 && c.Impact.Stops[0].If != "":
+		return "stops a guest only if " + c.Impact.Stops[0].If
 	case len(c.Impact.Stops) > 0:
 		return "stops " + Count(len(c.Impact.Stops), "guest")
 	case len(c.Impact.Outages) > 0:
