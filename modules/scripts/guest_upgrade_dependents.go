@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -17,25 +16,18 @@ import (
 
 // examineDependents decides for the plan whether the guest may stop.
 func (u *guestUpgrade) examineDependents(ctx context.Context) {
-	if u.args.Reboot != "needed" && u.args.RollbackWithin == 0 {
+	if u.args.Reboot == "never" && u.args.RollbackWithin == 0 {
 		return
 	}
-	isShownWithoutStop := func(c module.Change) bool { return c.ID == u.changeID() && len(c.Impact.Stops) == 0 }
-	switch {
-	case u.rebootDeferrals().Load() > 0:
-		u.mustStayUp = "others depend on it"
-	case slices.ContainsFunc(u.t.Situation().Approved, isShownWithoutStop):
+	approved := u.t.Situation().Approved // It is empty if the task could not be planned in advance.
+	isShownWithStop := func(c module.Change) bool { return c.ID == u.upgradeID() && len(c.Impact.Stops) > 0 }
+	if u.t.Performing() && len(approved) > 0 && !slices.ContainsFunc(approved, isShownWithStop) {
 		u.mustStayUp = "the approved plan does not stop it"
-	case !u.state.Current || u.hasWork():
+	} else {
 		q := u.ops.inquiry(u.Guest)
 		q.Readings = u.readings
 		u.mustStayUp = u.reasonsOf(q.Look(ctx))
 	}
-}
-
-// rebootDeferrals lasts for the run, so that its later plans do not try a deferred reboot again.
-func (u *guestUpgrade) rebootDeferrals() *atomic.Int64 {
-	return u.t.Memory().Counter("deferred reboot of " + u.SID())
 }
 
 // reasonsOf returns the problems that are not accepted, or "".
@@ -47,13 +39,13 @@ func (u *guestUpgrade) reasonsOf(objections gates.Objections) string {
 // warnOfDependents says in the plan what the upgrade will not do.
 func (u *guestUpgrade) warnOfDependents() {
 	var omitted []string
-	if u.args.Reboot == "needed" {
+	if u.args.Reboot != "never" {
 		omitted = append(omitted, "rebooted")
 	}
-	if u.args.RollbackWithin > 0 && u.row.Result == module.PatchNotAttempted {
+	if u.args.RollbackWithin > 0 {
 		omitted = append(omitted, "rolled back")
 	}
-	if u.mustStayUp != "" && len(omitted) > 0 && !u.t.Performing() {
+	if u.mustStayUp != "" && len(omitted) > 0 {
 		u.t.Warn(u.Node, u.String()+" will not be "+strings.Join(omitted, " or ")+", because "+u.mustStayUp)
 	}
 }

@@ -5,149 +5,289 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/pve/patch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
-	"github.com/pxrun/pxrun/modules/internal/patch"
+	"github.com/sourcegraph/conc"
 )
 
-// This file has the order of a guest's upgrade, and its handling of failures. guest_upgrade_steps.go has the steps.
+// This file has the order of a guest's upgrade. guest_upgrade_steps.go has the steps, and guest_upgrade_failure.go what follows a failure.
 
-// apply makes the guest's change, and records its row.
-func (u *guestUpgrade) apply(ctx context.Context, t module.Target) error {
-	u.bind(t)
-	err := u.upgrade(ctx)
-	if err != nil {
-		u.row.Detail, _, _ = strings.Cut(err.Error(), "\n")
-		if u.row.Result != module.PatchRolledBack {
-			u.row.Result = module.PatchFailed
+const (
+	// downloadsAhead is small, because archives take space in thin pools.
+	downloadsAhead = 2
+	// listsFreshFor is the age at which a guest refreshes its lists again, since a mirror may have dropped their packages.
+	listsFreshFor = time.Hour
+)
+
+// triage refreshes the guest's package lists, and gives the guest its result if it needs no change or can get none.
+func (u *guestUpgrade) triage(ctx context.Context) error {
+	u.advance(refreshed)
+	if u.isOutOfTime() {
+		return nil
+	}
+	u.yields = true
+	err := cmp.Or(u.mustStop(ctx), u.checkIdle(ctx))
+	if err == nil {
+		err = u.refreshLists(ctx)
+	}
+	switch {
+	case u.isUnverified(), errors.Is(err, errBusy): // Its own change continues.
+		return nil
+	case err != nil:
+		return u.giveUp(ctx, err)
+	case u.state.NeedsInstallation():
+		if err := u.requireSnapshots(ctx); patch.ReasonOf(err) == noSnapshot {
+			return u.giveUp(ctx, err)
+		}
+		return nil
+	case u.wantsReboot():
+		return nil
+	}
+	return u.concludeUnchanged(ctx)
+}
+
+// concludeUnchanged gives the result of a guest that has no work.
+func (u *guestUpgrade) concludeUnchanged(ctx context.Context) error {
+	shortfall := u.shortfall()
+	if err := u.finish(ctx, shortfall == nil); err != nil {
+		u.t.Warn(u.Node, fmt.Sprintf("cannot write the date of the patching into %s: %s", u, firstLine(err.Error())))
+	}
+	u.concludeByState(shortfall)
+	return nil
+}
+
+// shortfall says why the guest lacks updates by its latest state, or is nil.
+func (u *guestUpgrade) shortfall() *patch.Obstacle {
+	if u.deadRepository != nil {
+		return u.deadRepository
+	}
+	if err := u.state.Shortfall(); err != nil {
+		return obstacleOf(err)
+	}
+	if len(u.state.Updates) > 0 {
+		return &patch.Obstacle{Reason: stillPending, Detail: "it still lacks updates of " + humanize.Few(patch.Names(u.state.Updates), 8)}
+	}
+	return nil
+}
+
+// wantsReboot reports whether the argument reboot asks for one now.
+func (u *guestUpgrade) wantsReboot() bool {
+	return u.args.Reboot != "never" && u.state.NeedsReboot || u.args.Reboot == "outdated" && len(u.state.Outdated) > 0
+}
+
+func (u *guestUpgrade) hasWork() bool {
+	return u.state.NeedsInstallation() || u.wantsReboot() && u.mayReboot()
+}
+
+// upgradeAndDownloadAhead upgrades the guest, while the next guests of the queue download their updates.
+func (u *guestUpgrade) upgradeAndDownloadAhead(ctx context.Context, queue []*guestUpgrade) error {
+	ahead, cancel := context.WithCancel(ctx)
+	var downloads, watcher conc.WaitGroup
+	defer watcher.Wait()
+	defer downloads.Wait()
+	defer cancel()
+	for _, next := range queue[:min(len(queue), downloadsAhead)] {
+		if !next.downloaded && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 {
+			next.bind(u.t)
+			downloads.Go(func() { _ = next.tryDownload(ahead) }) // The guest's own change tries again, and reports a failure.
 		}
 	}
-	t.Record(u.Node, u.row)
-	return err
+	if err := u.upgrade(ctx); err != nil {
+		return err
+	}
+	watcher.Go(func() { // A slow download must not outlast the window, or delay an interrupt.
+		for !u.isOutOfTime() {
+			if u.t.Sleep(ahead, time.Second) != nil {
+				break
+			}
+		}
+		cancel()
+	})
+	downloads.Wait()
+	return nil
 }
 
 func (u *guestUpgrade) upgrade(ctx context.Context) error {
-	switch err := u.prepare(ctx); {
-	case u.isPostponed(), errors.Is(err, patch.Stopped) && !u.isResumed(): // The next plan gives the guest its row.
-		return nil
-	case err != nil:
-		return module.Untouched(fmt.Errorf("%w: %w", errNothingInstalled, err))
-	case !u.hasWork():
-		u.conclude(module.PatchUpToDate)
-		return nil
+	u.yields = !u.isListed() && u.stage() < passedOver
+	u.advance(passedOver)
+	err := u.prepare(ctx)
+	if err == nil && u.state.Begun { // The plan could not read the guest, which has no snapshot.
+		if err := u.finishEarlierUpgrade(ctx); err != nil || !u.isOpen() {
+			return err
+		}
+		err = u.prepare(ctx)
 	}
-	u.isCommitted = true
-	u.row.Detail = humanize.Count(len(u.state.Updates), "package")
-	if err := u.takeSnapshot(ctx); err != nil {
-		return err
+	if err == nil && u.hasWork() {
+		u.isCommitted, u.yields = true, false
+		ctx = module.Finishing(ctx)
+		if err = u.takeSnapshot(ctx); err == nil {
+			return u.change(ctx)
+		}
 	}
-	err := wait.InOrder(ctx, u.install, u.verify)
-	if err == nil && u.needsReboot() {
-		err = u.rebootIfAllowed(ctx)
+	if !u.done.verified {
+		u.t.Output().ReportUnchanged()
 	}
-	if err != nil {
-		return u.handleFailure(ctx, err)
+	if err == nil {
+		return u.concludeUnchanged(ctx)
 	}
-	u.conclude(module.PatchUpdated)
-	return u.cleanUp(ctx)
+	if u.downloaded && patch.ReasonOf(err) != "" && !u.state.Begun {
+		_, _ = u.exec(ctx, patch.Finish("", false)) // The next run deletes the archives otherwise.
+	}
+	return u.giveUp(ctx, err)
 }
 
-// isPostponed reports whether the window has closed before the guest's installation. The preparation may wait for hours.
-func (u *guestUpgrade) isPostponed() bool { return u.isOutOfTime() && !u.isCommitted && !u.state.Begun }
-
-// prepare checks the guest and downloads its updates. It refreshes the lists again, because they may be hours old by now, and
-// because a resume must find corrected packages.
+// prepare does all that changes no package: it checks the guest, and downloads its updates.
 func (u *guestUpgrade) prepare(ctx context.Context) error {
-	if err := u.awaitState(ctx); err != nil {
+	if err := u.awaitIdle(ctx); err != nil {
 		return err
 	}
-	if u.state.Begun { // The guest may be unhealthy, and dpkg may still be running.
-		return wait.InOrder(ctx, u.refreshLists, u.awaitState)
+	if u.unread != nil || !u.hasFreshLists() {
+		if err := u.refreshLists(ctx); err != nil {
+			return err
+		}
 	}
-	// An earlier process may have left its snapshot before the installation, or after the verification or the rollback.
-	return wait.InOrder(ctx, u.deleteSnapshot, u.runCheck, u.refreshLists, u.download, u.awaitState, u.askGates, u.checkVote)
+	if u.state.Begun || !u.hasWork() {
+		return nil
+	}
+	return wait.InOrder(ctx, u.requireSnapshots, u.checkFirst, u.download, u.awaitIdle, u.askGates, u.checkVote, u.awaitIdle, u.awaitState, u.mayBegin)
+}
+
+func (u *guestUpgrade) hasFreshLists() bool {
+	return u.state.Current && u.state.ListAge+u.t.WallTime().Sub(u.readAt) < listsFreshFor
 }
 
 func (u *guestUpgrade) checkVote(ctx context.Context) error {
 	return u.refuseVoteLoss(transport.Afresh(ctx), nil)
 }
 
-// handleFailure rolls the guest back if the rule allows that. It returns the failure, with what has become of the guest.
-func (u *guestUpgrade) handleFailure(ctx context.Context, failure error) error {
-	if errors.Is(failure, errNothingInstalled) && !u.state.Begun {
-		return errors.Join(failure, u.cleanUp(ctx))
+// mayBegin is the last question before the snapshot. The preparation may have waited for hours.
+func (u *guestUpgrade) mayBegin(ctx context.Context) error {
+	if u.isOutOfTime() {
+		return errWindowClosed
 	}
-	if err := u.awaitIdle(ctx); err != nil { // The snapshot ages during this wait.
-		return errors.Join(failure, err)
+	return u.mustStop(ctx)
+}
+
+// change installs the updates, reboots the guest if that is due, and verifies each of these.
+func (u *guestUpgrade) change(ctx context.Context) error {
+	var refused *patch.Obstacle
+	var err error
+	if u.state.NeedsInstallation() {
+		refused, err = u.installAndVerify(ctx)
 	}
-	obstacle, err := u.rollbackObstacle(ctx, failure)
+	if err == nil && refused == nil && u.wantsReboot() && u.mayReboot() {
+		err = u.rebootIfAllowed(ctx)
+	}
 	if err != nil {
-		return errors.Join(failure, err)
+		return u.fail(ctx, err)
 	}
-	if obstacle != "" {
-		return fmt.Errorf("%w\n  not rolled back, because %s%s", failure, obstacle, u.adviseRepair(ctx))
+	shortfall := cmp.Or(refused, u.shortfall())
+	if err := u.cleanUp(ctx, shortfall == nil); err != nil {
+		return u.fail(ctx, err)
 	}
-	if _, err := u.ops.Rollback(ctx, u.snapshot(), new(true), false); err != nil {
-		return fmt.Errorf("%w\n  the rollback has failed too: %w%s", failure, err, u.adviseRepair(ctx))
+	if !u.done.verified {
+		u.t.Output().ReportUnchanged()
 	}
-	u.row.Result = module.PatchRolledBack
-	failure = fmt.Errorf("%w\n  %s was rolled back, and has lost the writes of up to %s", failure, u, u.ops.ageOf(u.attempt.SnapshotAt))
-	return errors.Join(failure, wait.InOrder(ctx, u.awaitState, u.cleanUp))
+	u.concludeByState(shortfall)
+	return nil
 }
 
-// rollbackObstacle says why the guest must not be rolled back, or returns "". It waits for backups only while a rollback is possible.
-func (u *guestUpgrade) rollbackObstacle(ctx context.Context, failure error) (string, error) {
-	byRule := func() string { return u.attempt.RollbackObstacle(failure, u.t.WallTime(), u.args.RollbackWithin) }
-	var limit time.Duration
-	if byRule() == "" {
-		limit = u.args.RollbackWithin - u.t.WallTime().Sub(time.Unix(u.attempt.SnapshotAt, 0))
+// installAndVerify returns the obstacle if the package manager has refused, and the guest is healthy with its old packages.
+func (u *guestUpgrade) installAndVerify(ctx context.Context) (refused *patch.Obstacle, _ error) {
+	job, err := u.install(ctx)
+	if err != nil {
+		return nil, err
 	}
-	err := u.awaitDependents(ctx, limit)
-	return cmp.Or(u.mustStayUp, byRule()), err
+	refused, isRefused := errors.AsType[*patch.Obstacle](job.Failure)
+	if job.Failure != nil && !isRefused {
+		return nil, job.Failure
+	}
+	if err := u.verify(ctx, &job.Observation); err != nil {
+		return nil, errors.Join(err, job.Failure)
+	}
+	u.done.verified = u.done.verified || !isRefused
+	return refused, nil
 }
 
-// rebootIfAllowed reboots and verifies the guest, or leaves the reboot to a person if others depend on the guest.
+// rebootIfAllowed reboots and verifies the guest. It leaves the reboot to a person if others depend on the guest, or after an interrupt.
 func (u *guestUpgrade) rebootIfAllowed(ctx context.Context) error {
-	err := u.awaitDependents(ctx, gates.BackupWait(u.t))
-	if err == nil && u.mustStayUp == "" {
+	stop := u.mustStop(ctx)
+	if stop == nil {
 		askAgain := func(ctx context.Context) error { return u.awaitDependents(ctx, 0) } // the gates may wait for hours
-		err = wait.InOrder(ctx, u.awaitIdle, u.askGates, askAgain)
+		err := u.awaitDependents(ctx, gates.BackupWait(u.t))
+		if err == nil && u.mustStayUp == "" {
+			err = wait.InOrder(ctx, u.awaitIdle, u.askGates, askAgain)
+		}
+		if err != nil {
+			return err
+		}
+		stop = u.mustStop(ctx)
 	}
-	switch {
-	case err != nil:
-		return err
-	case u.mustStayUp != "":
-		u.rebootDeferrals().Add(1)
+	if stop != nil {
+		u.mustStayUp = "the run is stopping"
+	}
+	if u.mustStayUp != "" {
 		u.t.Warn(u.Node, u.String()+" is not rebooted, because "+u.mustStayUp)
 		return nil
 	}
-	return wait.InOrder(ctx, u.reboot, u.verify)
-}
-
-// adviseRepair returns the lines that tell what a person can do with a guest that was not rolled back.
-func (u *guestUpgrade) adviseRepair(ctx context.Context) string {
-	advice := "\n  next: repair the guest, and resume the run. If a service is meant to stay down, first delete /var/lib/pxrun-upgrade in the guest"
-	d, _ := u.ops.read(ctx)                                                // Without an answer, the next run names the snapshot.
-	if s, found := d.Snapshot(u.snapshot()); found && u.mustStayUp == "" { // A rollback by hand would harm the dependents too.
-		advice += fmt.Sprintf("\n  or roll back, which loses the writes of the last %s; on %s: %s rollback %d %s --start 1",
-			u.ops.ageOf(s.Time), d.Node, d.Kind.Tool(), d.ID, s.Name)
-	}
-	return advice
-}
-
-// cleanUp removes the marks of an unfinished upgrade. A resume relies on their order.
-func (u *guestUpgrade) cleanUp(ctx context.Context) error {
-	if err := u.write(ctx, "end"); err != nil {
+	if err := u.reboot(ctx); err != nil {
 		return err
 	}
-	if u.deleteSnapshot(ctx) != nil { // A sync or a backup may have begun just before.
-		return u.deleteSnapshot(ctx)
+	err := u.verify(ctx, nil)
+	u.done.verified = err == nil
+	return err
+}
+
+// finishEarlierUpgrade verifies a guest that isUnverified. A resume first installs again, since it may find corrected packages.
+func (u *guestUpgrade) finishEarlierUpgrade(ctx context.Context) error {
+	u.isCommitted, u.yields = true, false
+	err := wait.InOrder(ctx, u.awaitIdle, u.awaitBoot)
+	switch {
+	case err != nil:
+	case u.state.Begun && u.isResumed():
+		ctx = module.Finishing(ctx)
+		_ = u.refreshLists(ctx) // The old lists may suffice to finish.
+		_, err = u.installAndVerify(ctx)
+	case u.state.Begun:
+		var job patch.Installation
+		if job, err = u.awaitInstallation(ctx); err == nil {
+			err = u.verify(ctx, &job.Observation)
+		}
+		u.done.verified = job.Changed
+	default:
+		err = u.verify(ctx, nil)
 	}
+	if err == nil {
+		err = u.cleanUp(ctx, false)
+	}
+	switch {
+	case err != nil:
+		return u.failAgain(ctx, err)
+	case u.done.keptSnapshot != nil:
+		u.concludeByState(&patch.Obstacle{Reason: snapshotFailed, Detail: "an old snapshot cannot be deleted: " + u.done.keptSnapshot.Error()})
+	case u.state.Current && !u.hasWork():
+		return u.concludeUnchanged(ctx)
+	case u.done.verified:
+		u.record(u.row(module.PatchUpdated, u.done.describe()...))
+	}
+	u.isCommitted = false
 	return nil
+}
+
+// cleanUp removes the marks of an unfinished upgrade. The snapshot goes last, so that it is never missing while it is needed.
+func (u *guestUpgrade) cleanUp(ctx context.Context, isPatched bool) error {
+	if err := u.finish(ctx, isPatched); err != nil {
+		return err
+	}
+	u.state.Begun = false
+	if u.done.keptSnapshot = u.deleteSnapshots(ctx); u.done.keptSnapshot != nil {
+		u.t.Warn(u.Node, fmt.Sprintf("%s is healthy, but its snapshot is left for the next run: %s", u, firstLine(u.done.keptSnapshot.Error())))
+	}
+	return ctx.Err()
 }

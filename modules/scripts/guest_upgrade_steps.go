@@ -1,187 +1,197 @@
 package scripts
 
 import (
-	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
-	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/patch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/pxrun/pxrun/modules/internal/apt"
-	"github.com/pxrun/pxrun/modules/internal/patch"
 )
+
+// This file has the steps of a guest's upgrade. Package patch has their commands, and judges the answers.
 
 const (
-	answerWithin  = 5 * time.Minute
-	healthyWithin = 90 * time.Second
-	// workWithin limits an installation, and the wait for a backup.
-	workWithin = 4 * time.Hour
-	// crashesWithin is how long a broken service may run before it fails.
-	crashesWithin = 15 * time.Second
+	installWithin = 4 * time.Hour
+	// silentWithin is how long an installation may keep the guest agent down.
+	silentWithin = time.Hour
 )
 
-var errNothingInstalled = errors.New("nothing was installed")
-
-// exec runs a command in the guest, on whichever node that is now. The error is nil whenever the command ran to its end.
-func (u *guestUpgrade) exec(ctx context.Context, c transport.Command) (r transport.Result, _ error) {
-	ctx = transport.Afresh(ctx)
-	d, err := u.ops.locate(ctx)
-	if err != nil {
-		return r, err
-	}
-	if !d.Running() {
-		return r, patch.Stopped
-	}
-	conn, err := u.t.Conn(ctx, d.Node)
-	if err == nil {
-		r, err = guest.Exec(ctx, conn, d, c)
-	}
-	switch complaint := strings.ToLower(string(r.Stderr)); {
-	case err != nil && strings.Contains(complaint, "agent"): // from qm
-		err = fmt.Errorf("%w: %w", patch.NoAgent, err)
-	case strings.Contains(complaint, `failed to exec "env"`): // from lxc-attach, as in an application container
-		err = patch.NoApt
-	}
-	return r, err
-}
-
-// query returns the output of a step of guest.sh that must succeed.
-func (u *guestUpgrade) query(ctx context.Context, c transport.Command) (string, error) {
-	r, err := u.exec(ctx, c)
-	return string(r.Stdout), cmp.Or(err, apt.Error(r, transport.Command{Script: "a command in " + u.String()}))
-}
-
-// write runs a step of guest.sh that changes the guest.
-func (u *guestUpgrade) write(ctx context.Context, step string) error {
-	_, err := u.query(ctx, patch.Write(step, u.t.Run()))
-	return err
-}
-
 func (u *guestUpgrade) readState(ctx context.Context) error {
-	output, err := u.query(ctx, patch.Read("state"))
-	if err == nil {
-		u.state, err = patch.ParseState(output, u.t.Run())
+	return u.readStateBy(ctx, patch.Inspect())
+}
+
+func (u *guestUpgrade) readStateBy(ctx context.Context, c transport.Command) error {
+	r, err := u.exec(ctx, c)
+	if err != nil {
+		return err
+	}
+	state, err := patch.ParseState(r, u.t.Run())
+	if state.Manager != "" {
+		u.state, u.readAt = state, u.t.WallTime()
 	}
 	return err
 }
 
-func (u *guestUpgrade) await(ctx context.Context, what string, limit time.Duration, check func(context.Context) error) error {
-	return u.t.WaitFor(ctx, module.Condition{Name: u.String() + " " + what, Timeout: limit, Every: 5 * time.Second, Check: check})
-}
-
-// awaitIdle waits for the guest's jobs, locks and syncs.
-func (u *guestUpgrade) awaitIdle(ctx context.Context) error {
-	return u.await(ctx, "is idle", workWithin, func(ctx context.Context) error {
-		d, err := u.ops.readIdle(ctx, isAnyJob)
-		if err != nil || u.isPostponed() {
-			return module.Fatal(cmp.Or(err, errors.New("the window has closed")))
-		}
-		return cmp.Or(u.ops.awaitSync(ctx, d, guest.Rollback{}), d.Busy())
-	})
-}
-
-// awaitState reads the state of the guest's packages, as soon as the guest is idle and answers.
 func (u *guestUpgrade) awaitState(ctx context.Context) error {
-	return wait.InOrder(ctx, u.awaitIdle, u.awaitAnswer)
+	return u.persist(ctx, "answers", u.readState)
 }
 
-func (u *guestUpgrade) awaitAnswer(ctx context.Context) error {
-	return u.await(ctx, "answers", answerWithin, func(ctx context.Context) error {
+// awaitBoot is awaitState for a guest that may be starting, as after a rollback that HA completes.
+func (u *guestUpgrade) awaitBoot(ctx context.Context) error {
+	return u.poll(ctx, "answers", answerWithin, func() (bool, error) {
 		err := u.readState(ctx)
-		if errors.Is(err, patch.Stopped) && !u.isResumed() { // In a resume, HA may be about to start the guest.
-			return module.Fatal(err)
-		}
-		return err
+		return mayPass(err) || errors.Is(err, errNotRunning) && u.isResumed(), err
 	})
 }
 
-// refreshLists waits for the lock of the package lists, which apt's own timeout does not cover.
+// refreshLists also reads the state. If the site accepts a dead repository, the guest gets the updates of its other repositories.
 func (u *guestUpgrade) refreshLists(ctx context.Context) error {
-	return u.await(ctx, "has refreshed its package lists", answerWithin, func(ctx context.Context) error {
-		err := u.write(ctx, "refresh")
-		if err != nil && !strings.Contains(err.Error(), "Could not get lock") {
-			return module.Fatal(err)
-		}
-		return err
-	})
-}
-
-// download lets apt wait for dpkg's lock, and fetch the packages.
-func (u *guestUpgrade) download(ctx context.Context) error { return u.write(ctx, "download") }
-
-func (u *guestUpgrade) takeSnapshot(ctx context.Context) error {
-	if !u.canSnapshot || !u.state.NeedsInstallation() {
+	err := u.persistTwice(ctx, "has refreshed its package lists", func(ctx context.Context) error { return u.readStateBy(ctx, patch.Refresh(u.t.Run())) })
+	if u.deadRepository = nil; patch.ReasonOf(err) == patch.DeadRepository && u.accepts(obstacleOf(err)) {
+		u.deadRepository = obstacleOf(err)
 		return nil
 	}
-	u.attempt.SnapshotAt = u.t.WallTime().Unix()
-	_, err := u.ops.Snapshot(ctx, u.snapshot(), "pxrun deletes this snapshot when it has verified the upgrade.", false)
-	u.attempt.OwnSnapshot = u.mayRollBack()
 	return err
 }
 
-func (u *guestUpgrade) deleteSnapshot(ctx context.Context) error {
-	err := u.awaitIdle(ctx)
+func (u *guestUpgrade) download(ctx context.Context) error {
+	if u.downloaded || !u.state.NeedsInstallation() {
+		return nil
+	}
+	err := u.persistTwice(ctx, "has downloaded its updates", u.tryDownload)
+	if patch.ReasonOf(err) == patch.DownloadFailed && u.deadRepository != nil {
+		return u.deadRepository
+	}
+	return err
+}
+
+func (u *guestUpgrade) tryDownload(ctx context.Context) error {
+	r, err := u.exec(ctx, patch.Download())
 	if err == nil {
-		_, err = u.ops.DeleteSnapshot(ctx, u.snapshot())
+		err = patch.ParseDownload(r)
 	}
+	u.downloaded = err == nil
 	return err
 }
 
-// install records the services, starts apt, and waits for its end. The guest may be silent meanwhile, as while its agent restarts.
-func (u *guestUpgrade) install(ctx context.Context) (err error) {
-	if u.baseline, err = u.query(ctx, patch.Write("begin")); err != nil {
-		return fmt.Errorf("%w: %w", errNothingInstalled, err)
-	}
-	_, startErr := u.query(ctx, patch.Write("start", patch.Write("install").Argv...)) // apt may run although the answer is lost.
-	var job patch.Installation
-	err = u.await(ctx, "has installed its updates", workWithin, func(ctx context.Context) error {
-		output, err := u.query(ctx, patch.Read("poll"))
-		job = patch.ParseInstallation(output)
-		switch {
-		case job.Ended:
-			return nil
-		case job.Lost || errors.Is(err, patch.Stopped):
-			return module.Fatal(errors.Join(errors.New("the unit pxrun-upgrade has ended without a result"), startErr, err))
+// step runs Begin, Start or Finish of package patch.
+func (u *guestUpgrade) step(ctx context.Context, c transport.Command) error {
+	return u.persist(ctx, "answers", func(ctx context.Context) error {
+		r, err := u.exec(ctx, c)
+		if err != nil {
+			return err
 		}
-		return cmp.Or(err, errors.New("apt is running; its output is in /run/pxrun-upgrade.log in the guest"))
+		return patch.ParseStep(r)
 	})
-	u.attempt.Changed = job.Changed
-	switch {
-	case job.Failure == nil:
-		return err
-	case job.Changed:
-		return fmt.Errorf("%w: %w", patch.ErrBroken, job.Failure)
+}
+
+// finish deletes the baseline and the archives. isPatched also writes the date.
+func (u *guestUpgrade) finish(ctx context.Context, isPatched bool) error {
+	refreshedBy := u.t.Run()
+	if u.state.RefreshFailed || !isPatched {
+		refreshedBy = ""
 	}
-	return fmt.Errorf("%w: %w", errNothingInstalled, job.Failure)
+	return u.step(ctx, patch.Finish(refreshedBy, isPatched))
+}
+
+// install starts the installation, and waits for its end. It starts once more if that was killed, as by a backup that stops the guest.
+func (u *guestUpgrade) install(ctx context.Context) (job patch.Installation, err error) {
+	for range 2 {
+		err = u.step(ctx, patch.Start(rand.Text()))
+		if patch.ReasonOf(err) == patch.DiskFull && !job.Changed && !u.state.Begun { // It had no space for the baseline.
+			job.Failure = err
+			job.Observation, err = u.observe(ctx)
+			return job, err
+		}
+		if err == nil {
+			job, err = u.awaitInstallation(ctx)
+		}
+		if err != nil || !job.Lost {
+			break
+		}
+	}
+	return job, err
+}
+
+func (u *guestUpgrade) awaitInstallation(ctx context.Context) (job patch.Installation, _ error) {
+	isRunning, heard := errors.New("the installation is running; its output is in "+patch.LogFile+" in the guest"), u.elapsed()
+	err := u.poll(ctx, "has installed its updates", installWithin, func() (bool, error) {
+		r, err := u.exec(ctx, patch.Poll())
+		if err == nil {
+			job, err = patch.ParseInstallation(r)
+		}
+		if err == nil || errors.Is(err, errBusy) {
+			heard = u.elapsed()
+		}
+		if err == nil && !job.Ended {
+			err = isRunning
+		}
+		return !errors.Is(err, errNotRunning) && u.elapsed()-heard < silentWithin, err
+	})
+	u.notePackages(job.Observation)
+	return job, err
+}
+
+func (u *guestUpgrade) notePackages(o patch.Observation) {
+	if o.Changed {
+		u.attempt.changed, u.done.packages = true, o.Packages
+	}
+}
+
+func (u *guestUpgrade) observe(ctx context.Context) (patch.Observation, error) {
+	r, err := u.exec(ctx, patch.Observe())
+	if err != nil {
+		return patch.Observation{}, err
+	}
+	return patch.ParseObservation(r)
 }
 
 func (u *guestUpgrade) reboot(ctx context.Context) error {
-	u.row.Detail += ", rebooted"
-	_, err := u.ops.Reboot(ctx, answerWithin, false, false)
-	return err
-}
-
-// verify waits until dpkg, the services, the site's check and the gates all find the guest healthy.
-func (u *guestUpgrade) verify(ctx context.Context) error {
-	if err := cmp.Or(u.awaitAnswer(ctx), u.t.Sleep(ctx, crashesWithin)); err != nil {
+	if err := u.step(ctx, patch.Begin()); err != nil {
 		return err
 	}
-	isHealthy := func(ctx context.Context) error { return wait.InOrder(ctx, u.readState, u.checkSystem, u.runCheck) }
-	if err := u.await(ctx, "is healthy", healthyWithin, isHealthy); err != nil {
+	if _, err := u.ops.Reboot(ctx, answerWithin, false, false); err != nil {
 		return err
 	}
-	return u.askGates(ctx)
+	u.done.rebooted = true
+	return u.awaitBoot(ctx)
 }
 
-func (u *guestUpgrade) checkSystem(ctx context.Context) error {
-	services, err := u.query(ctx, patch.Read("services"))
-	return cmp.Or(err, u.state.Judge(u.baseline, services))
+// verify waits until the packages, the services, the site's check and the gates all find the guest healthy, and then reads
+// its state. first is an observation that the caller has just made, or nil.
+func (u *guestUpgrade) verify(ctx context.Context, first *patch.Observation) error {
+	var watch patch.Watch
+	judge := func() (err error) {
+		var o patch.Observation
+		if first != nil {
+			o, first = *first, nil
+		} else if o, err = u.observe(ctx); err != nil {
+			return err
+		}
+		if err := watch.Judge(o, u.t.WallTime()); err != nil {
+			return err
+		}
+		return u.runCheck(ctx)
+	}
+	err := u.poll(ctx, "is healthy", u.args.HealthyWithin, func() (bool, error) { return true, judge() })
+	if errors.Is(err, patch.ErrSettling) {
+		err = u.poll(ctx, "is healthy", patch.LongestSettling, func() (bool, error) {
+			err := judge()
+			return errors.Is(err, patch.ErrSettling), err
+		})
+	}
+	if err == nil {
+		err = u.askGates(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return u.awaitState(ctx)
 }
 
 // runCheck runs the argument check, if it is set.
@@ -197,9 +207,28 @@ func (u *guestUpgrade) runCheck(ctx context.Context) error {
 	return err
 }
 
+// checkFirst refuses a guest that fails the check already, because its upgrade could not be verified.
+func (u *guestUpgrade) checkFirst(ctx context.Context) error {
+	return u.persistTwice(ctx, "passes the check", func(ctx context.Context) error {
+		err := u.runCheck(ctx)
+		if errors.Is(err, patch.ErrBroken) {
+			return &patch.Obstacle{Reason: checkFailed, Detail: "before any installation, " + err.Error()}
+		}
+		return err
+	})
+}
+
+// gateError is any failure of one of the site's gates. It stops the run.
+type gateError struct{ error }
+
+func (e gateError) Unwrap() error { return e.error }
+
 func (u *guestUpgrade) askGates(ctx context.Context) error {
 	if len(u.Tags) == 0 {
 		return nil
 	}
-	return sitegate.Ask(ctx, u.t, u.Node, module.Between, u.Tags...)
+	if err := sitegate.Ask(ctx, u.t, u.Node, module.Between, u.Tags...); err != nil {
+		return gateError{err}
+	}
+	return nil
 }

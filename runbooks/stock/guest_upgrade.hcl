@@ -1,12 +1,13 @@
 # Patches the guests themselves. The nodes stay in service.
 
 runbook "guest_upgrade" {
-  description = "Install the updates of Debian and Ubuntu guests, one guest at a time"
+  description = "Install the updates of guests with apt, apk or dnf, one guest at a time"
 
   task "guest_upgrade" "guests" {
     guests          = arg.guests
     with_tags       = arg.tags
     check_command   = arg.check
+    healthy_within  = arg.healthy_within
     reboot          = arg.reboot
     rollback_within = arg.rollback_within
   }
@@ -14,7 +15,7 @@ runbook "guest_upgrade" {
   argument "guests" {
     type        = list(number)
     default     = []
-    description = "The IDs of the guests"
+    description = "The IDs of the guests, in the order of their upgrades"
   }
 
   argument "tags" {
@@ -29,11 +30,17 @@ runbook "guest_upgrade" {
     description = "A read-only shell command that succeeds in a healthy guest"
   }
 
+  argument "healthy_within" {
+    type        = string
+    default     = "90s"
+    description = "How long a guest may take to be healthy after its installation or reboot"
+  }
+
   argument "reboot" {
     type        = string
     default     = "never"
-    description = "Whether to reboot a guest whose updates need it: never or needed"
-    choices     = ["never", "needed"]
+    description = "When to reboot a guest: never, if its updates need that (needed), or also for outdated processes (outdated)"
+    choices     = ["never", "needed", "outdated"]
   }
 
   argument "rollback_within" {

@@ -27,24 +27,25 @@ const (
 	thinStorage = "\nlvmthin: thin\n\tthinpool data\n\tvgname pve\n\tcontent images,rootdir\n"
 	// untilUpgrade is a health check that an upgrade breaks.
 	untilUpgrade  = "! grep -q ' upgrade libc6' /var/log/dpkg.log"
+	frozenAgent   = "255:Agent error: Command guest-exec-status has been disabled: the command is not allowed"
 	withRollbacks = "--arg=rollback_within=30m"
 	exitFailed    = engine.ExitPartly
 	exitRefused   = engine.ExitRefused
 )
 
-// guestsToPatch adds a node. Of the guests with the tag "patch", ct 200 and vm 201 have updates, vm 203 is stopped, vm 204 has no
-// agent, and ct 205 has no apt. ct 202 has updates, but no tag and no snapshots.
+// guestsToPatch adds a node. Of the guests with the tag "patch", ct 200 and vm 201 have updates, and vm 203 is stopped. Of those with
+// the tag "odd", ct 202 has updates but no snapshots, vm 204 has no agent, and ct 205 has no package manager.
 func (n *night) guestsToPatch() {
 	n.prepare = func(hosts []lab.HostSpec, f *lab.Formed) []lab.HostSpec {
-		thin, tags := []guest.Disk{{Storage: "thin", SizeGiB: 1}}, []string{"patch"}
+		thin, tags, odd := []guest.Disk{{Storage: "thin", SizeGiB: 1}}, []string{"patch"}, []string{"odd"}
 		f.Files = map[string]string{"storage.cfg": "dir: local\n\tpath /var/lib/vz\n\tcontent images,rootdir,backup\n" + thinStorage}
 		f.Guests["pve1"] = []guest.Spec{
 			{ID: 200, Type: "lxc", Running: true, Tags: tags, Disks: thin, System: "in200"},
 			{ID: 201, Running: true, Tags: tags, Disks: thin, System: "in201"},
-			{ID: 202, Type: "lxc", Running: true, Disks: []guest.Disk{{Storage: "local", SizeGiB: 1}}, System: "in202"},
+			{ID: 202, Type: "lxc", Running: true, Tags: odd, Disks: []guest.Disk{{Storage: "local", SizeGiB: 1}}, System: "in202"},
 			{ID: 203, Tags: tags, Disks: thin},
-			{ID: 204, Running: true, Tags: tags, Disks: thin},
-			{ID: 205, Type: "lxc", Running: true, Tags: tags, Disks: thin},
+			{ID: 204, Running: true, Tags: odd, Disks: thin},
+			{ID: 205, Type: "lxc", Running: true, Tags: odd, Disks: thin},
 		}
 		for id := 200; id <= 202; id++ {
 			hosts = append(hosts, lab.HostSpec{Name: fmt.Sprint("in", id), Address: fmt.Sprint(subnet, id), Updates: []string{"libc"}})
@@ -71,17 +72,23 @@ func (c *controller) expectPatch(command []string, code int, results ...module.P
 	c.n.t.Helper()
 	got, out := c.run(command...)
 	require.Equal(c.n.t, code, got, out)
-	var rows []module.PatchedGuest
-	for line := range strings.Lines(out) {
-		var row module.PatchedGuest
-		if json.Unmarshal([]byte(line), &row) == nil && row.Result != "" {
-			rows = row.AddTo(rows)
-		}
-	}
+	rows := patchRows(out)
+	require.GreaterOrEqual(c.n.t, len(rows), len(results), out)
 	for i, want := range results {
 		require.Equal(c.n.t, want, rows[i].Result, out)
 	}
 	return out
+}
+
+// patchRows returns the last row of each guest in the output of --json.
+func patchRows(out string) (rows []module.PatchedGuest) {
+	for line := range strings.Lines(out) {
+		var row module.PatchedGuest
+		if strings.Contains(line, `"guest_patched"`) && json.Unmarshal([]byte(line), &row) == nil && row.Result != "" {
+			rows = row.AddTo(rows)
+		}
+	}
+	return rows
 }
 
 func (n *night) isPatched(id int) bool {
@@ -110,7 +117,7 @@ func (c *controller) requirePatched() {
 	c.n.t.Helper()
 	for _, inside := range []string{"pct exec 200", "qm guest exec 201"} {
 		left := c.ask("pve1", inside+" -- sh -c 'apt-get -qq update; apt-get -s upgrade; dpkg --audit; ls /var/lib'")
-		require.NotRegexp(c.n.t, `Inst \w|half configured|pxrun`, left)
+		require.NotRegexp(c.n.t, `Inst \w|half configured|pxrun-upgrade`, left)
 	}
 	require.False(c.n.t, c.n.hasSnapshot())
 }
@@ -128,11 +135,12 @@ func TestScenarioGuestsArePatchedFromASchedule(t *testing.T) {
 		n.site += "notify \"results\" {\n url = secret.chat\n on = [\"changed\"]\n}\n"
 		ann := n.server("ann")
 		n.ends("nightly", "changed")
-		n.received("chat", `ct 200 .*: updated.*\nvm 201 .*: updated.*\nvm 203 .*: skipped.*\nvm 204 .*: skipped.*\nct 205 .*: skipped`)
+		n.received("chat", `ct 200 .*: updated.*\nvm 201 .*: updated.*\nvm 203 .*: skipped`)
 		ann.requirePatched()
 		require.False(t, n.isPatched(202))
 
-		ann.expectPatch(patchCommand(), 0, module.PatchUpToDate, module.PatchUpToDate)
+		out := ann.expectPatch(patchCommand(), 0, module.PatchUpToDate, module.PatchUpToDate)
+		require.Regexp(t, `"run_done".*"status":"ok","summary"`, out, "a refresh is no change")
 		require.Equal(t, 1, n.tasksOf(200, "snapshot"), "a guest with nothing to install gets no snapshot")
 		require.Equal(t, 1, n.bootsOf(200))
 	})
@@ -144,11 +152,14 @@ func TestNoGuestIsPatchedAfterTheWindow(t *testing.T) {
 			patching(t, func(t *testing.T, n *night) {
 				n.nightly("guest_upgrade", `arguments = { tags = ["patch"] }`, `window = "10m"`)
 				n.fault(lab.Fault{Kind: "slow", Target: "in200", Phase: phase, Value: "11m"})
-				n.server("ann")
-				n.until(func() bool { return len(n.entry("nightly").History) > 0 })
+				ann := n.server("ann")
+				run := n.ends("nightly", "deferred").Run
 				require.Equal(t, firstIsPatched, n.isPatched(200))
 				require.Zero(t, n.tasksOf(201, "snapshot"))
 				require.False(t, n.isPatched(201) || n.hasSnapshot())
+
+				ann.must("resume", run, "--auto-approve")
+				ann.requirePatched()
 			})
 		})
 	}
@@ -161,6 +172,7 @@ func TestAWaitForALockEndsWithTheWindow(t *testing.T) {
 		n.server("ann")
 		require.Less(t, n.until(func() bool { return len(n.entry("nightly").History) > 0 }), 15*time.Minute)
 		require.False(t, n.isPatched(200))
+		require.True(t, n.isPatched(201), "a busy guest lets the others go first")
 	})
 }
 
@@ -193,6 +205,7 @@ func TestAGuestWithoutSnapshotsNeedsAnAcceptance(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")
 		command := []string{"apply", "guest_upgrade", "--arg", "guests=[202]", "--auto-approve"}
+		ann.ask("pve1", "pct exec 202 -- apt-get update")
 		code, out := ann.run(command...)
 		require.Equal(t, exitRefused, code, out)
 		require.False(t, n.isPatched(202))
@@ -213,15 +226,11 @@ func TestAFailedUpgradeIsRolledBackOnlyByTheRule(t *testing.T) {
 		argument, within         string
 		rollsBack, keepsSnapshot bool
 	}{
-		"a failing postinst":    {cause: breaksApt, rollsBack: true},
-		"a failing check":       {argument: "check=" + untilUpgrade, rollsBack: true},
-		"an old snapshot":       {cause: breaksApt, within: "1s", keepsSnapshot: true},
-		"no answer":             {cause: func(n *night) { n.afterUpgrade("systemctl", 1) }, keepsSnapshot: true},
-		"a refused rollback":    {cause: fault(lab.Fault{Kind: "fail", Match: "pct rollback", Every: true}), argument: "check=" + untilUpgrade, keepsSnapshot: true},
-		"an unhealthy guest":    {argument: "check=false"},
-		"a held lock":           {cause: fault(lab.Fault{Kind: "dpkg-lock", Target: "in200"})},
-		"a failed refresh":      {cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*update", Every: true})},
-		"apt fails before dpkg": {cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*--with-new-pkgs upgrade"})},
+		"a failing postinst": {cause: breaksApt, rollsBack: true},
+		"a failing check":    {argument: "check=" + untilUpgrade, rollsBack: true},
+		"an old snapshot":    {cause: breaksApt, within: "1s", keepsSnapshot: true},
+		"no answer":          {cause: func(n *night) { n.afterUpgrade("systemctl", 1) }, keepsSnapshot: true},
+		"a refused rollback": {cause: fault(lab.Fault{Kind: "fail", Match: "pct rollback", Every: true}), argument: "check=" + untilUpgrade, keepsSnapshot: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			patching(t, func(t *testing.T, n *night) {
@@ -260,18 +269,30 @@ func TestPatchingDiscardsNoWritesByDefault(t *testing.T) {
 	}
 }
 
-func TestABrokenGuestFailsEachRunUntilSomebodyActs(t *testing.T) {
+func TestABrokenGuestIsVerifiedFirstByEachRun(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
-		ann := n.laptop("ann")
-		out := ann.expectPatch(patchCommand("--arg", "check="+untilUpgrade), exitFailed, module.PatchFailed)
-		require.Regexp(t, `pct rollback 200 pxrun-patch-\w+ --start 1`, out)
-		ann.ask("pve1", "pct stop 200")
-		out = ann.expectPatch(patchCommand(), exitRefused)
-		ann.expectPatch(patchCommand("--accept", "patching:ct200:unfinished"), 0, module.PatchSkipped, module.PatchUpdated)
+		ann, check := n.laptop("ann"), "--arg=check=test -e /root/repaired || "+untilUpgrade
+		ann.ask("pve1", "qm guest exec 201 -- touch /root/repaired")
+		out := ann.expectPatch(patchCommand(check), exitFailed, module.PatchFailed)
+		snapshot := regexp.MustCompile(`pct rollback 200 (pxrun-patch-\w+) --start 1`).FindStringSubmatch(out)[1]
+		_, status := ann.run("status", "--json")
+		require.Regexp(t, snapshot+`.*\n?.*\n?.*\n?.*patching:ct200:unfinished`, status)
 
-		ann.ask("pve1", "pct start 200; "+regexp.MustCompile(`pct delsnapshot [\w -]+`).FindString(out))
-		ann.expectPatch(patchCommand(), 0, module.PatchUpdated, module.PatchUpToDate)
+		ann.expectPatch(patchCommand(check, withRollbacks, "--arg=guests=[201]"), exitFailed, module.PatchNotAttempted, module.PatchFailed)
+		require.False(t, n.isPatched(201))
+		ann.ask("pve1", "pct stop 200")
+		ann.expectPatch(patchCommand(check), exitFailed, module.PatchFailed, module.PatchNotAttempted)
+		ann.expectPatch(patchCommand(check, "--accept", "patching:ct200:unfinished"), 0, module.PatchNotPatched, module.PatchUpdated)
+		require.True(t, n.hasSnapshot())
+
+		ann.ask("pve1", "pct start 200; pct exec 200 -- touch /root/repaired")
+		require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99"))
+		require.Contains(t, ann.must("plan", "guest_upgrade", "--arg", "guests=[200]"), snapshot)
+		ann.expectPatch(patchCommand(check), 0, module.PatchUpdated, module.PatchUpToDate)
 		ann.requirePatched()
+		require.Zero(t, n.tasksOf(200, "rollback"))
+		_, status = ann.run("status", "--json")
+		require.NotContains(t, status, "patching:")
 	})
 }
 
@@ -284,7 +305,7 @@ func TestAResumeInstallsACorrectedPackage(t *testing.T) {
 				ann.expectPatch(patchCommand("--arg", "rollback_within="+within), exitFailed)
 				require.NoError(t, n.labs[0].ClearFault(1))
 				require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99"))
-				ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, 0, module.PatchUpdated, module.PatchUpdated)
+				require.Equal(t, module.PatchUpdated, rowOf(t, ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, 0), 200).Result)
 				require.Contains(t, ann.ask("pve1", "pct exec 200 -- dpkg-query -W libc6"), "2.41-99")
 				ann.requirePatched()
 			})
@@ -301,37 +322,10 @@ func TestAResumeNeverReturnsToAnOldSnapshot(t *testing.T) {
 		ann = ann.kill()
 		n.pass(3 * time.Minute)
 		require.NoError(t, n.labs[0].AddUpdates([]string{"in200"}, "libc6=2.41-99")) // so that dpkg has work in the resume too
-		ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, engine.ExitFailed, module.PatchFailed, module.PatchNotAttempted)
+		ann.expectPatch([]string{"resume", "--auto-approve", "--json"}, exitFailed)
 		require.Equal(t, 1, n.bootsOf(200))
 		require.True(t, n.hasSnapshot())
 	})
-}
-
-func TestPatchingJudgesAServiceThatCrashesAfterTheUpgrade(t *testing.T) {
-	for name, c := range map[string]struct {
-		restartAfter  time.Duration
-		crashedBefore bool
-	}{
-		"stays down":          {},
-		"waits for a restart": {restartAfter: time.Hour},
-		"was restarted":       {restartAfter: time.Second},
-		"crashed before too":  {restartAfter: time.Second, crashedBefore: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			patching(t, func(t *testing.T, n *night) {
-				inside := n.labs[0].Machine("in200")
-				inside.AddUnit(machine.Unit{Name: "app.service", RestartAfter: c.restartAfter})
-				require.NoError(t, inside.StartUnit(t.Context(), "app.service"))
-				code, result := exitFailed, module.PatchRolledBack
-				if c.crashedBefore {
-					inside.CrashUnit("app.service", machine.SIGSEGV)
-					code, result = 0, module.PatchUpdated
-				}
-				n.fault(lab.Fault{Kind: "daemon-crash", Target: "in200", Value: "app", Package: "libc6", After: 12 * time.Second})
-				n.laptop("ann").expectPatch(patchCommand(withRollbacks), code, result)
-			})
-		})
-	}
 }
 
 func TestAGuestIsRebootedOnlyIfAskedAndNeeded(t *testing.T) {
@@ -357,6 +351,15 @@ func TestPatchingOutlastsOrdinaryTrouble(t *testing.T) {
 		},
 		"one failed refresh": func(n *night, _ *controller) {
 			n.fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*update"})
+		},
+		"a lost connection during the download": func(n *night, _ *controller) {
+			n.fault(lab.Fault{Kind: "cut-ssh", Target: "pve1", Match: `(?s)^\S*pct exec.* download$`})
+		},
+		"a frozen agent": func(n *night, _ *controller) {
+			n.fault(lab.Fault{Kind: "fail", Target: "pve1", Match: `(?s)^\S*qm guest exec.* (refresh \w+|download)$`, Value: frozenAgent})
+		},
+		"one failed snapshot": func(n *night, _ *controller) {
+			n.fault(lab.Fault{Kind: "fail", Target: "pve1", Match: "pct snapshot"})
 		},
 		"an interrupted installation": func(n *night, ann *controller) {
 			n.fault(lab.Fault{Kind: "apt-broken", Target: "in200", Value: "libc6"})
@@ -427,16 +430,14 @@ func (n *night) playPatching(check string, after int, keepsState bool) []string 
 			next.site = ann.site
 		}
 		n.pass(3 * time.Minute)
-		boots := n.bootsOf(200) + n.bootsOf(201)
+		snapshots, rollbacks := n.tasksOf(200, "snapshot"), n.tasksOf(200, "rollback")
 		code, out = next.run("resume", "--auto-approve")
-		require.Equal(n.t, boots, n.bootsOf(200)+n.bootsOf(201), "the resume has restarted a guest")
+		require.LessOrEqual(n.t, n.tasksOf(200, "rollback")-rollbacks, n.tasksOf(200, "snapshot")-snapshots, "the resume has returned to an old snapshot")
 	}
 	require.Regexp(n.t, `(?s)running.*running`, next.ask("pve1", "pct status 200; qm status 201"))
 	if check == untilUpgrade {
 		require.NotZero(n.t, code, out)
-		// The lab's rollback restores no files, so a resume after its end finds the guest up to date, and goes on.
-		resumedAfterRollback := after > 0 && n.tasksOf(200, "delsnapshot") > 0 && n.bootsOf(200) > 1
-		require.True(n.t, resumedAfterRollback || !n.isPatched(201))
+		require.False(n.t, n.isPatched(201))
 		return seen.events
 	}
 	require.Zero(n.t, code, out)

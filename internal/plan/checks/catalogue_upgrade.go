@@ -31,7 +31,7 @@ var upgradeChecks = []Entry{
 	},
 	{Name: "unreplicated_data", Forms: []string{"unreplicated_data:GUEST"}, Accept: ByFullName}, // HA would recover it from a replica
 	{Name: "sole_replica", Forms: []string{"sole_replica:NODE:GUEST"}, Accept: ByFullName},      // a first sync would destroy it
-	{Name: "patching", Forms: []string{"patching:GUEST:no_snapshot", "patching:GUEST:unfinished"}, Accept: ByPattern},
+	{Name: "patching", Forms: []string{"patching:GUEST:REASON", "patching:HOST:REASON"}, Accept: ByPattern},
 	{Name: "old_snapshot", Forms: []string{"old_snapshot:GUEST:SNAPSHOT"}, Accept: ByFullName},
 	{Name: "missing_data", Forms: []string{"missing_data:GUEST"}, Accept: ByFullName},
 	{Name: "drain", Forms: []string{"drain:NODE:REASON"}},

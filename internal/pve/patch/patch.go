@@ -45,6 +45,9 @@ const (
 	DateFile = "/var/lib/pxrun-patched"
 )
 
+// SnapshotPrefix and the ID of a run name the snapshot that a guest keeps until its upgrade is verified.
+const SnapshotPrefix = "pxrun-patch-"
+
 //go:embed machine.sh
 var steps string
 

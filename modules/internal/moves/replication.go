@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,10 +118,26 @@ func SyncReplica(ctx context.Context, t module.Target, site *guest.Site, g guest
 		}
 		return nil
 	}
-	sync := transport.Command{Argv: []string{"pvesr", "run", "--id", r.Job.ID}, Mutates: true, Timeout: limit}
-	var failed error
-	err := t.WaitFor(ctx, module.Condition{
-		Name: "replication job " + r.Job.ID + " has synced " + g.String() + " to " + to, Timeout: limit, Every: 2 * time.Second,
+	failed, err := runSync(ctx, t, g, r.Job, to, limit)
+	if err != nil || failed == nil {
+		return err
+	}
+	return fmt.Errorf("%s keeps running on %s, because its replication job %s failed: %w\n  check: %s\n"+
+		"  next: %s. A guest with the policy \"shutdown\" needs no migration",
+		g, g.Node, r.Job.ID, failed, refusal.Look, refusal.Fix)
+}
+
+// RunSync runs one of a guest's replication jobs now.
+func RunSync(ctx context.Context, t module.Target, g guest.Guest, job guest.Job, limit time.Duration) error {
+	failed, err := runSync(ctx, t, g, job, job.Target, limit)
+	return cmp.Or(err, failed)
+}
+
+// runSync returns the job's own error as failed, and that of the wait as err.
+func runSync(ctx context.Context, t module.Target, g guest.Guest, job guest.Job, to string, limit time.Duration) (failed, err error) {
+	sync := transport.Command{Argv: []string{"pvesr", "run", "--id", job.ID}, Mutates: true, Timeout: limit}
+	err = t.WaitFor(ctx, module.Condition{
+		Name: "replication job " + job.ID + " has synced " + g.String() + " to " + to, Timeout: limit, Every: 2 * time.Second,
 		Check: func(ctx context.Context) error {
 			failed = members.Do(ctx, t, g.Node, sync)
 			if failed != nil && (members.Locked(failed.Error()) || strings.Contains(failed.Error(), "start time before last sync")) {
@@ -129,12 +146,7 @@ func SyncReplica(ctx context.Context, t module.Target, site *guest.Site, g guest
 			return nil
 		},
 	})
-	if err != nil || failed == nil {
-		return err
-	}
-	return fmt.Errorf("%s keeps running on %s, because its replication job %s failed: %w\n  check: %s\n"+
-		"  next: %s. A guest with the policy \"shutdown\" needs no migration",
-		g, g.Node, r.Job.ID, failed, refusal.Look, refusal.Fix)
+	return failed, err
 }
 
 // metSync reports whether a move that has failed may have found its guest's replication running.
