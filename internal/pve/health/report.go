@@ -209,6 +209,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		rrd := readRRD(source)
 		r.highAvailability(state, members)
 		r.guests(source, state)
+		r.unfinishedPatching(source, work)
 		r.ceph(source, s)
 		rrd.young = s.justStarted()
 		if r.Standalone { // it is a member of nothing
