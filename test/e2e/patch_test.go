@@ -79,7 +79,9 @@ func (h *host) installFirst(names string, packages ...string) {
 // servicesNamed returns the services with a name, whatever their number.
 func servicesNamed(all patch.Services, name string) patch.Services {
 	some := maps.Clone(all)
-	maps.DeleteFunc(some, func(unit string, _ patch.Service) bool { return !strings.HasPrefix(unit, strings.TrimSuffix(name, "1")) })
+	maps.DeleteFunc(some, func(unit string, _ patch.Service) bool {
+		return !strings.HasPrefix(unit, strings.TrimSuffix(name, "1"))
+	})
 	return some
 }
 
@@ -248,15 +250,15 @@ func TestRealDnfIsPatched(t *testing.T) {
 		"/srv/updateinfo.xml": `<updates><update type="security" status="final"><id>SA-1</id><title>tool</title><pkglist><collection>
 <package name="tool" epoch="0" version="2" release="1" arch="noarch"><filename>tool-2-1.noarch.rpm</filename></package></collection></pkglist></update></updates>`,
 	}})
-	h.publishRPMs("tool 1", "pinned 1", "agent 1", long+" 1")
+	h.publishRPMs("tool 1", "pinned 1", "plugin 1", "agent 1", long+" 1")
 	h.sh("rpm -i /srv/rpm/noarch/*.rpm; echo excludepkgs=pinned >>/etc/dnf/dnf.conf")
 	require.NotNil(t, h.statusWithoutWrites().Unreadable, "there are no lists")
-	h.publishRPMs("tool 2\nRequires: libtool", "libtool 1", "pinned 2", "agent 2\nRequires: missing", long+" 2")
+	h.publishRPMs("tool 2\nRequires: libtool", "libtool 1", "pinned 2", "plugin 2\nRequires: pinned >= 2", "agent 2\nRequires: missing", long+" 2")
 	h.sh("modifyrepo_c /srv/updateinfo.xml /srv/rpm/repodata")
 	update := func(name string) patch.Package { return patch.Package{Name: name, From: "1-1", To: "2-1"} }
 	want := patch.Pending{
 		Updates: []patch.Package{update(long), {Name: "libtool", To: "1-1"}, {Name: "tool", From: "1-1", To: "2-1", Security: true}},
-		Held:    []patch.Package{update("pinned")}, KeptBack: []patch.Package{update("agent")},
+		Held:    []patch.Package{update("pinned"), update("plugin")}, KeptBack: []patch.Package{update("agent")},
 	}
 	require.Equal(t, want, h.refreshed().Pending)
 	require.Equal(t, want, h.statusWithoutWrites().Pending)

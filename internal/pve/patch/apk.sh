@@ -1,10 +1,7 @@
 # Alpine. See machine.sh.
 apk_packages() { grep -E '^[PVf]:' /lib/apk/db/installed; }
 
-apk_lists() {
-  section lists
-  stat -c %Y /var/cache/apk/APKINDEX.* /etc/apk/cache/APKINDEX.* 2>/dev/null
-}
+apk_lists() { stat -c %Y /var/cache/apk/APKINDEX.* /etc/apk/cache/APKINDEX.*; }
 
 # apk would refresh lists that are older than four hours.
 apk_cached() { apk --no-progress --cache-max-age 5000000 "$@"; }
@@ -12,14 +9,15 @@ apk_cached() { apk --no-progress --cache-max-age 5000000 "$@"; }
 apk_pending() {
   attempt plan apk_cached upgrade --simulate
   section upgradable
-  apk_cached version -l '<' 2>/dev/null
+  # This command would fetch a missing list.
+  apk_cached --no-network version -l '<' 2>/dev/null
   section world
   cat /etc/apk/world
 }
 
-# apk 2 exits with 0 if a repository is missing.
+# Some releases of apk 2 exit with 0 if a repository is missing, and 2.14.12 keeps lists that are younger than four hours.
 apk_refresh() {
-  said=$(apk --no-progress update 2>&1)
+  said=$(apk --no-progress --force-refresh update 2>&1)
   code=$?
   echo "$said"
   [ $code = 0 ] && ! echo "$said" | grep -qE '^(WARNING|ERROR): '
@@ -32,9 +30,10 @@ apk_download() {
   [ -z "$names" ] || apk_cached fetch --quiet --stdout $names >/dev/null
 }
 
+# The repair comes last. It reinstalls the broken version, and apk 2 removes a package whose archive has left the repository.
 apk_install() {
-  ! grep -q '^f:' /lib/apk/db/installed || apk_cached fix
-  apk_cached upgrade
+  broken=$(grep '^f:.*[fs]' /lib/apk/db/installed)
+  apk_cached upgrade || { [ -n "$broken" ] && apk_cached fix; }
 }
 
 # apk keeps archives only in a cache that the admin has set up.

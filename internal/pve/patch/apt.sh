@@ -6,9 +6,8 @@ apt_foreign=/var/cache/pxrun-upgrade
 apt_packages() { dpkg-query -W -f '${Package} ${Architecture} ${Version} ${Status}\n'; }
 
 apt_lists() {
-  section lists
   set -- /var/lib/apt/lists/*Packages*
-  [ ! -e "$1" ] || stat -c %Y /var/lib/apt/lists /var/lib/apt/periodic/update-success-stamp 2>/dev/null
+  [ ! -e "$1" ] || stat -c %Y /var/lib/apt/lists /var/lib/apt/periodic/update-success-stamp
 }
 
 # Without its cache, apt needs some seconds more.

@@ -41,10 +41,11 @@ func dnfPending(a answer, installed []entry) (p Pending, _ *Obstacle) {
 		p.Updates = append(p.Updates, complete(update))
 	}
 	planned, unheld := Names(p.Updates), Names(dnfUpgrades(a.sections["unheld"]))
+	withoutHolds := Names(dnfTransaction(a.sections["plan-all"]))
 	for _, update := range dnfUpgrades(a.sections["upgradable"]) {
 		switch {
 		case slices.Contains(planned, update.Name):
-		case slices.Contains(unheld, update.Name):
+		case slices.Contains(unheld, update.Name) && !slices.Contains(withoutHolds, update.Name):
 			p.KeptBack = append(p.KeptBack, complete(update))
 		default:
 			p.Held = append(p.Held, complete(update))

@@ -2,9 +2,7 @@
 dnf_packages() { rpm -qa --qf '%{NAME} %{ARCH} %{EVR}\n'; }
 
 dnf_lists() {
-  section lists
-  dnf_dates=$(stat -c %Y /var/cache/dnf/*/repodata/repomd.xml /var/cache/dnf/*/repodata/*primary* /var/cache/libdnf5/*/repodata/*primary* 2>/dev/null)
-  [ -z "$dnf_dates" ] || { echo "$dnf_dates" && stat -c %Y /var/cache/pxrun-refreshed 2>/dev/null; }
+  stat -c %Y /var/cache/dnf/*/repodata/repomd.xml /var/cache/libdnf5/*/repodata/repomd.xml | grep . && stat -c %Y /var/cache/pxrun-refreshed
 }
 
 # dnf cannot run without a folder for its logs.
@@ -18,17 +16,22 @@ dnf_read() {
 
 dnf_upgrades() { dnf_read -q repoquery --upgrades --latest-limit 1 --qf 'update %{name} %{arch} %{evr}\n' "$@"; }
 
+dnf_without_holds() { "$@" '--setopt=disable_excludes=all,*' --disableplugin=versionlock; }
+
+dnf_simulate() { dnf_read upgrade --assumeno --nobest "$@"; }
+
 dnf_reboot() { ! dnf_read needs-restarting -r 2>/dev/null | grep -q '^Reboot is required' || section reboot-flag; }
 
 dnf_pending() {
-  [ -n "$dnf_dates" ] || return 0 # dnf would create its cache
   dnf_reboot
-  all=$(attempt upgradable dnf_upgrades '--setopt=disable_excludes=all,*' --disableplugin=versionlock)
+  all=$(attempt upgradable dnf_without_holds dnf_upgrades)
   echo "$all"
   echo "$all" | grep -q '^update ' || return 0
-  attempt unheld dnf_upgrades
+  unheld=$(attempt unheld dnf_upgrades)
+  echo "$unheld"
   attempt security dnf_upgrades --security
-  attempt plan dnf_read upgrade --assumeno --nobest
+  attempt plan dnf_simulate
+  [ "$(echo "$all" | grep '^update ')" = "$(echo "$unheld" | grep '^update ')" ] || attempt plan-all dnf_without_holds dnf_simulate
 }
 
 dnf_refresh() { dnf -y makecache --refresh '--setopt=*.skip_if_unavailable=0' && touch /var/cache/pxrun-refreshed; }

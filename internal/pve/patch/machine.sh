@@ -93,9 +93,11 @@ show_outdated() {
 }
 
 show_state() {
-  "${manager}_lists"
+  dates=$("${manager}_lists" 2>/dev/null)
+  section lists
+  echo "$dates"
   attempt packages "${manager}_packages"
-  "${manager}_pending"
+  [ -z "$dates" ] || "${manager}_pending" # Without lists, apk and dnf would write.
   show_kernels
 }
 
@@ -141,6 +143,7 @@ installing() {
 
 # start TOKEN SCRIPT detaches the installation, because a child of the guest agent would die with the agent.
 start() {
+  if [ -e $result ] && installing; then sleep 1; fi # The last installation is just ending.
   if installing || [ "$(cat $started 2>/dev/null)" = "$1" ]; then return; fi
   begin && rm -f $result && printf '%s\n' "$2" >/run/$unit.sh || return
   if [ $init = systemd ]; then
@@ -153,7 +156,7 @@ start() {
 }
 
 finish() {
-  [ -z "$1" ] || echo "$1" >$stamp # A reboot has removed it.
+  [ -z "$1" ] || [ -e $stamp ] || echo "$1" >$stamp # A reboot has removed it.
   "${manager}_clean"
   if [ "$2" = patched ]; then
     date +%s >$patched.new && mv $patched.new $patched || return

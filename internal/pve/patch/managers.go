@@ -95,7 +95,7 @@ func linesWith(text string, words ...string) string {
 	var said []string
 	for line := range strings.Lines(text) {
 		if len(said) < 5 && containsAny(line, words...) {
-			said = lists.AppendNew(said, strings.TrimSpace(line))
+			said = lists.AppendNew(said, strings.TrimSuffix(strings.TrimSpace(line), ":"))
 		}
 	}
 	return strings.Join(said, "; ")

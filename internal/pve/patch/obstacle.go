@@ -52,6 +52,8 @@ func ReasonOf(err error) Reason {
 	return ""
 }
 
+var errNoShell = &Obstacle{NoManager, "it has no shell, and so none of apt, apk and dnf"}
+
 // Explain takes the results of guest.Exec. It returns an *Obstacle if the guest cannot run a shell, and otherwise err.
 // NoAgent may pass, as during a boot or an update of the agent.
 func Explain(r transport.Result, err error) error {
@@ -60,13 +62,16 @@ func Explain(r transport.Result, err error) error {
 	}
 	said := strings.ToLower(string(r.Stderr))
 	switch {
+	case strings.Contains(said, "lxc-attach") && strings.Contains(said, `failed to exec "sh"`):
+		return errNoShell
+	case err == nil: // The command has run, so these are its own words.
 	case containsAny(said, "has been disabled", "command is not allowed", "command guest-exec has not been found"):
 		return &Obstacle{Forbidden, "its guest agent forbids commands (guest-exec)"}
 	case strings.Contains(said, "failed to execute child process") && strings.Contains(said, "permission denied"):
 		return &Obstacle{Forbidden, "its guest agent may not start a shell, as under SELinux"}
-	case containsAny(said, "failed to execute child process", "failed to execute helper program", `failed to exec "sh"`):
-		return &Obstacle{NoManager, "it has no shell, and so none of apt, apk and dnf"}
-	case err != nil && containsAny(said, "guest agent", "qga command", "qmp command 'guest-"):
+	case containsAny(said, "failed to execute child process", "failed to execute helper program"):
+		return errNoShell
+	case containsAny(said, "guest agent", "qga command", "qmp command 'guest-"):
 		return &Obstacle{NoAgent, "its guest agent does not answer: " + strings.TrimSpace(string(r.Stderr))}
 	}
 	return err

@@ -103,7 +103,7 @@ func Poll() transport.Command { return read("poll") }
 // Observe reads the baseline, the services, the packages and what needs a restart.
 func Observe() transport.Command { return read("observe") }
 
-// Finish deletes the baseline and the downloaded archives, and notes that the run has refreshed the lists, unless run is "".
+// Finish deletes the baseline and the downloaded archives. After a boot it notes again that the run, unless "", has refreshed the lists.
 // With isPatched it writes the date: pass true if the machine is verified and nothing is kept back, even if it had no updates.
 func Finish(run string, isPatched bool) transport.Command {
 	if isPatched {

@@ -57,6 +57,8 @@ type history struct {
 	// since is the time of the last change, and restarts counts the automatic restarts since the baseline.
 	since    time.Time
 	restarts int
+	// hasRelapsed says that one of those restarts has happened during the watch.
+	hasRelapsed bool
 }
 
 // Judge returns nil if the machine is healthy. Call it every few seconds until it does, or until the machine's time is up.
@@ -128,6 +130,7 @@ func (w *Watch) judgeService(name string, old, present Service, rebooted bool, n
 	if h.restarts += present.Restarts; present.Restarts >= h.last.Restarts {
 		h.restarts -= h.last.Restarts
 	}
+	h.hasRelapsed = h.hasRelapsed || isKnown && present.Restarts > h.last.Restarts
 	h.last = present
 	w.seen[name] = h
 	isCalm := present.Phase == Active && now.Sub(h.since) >= min(Settling*time.Duration(1+h.restarts), LongestSettling)
@@ -140,7 +143,7 @@ func (w *Watch) judgeService(name string, old, present Service, rebooted bool, n
 		return fmt.Errorf("%s was removed, and no new service has started", name)
 	case isCalm, old.Loops, old.OnDemand && present.Phase == Active && h.restarts == 0:
 		return nil
-	case h.restarts > 1 && (present.Phase != Active || now.Sub(h.since) < Settling):
+	case h.restarts > 1 && (present.Phase != Active || h.hasRelapsed && now.Sub(h.since) < Settling):
 		return fmt.Errorf("%w: %s keeps restarting", ErrBroken, name)
 	case present.Phase != Active: // A database may need long for its recovery.
 		return fmt.Errorf("%s is still starting", name)
