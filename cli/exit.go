@@ -30,7 +30,7 @@ var exitCodes = []struct {
 }{
 	{exitOK, "done, or nothing to do"},
 	{exitFailed, "failed; no change was completed"},
-	{exitChanges, "the plan has changes (only plan --detailed-exitcode, run --check and drift)"},
+	{exitChanges, "changes are pending (plan --detailed-exitcode, run --check, drift, status --updates)"},
 	{exitInvalid, "invalid files or arguments; no host was contacted"},
 	{exitUnreachable, "a host could not be reached; nothing was changed"},
 	{exitPartly, "partly done: some changes were made before the run stopped"},

@@ -12,6 +12,8 @@ import (
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/controller"
 	"github.com/pxrun/pxrun/internal/app/report"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/pve/behind"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/spf13/cobra"
 )
@@ -26,7 +28,7 @@ type statusOptions struct {
 	cluster controller.ClusterChoice
 	accept  []string
 
-	failures          bool
+	failures, updates bool
 	noReadiness       bool
 	watch, prometheus bool
 	every, timeout    time.Duration
@@ -47,6 +49,10 @@ that needs a reboot. This section is shown even if no update is pending.
 --failures shows instead what happens after the loss of each node, location, corosync link, shared storage and the
 QDevice. These predictions do not affect the exit status.
 
+--updates shows instead which nodes, guests and other hosts are behind: their pending updates, the age of their package
+lists, a due reboot, and when pxrun last patched them. Only this flag runs a command inside guests. It writes nothing.
+The exit status is then 2 if a machine is behind, and otherwise 4 if a machine is unknown. -v lists the packages.
+
 --json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press
 Ctrl-C.
 
@@ -57,7 +63,7 @@ The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node
 effect, or any run has temporary changes in place. With several clusters, the worst result sets the exit status.
 
 Other warnings, routine maintenance, readiness and accepted problems do not affect the exit status. The exit status also
-ignores settings that pxrun has reported as "configured but not in effect".`, exitOK, exitFailed, exitUnreachable, exitLeft, exitInterrupted),
+ignores settings that pxrun has reported as "configured but not in effect".`, exitOK, exitFailed, exitChanges, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {
@@ -68,6 +74,9 @@ ignores settings that pxrun has reported as "configured but not in effect".`, ex
 			}
 			if o.failures && (o.watch || o.prometheus) {
 				return invalid("--failures cannot be combined with --watch or --prometheus")
+			}
+			if o.updates && (o.watch || o.prometheus || o.failures) {
+				return invalid("--updates cannot be combined with --watch, --prometheus or --failures")
 			}
 			if o.timeout < 0 {
 				return invalid("--timeout must not be negative")
@@ -83,9 +92,11 @@ ignores settings that pxrun has reported as "configured but not in effect".`, ex
 	f.BoolVar(&o.prometheus, "prometheus", false, "write metrics in the Prometheus text format")
 	f.BoolVar(&o.noReadiness, "no-readiness", false, "do not check if the cluster is ready for updates with a reboot; pxrun then sends only one request to each node")
 	f.BoolVar(&o.failures, "failures", false, "show what happens to quorum, storage and guests after each single failure")
+	f.BoolVar(&o.updates, "updates", false, "show the pending updates of each node, guest and other host")
 	clusterFlag(f, &o.cluster)
 	acceptFlag(f, &o.accept)
-	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters)")
+	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for the nodes of a cluster (default "+overviewTimeout.String()+" for several clusters); "+
+		"with --updates, for each machine (default "+humanize.Span(behind.DefaultLimit)+")")
 	return cmd
 }
 
@@ -106,6 +117,10 @@ func runStatus(ctx context.Context, a *app, o statusOptions) (err error) {
 		s.Clusters = o.cluster
 	}
 	defer func() { err = cmp.Or(err, s.Close()) }()
+	if o.updates {
+		s.Timeout = o.timeout
+		return a.showUpdates(ctx, s)
+	}
 	if !s.several {
 		clusters, err := s.Open(ctx)
 		if err != nil {

@@ -15,7 +15,7 @@ DIST := dist
 having = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -l '$(1)' -- $(2)))))
 ALL = $(shell $(GO) list ./... | sed 's,^github.com/pxrun/pxrun,.,')
 # These play whole stories on the lab. Those in simulated time never wait, and cost less when few run at once.
-SIMULATED := ./test/rolling ./test/kinds ./test/night ./test/programs ./test/failures ./test/screens
+SIMULATED := ./test/rolling ./test/kinds ./test/night ./test/programs ./test/failures ./test/screens ./test/updates
 STORIES := $(SIMULATED) ./cli
 # One story for each main job, and what else `make test` wants of those packages.
 MAIN_JOBS := TestFreshNodesGetTheirNetworkAndFormACluster TestPoolsStoragesAndAGuestAreOnePlan \

@@ -77,16 +77,11 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	if s.doc != nil {
 		return nil
 	}
-	r, name := s.Request, s.Request.Cluster
-	r.Cluster, r.SecretsOf = "", NoRunbooks()
-	doc, problems, err := m.c.Read(ctx, r, WithSecrets)
+	doc, r, err := m.load(ctx, s, check)
 	if err != nil {
 		return err
 	}
-	if err := check(problems); err != nil {
-		return err
-	}
-	if s.clusters, err = m.selectClusters(s, doc, name); err != nil {
+	if s.clusters, err = m.selectClusters(s, doc, s.Request.Cluster); err != nil {
 		return err
 	}
 	if len(s.clusters) > 0 {
@@ -96,6 +91,17 @@ func (m *Monitor) open(ctx context.Context, s *monitoredSite, check func(diag.Li
 	}
 	s.doc = doc
 	return nil
+}
+
+// load reads a site with all its clusters. It also returns the request for which it has done so.
+func (m *Monitor) load(ctx context.Context, s *monitoredSite, check func(diag.List) error) (*runbooks.Document, Request, error) {
+	r := s.Request
+	r.Cluster, r.SecretsOf = "", NoRunbooks()
+	doc, problems, err := m.c.Read(ctx, r, WithSecrets)
+	if err != nil {
+		return nil, r, err
+	}
+	return doc, r, check(problems)
 }
 
 // selectClusters returns the site's clusters that match both m.Clusters and name, where "" matches all. Finding none is

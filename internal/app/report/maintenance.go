@@ -152,17 +152,23 @@ func updateTotals(t health.Totals) string {
 	if t.Updates.N > 0 && t.Security != (health.Tally{}) {
 		text += " (security: " + lowerBound(t.Security) + ")"
 	}
-	switch hours := int(t.ListsAge.Hours()); {
+	switch {
 	case t.ListsAge < 0:
 		return text
 	case t.ListsAge < time.Minute:
 		return text + ", lists refreshed just now"
+	}
+	return text + ", lists refreshed " + listsAge(t.ListsAge) + " ago"
+}
+
+func listsAge(age time.Duration) string {
+	switch hours := int(age.Hours()); {
 	case hours == 0:
-		return fmt.Sprintf("%s, lists refreshed %dm ago", text, int(t.ListsAge.Minutes()))
+		return fmt.Sprintf("%dm", int(age.Minutes()))
 	case hours < 48:
-		return fmt.Sprintf("%s, lists refreshed %dh ago", text, hours)
+		return fmt.Sprintf("%dh", hours)
 	default:
-		return fmt.Sprintf("%s, lists refreshed %dd ago", text, hours/24)
+		return fmt.Sprintf("%dd", hours/24)
 	}
 }
 

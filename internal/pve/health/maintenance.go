@@ -178,10 +178,7 @@ func (u *Maintenance) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 	if err == nil {
 		u.nextBoot(n, kernels)
 	}
-	if err == nil && kernels.Next() == "" {
-		err = errors.New(kernels.Doubt())
-	}
-	if err != nil {
+	if err = cmp.Or(err, requireNextKernel(kernels)); err != nil {
 		u.unreadable(n, "reboot", "the reboot status", err, "uname -r; ls /boot")
 		return nil
 	}
@@ -195,6 +192,14 @@ func (u *Maintenance) reboot(n Node, kernels packages.Boot, err error) *Reboot {
 			oldcode.KernelCommand)
 	}
 	return &Reboot{Due: due, Reasons: reasons}
+}
+
+// requireNextKernel fails if the kernel of the next boot is unknown. A due reboot is then unknown too.
+func requireNextKernel(kernels packages.Boot) error {
+	if kernels.Next() == "" {
+		return errors.New(kernels.Doubt())
+	}
+	return nil
 }
 
 // nextBoot names what a reboot would be refused for.

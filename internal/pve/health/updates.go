@@ -11,6 +11,14 @@ import (
 // listsOutdated allows for two failures of the daily update of Proxmox VE.
 const listsOutdated = 3 * day
 
+// OutdatedLists says why package lists of some age may lack updates; "" if they are recent.
+func OutdatedLists(age time.Duration) string {
+	if age <= listsOutdated {
+		return ""
+	}
+	return fmt.Sprintf("the package lists are %d days old", age/day)
+}
+
 const upgradeRemedy = "pxrun apply rolling_upgrade"
 
 // UpdateCache holds apt's last answer, by host. Each node checks that its entry is still valid.
@@ -58,8 +66,8 @@ func (u *Maintenance) updates(n Node, cache UpdateCache, rejected packages.Rejec
 		up.Incomplete = "the enterprise repository needs an active subscription"
 	case up.Security == nil:
 		up.Incomplete = "apt has no package list for Debian's security updates"
-	case up.Age > listsOutdated:
-		up.Incomplete = fmt.Sprintf("the package lists are %d days old", up.Age/day)
+	default:
+		up.Incomplete = OutdatedLists(up.Age)
 	}
 	if up.Incomplete != "" {
 		u.warn(n.Host, "updates", "updates may be missing: "+up.Incomplete, "apt-cache policy", "run apt-get update, and fix repositories that fail or are missing")

@@ -45,6 +45,12 @@ func UpgradableRead(name string, known Upgradable) frame.Read {
 	return frame.Read{Name: name, Seconds: 20, Command: shellescape.QuoteCommand([]string{"sh", "-c", upgradableScript, "sh", known.Fingerprint})}
 }
 
+// UncachedUpgradableRead is a slower UpgradableRead that writes nothing: apt would otherwise rebuild its outdated cache.
+func UncachedUpgradableRead(name string) frame.Read {
+	script := upgradableScript + " -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache="
+	return frame.Read{Name: name, Seconds: 50, Command: shellescape.QuoteCommand([]string{"sh", "-c", script, "sh", ""})}
+}
+
 // ParseUpgradable reads the output of a successful UpgradableRead. now is the node's time.
 func ParseUpgradable(text string, known Upgradable, now time.Time) (Upgradable, Lists, error) {
 	parts := strings.SplitN(text, "\n", 4)

@@ -3,6 +3,7 @@ package pkgarchive
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -30,6 +31,24 @@ func (h Host) LastUpgrade() (at int64, found bool) {
 		return 0, false
 	}
 	return all[len(all)-1].Starts[0].At, true
+}
+
+// LastPatched is when pxrun last installed updates that were not rolled back. It is zero if no such upgrade is on record.
+// Major upgrades and those of older releases have left only their summary.
+func (h Host) LastPatched() time.Time {
+	var at int64
+	if !slices.Contains(h.runs(), h.lastRun) {
+		at = h.lastAt
+	}
+	for _, r := range h.upgrades() {
+		if !r.RollbackBegun {
+			at = max(at, r.lastStart().At)
+		}
+	}
+	if at == 0 {
+		return time.Time{}
+	}
+	return time.Unix(at, 0).UTC()
 }
 
 // runs are those that have started apt on the host and are still on record.

@@ -69,3 +69,15 @@ func TestUnknown(t *testing.T) {
 		require.Contains(t, objections[0].Saw, saw)
 	}
 }
+
+func TestLastPatchedCountsOnlyUpgradesThatAreInPlace(t *testing.T) {
+	for text, want := range map[string]int64{"A:x2 B:x3": 'B', "A:x2 B?:x3": 'A', "A:x2 B!:x3": 'A', "A:x2 B<:x3": 'A'} {
+		h := history(text)
+		if strings.Contains(text, "B<") {
+			h.lastRun, h.lastAt = "B", 'B'
+		}
+		require.Equal(t, want, h.LastPatched().Unix(), text)
+	}
+	require.Zero(t, history("A<:x2").LastPatched())
+	require.EqualValues(t, 7, Host{lastRun: "major", lastAt: 7}.LastPatched().Unix())
+}
