@@ -49,7 +49,7 @@ func mixedSite(l *layout) {
 	l.cluster("prod", "pve1", "pve2")
 	l.debian("pve1", ct(200, "dns"))
 	l.debian("pve1", ct(201, "web"), "libc")
-	l.debian("pve2", guest.Spec{ID: 202, Name: "mail"}, "libc", "openssl")
+	l.debian("pve2", guest.Spec{ID: 202, Name: "mail"}, "libc")
 	l.debian("pve2", ct(203, "wiki"))
 	l.debian("pve2", ct(204, "a-container-with-a-very-long-name.example.org"))
 	l.bare("pve1", guest.Spec{ID: 205, Name: "firewall", Running: true})
@@ -70,7 +70,7 @@ func TestEachMachineHasARowAndThoseBehindComeFirst(t *testing.T) {
 		s.refreshMixedSite()
 		got := s.updates(someBehind)
 		require.Equal(t, []string{
-			"202 behind", "201 behind", "backup behind", "204 behind", "203 unknown", "205 unknown",
+			"201 behind", "202 behind", "backup behind", "204 behind", "203 unknown", "205 unknown",
 			"pve1 current", "pve2 current", "200 current", "206 stopped", "207 template",
 		}, got.states())
 		for row, system := range map[string]string{"201": "in201", "202": "in202", "backup": "backup"} {
@@ -152,6 +152,7 @@ func TestAMachineThatCannotBeReadIsUnknown(t *testing.T) {
 		l.bare("pve1", guest.Spec{ID: 207, Type: "lxc", Name: "no-shell", Running: true})
 		l.bare("pve1", guest.Spec{ID: 208, Name: "no-agent", Running: true})
 		l.debian("pve1", ct(209, "broken-apt"))
+		l.debian("pve1", guest.Spec{ID: 211, Name: "forbidden"})
 		l.debian("pve3", ct(210, "on-dead-node"))
 		l.host("backup")
 	}
@@ -163,10 +164,13 @@ func TestAMachineThatCannotBeReadIsUnknown(t *testing.T) {
 				<-ctx.Done()
 			}
 		})
-		s.shell("pve1", "pct set 203 --lock backup; qm suspend 204")
+		s.shell("pve1", "pct set 203 --lock backup")
+		s.fault(lab.Fault{Kind: "guest-io-error", Target: "pve1", Value: "204"})
 		s.shell("in205", "rm -rf /var/lib/apt/lists/*")
-		s.shell("in206", "rm /usr/bin/apt /usr/bin/apt-get")
+		s.shell("in206", "rm /etc/debian_version")
 		s.fault(lab.Fault{Kind: "fail", Target: "in209", Match: "^apt", Every: true, Value: "100:E: The package lists could not be parsed"})
+		const forbidden = "255:Agent error: The command guest-exec has been disabled for this instance"
+		s.fault(lab.Fault{Kind: "fail", Target: "pve1", Match: "^qm guest exec 211 ", Every: true, Value: forbidden})
 		s.fault(lab.Fault{Kind: "power-off", Target: "pve3"})
 		s.fault(lab.Fault{Kind: "power-off", Target: "backup"})
 		require.NoError(t, wait.Sleep(t.Context(), 30*time.Second)) // pvestatd reports the pause
@@ -174,7 +178,7 @@ func TestAMachineThatCannotBeReadIsUnknown(t *testing.T) {
 		began := time.Now()
 		got := s.updates(someUnknown, "--timeout", "20s")
 		require.Less(t, time.Since(began), time.Minute)
-		require.Len(t, got, 15)
+		require.Len(t, got, 16)
 		for _, m := range got {
 			isHealthy := slices.Contains([]string{"pve1", "pve2", "200"}, key(m))
 			require.Equal(t, map[bool]behind.State{true: behind.Current, false: behind.Unknown}[isHealthy], m.State, m)

@@ -3,7 +3,6 @@ package behind
 import (
 	"cmp"
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,13 +21,13 @@ type sessions struct {
 	free chan transport.Conn // has a connection once for each of its free sessions
 	lost atomic.Pointer[transport.UnreachableError]
 
-	mu      sync.Mutex // is held while a connection is opened
+	taking  chan struct{} // is a lock that is held during waits; it guards the next fields
 	opened  []transport.Conn
 	refused bool
 }
 
 func newSessions(net Network, host inventory.Host, shared transport.Conn) *sessions {
-	s := &sessions{net: net, host: host, free: make(chan transport.Conn, 2*guestsAtOnce)}
+	s := &sessions{net: net, host: host, free: make(chan transport.Conn, 2*guestsAtOnce), taking: make(chan struct{}, 1)}
 	s.add(shared)
 	return s
 }
@@ -41,12 +40,12 @@ func (s *sessions) add(conn transport.Conn) {
 
 // take returns a connection with a free session. At most guestsAtOnce callers may hold one. limit is for a login.
 func (s *sessions) take(ctx context.Context, limit time.Duration) (_ transport.Conn, release func(), _ error) {
-	s.mu.Lock()
+	s.taking <- struct{}{}
 	if len(s.free) == 0 && !s.refused && s.lost.Load() == nil {
 		s.open(ctx, limit)
 	}
 	conn := <-s.free // Each holder's command has a time limit.
-	s.mu.Unlock()
+	<-s.taking
 	release = func() { s.free <- conn }
 	if lost := s.lost.Load(); lost != nil {
 		release()
