@@ -210,10 +210,12 @@ func (s *site) shell(host, script string) string {
 	return out.String()
 }
 
+// refresh gives machines the package lists of yesterday, so that their age looks the same throughout a test.
 func (s *site) refresh(hosts ...string) {
 	s.t.Helper()
 	for _, host := range hosts {
 		s.shell(host, "apt-get -qq update")
+		s.ageLists(host, 1)
 	}
 }
 

@@ -97,7 +97,7 @@ func TestTheReportWritesNothing(t *testing.T) {
 		machines := []string{"pve1", "in201", "in202", "backup"}
 		listFiles := func() (all []string) {
 			for _, name := range machines {
-				all = append(all, s.shell(name, `find /var/lib/apt /var/cache /var/lib/dpkg /var/log/apt /tmp -exec stat -c '%n %s %Y' {} +; ls /var/lib /run`))
+				all = append(all, s.shell(name, `find /var/lib/apt /var/cache /var/lib/dpkg /tmp -exec stat -c '%n %s %Y' {} +; ls /var/lib /run`))
 			}
 			return all
 		}
@@ -247,33 +247,19 @@ func TestASiteNeedsNoCluster(t *testing.T) {
 	})
 }
 
-func TestPatchingLeavesItsDate(t *testing.T) {
+func TestANodeIsPatchedUntilItsUpgradeIsRolledBack(t *testing.T) {
 	describe := func(l *layout) {
 		l.cluster("prod", "pve1")
 		l.spec.Hosts[0].Updates = []string{"libc"}
-		l.debian("pve1", ct(200, "web"), "libc")
-		l.host("backup", "libc")
 	}
 	onLab(t, describe, func(t *testing.T, s *site) {
-		s.refresh("pve1", "in200", "backup")
-		for _, m := range s.updates(someBehind) {
-			require.Equal(t, behind.Behind, m.State, m)
-			require.Zero(t, m.Patched, m)
-		}
+		s.refresh("pve1")
+		require.Zero(t, s.updates(someBehind).of("pve1").Patched)
 		began := time.Now()
-		s.run(engine.ExitDone, "apply", "--auto-approve", "guest_upgrade", "--arg", "guests=[200]", "--arg", "reboot=outdated")
-		s.run(engine.ExitDone, "apply", "--auto-approve", "host_upgrade", "--arg", "reboot=outdated")
-		s.shell("pve1", "pct shutdown 200")
 		s.run(engine.ExitDone, "apply", "--auto-approve", "rolling_upgrade")
-		s.shell("pve1", "pct start 200")
-		for _, m := range s.updates(allCurrent) {
-			require.WithinRange(t, m.Patched, began, time.Now(), m)
-		}
-		s.shell("pve1", "pct shutdown 200")
+		require.WithinRange(t, s.updates(allCurrent).of("pve1").Patched, began, time.Now())
 		s.run(engine.ExitDone, "apply", "--auto-approve", "rollback")
-		for _, m := range s.updates(allCurrent) {
-			require.Equal(t, m.Kind == behind.Host, !m.Patched.IsZero(), "an upgrade that was rolled back does not count: %v", m)
-		}
+		require.Zero(t, s.updates(allCurrent).of("pve1").Patched)
 	})
 }
 

@@ -43,7 +43,7 @@ func Updates(w io.Writer, machines []behind.Machine, broken []Cluster, l Look) e
 	rows := lists.Map(machines, func(m behind.Machine) updateRow { return l.updateRow(m, namesCluster) })
 	lines = append(lines, l.updateTable(rows)...)
 	lines = append(lines, "", l.Fold(countMachines(machines))+l.labRemark())
-	if slices.ContainsFunc(machines, func(m behind.Machine) bool { return m.Updates != nil && m.Updates.Incomplete != "" }) {
+	if slices.ContainsFunc(rows, func(row updateRow) bool { return row.cells != nil && strings.HasSuffix(row.cells[0], "+") }) {
 		lines = append(lines, l.Fold(`A count with "+" is a minimum, because the package lists are old or incomplete.`))
 	}
 	return writeLines(w, lines)
@@ -116,9 +116,10 @@ func (l Look) updateCells(m behind.Machine) []string {
 	return []string{updates, security, age, reboot, patched}
 }
 
-// updateNotes are the lines below a row. Old lists need none, because the row shows their age.
+// updateNotes are the lines below a row. A count with "+" needs none for old lists, because the row shows their age.
 func (l Look) updateNotes(m behind.Machine) (notes []string) {
-	if m.Reason != "" && (m.Updates == nil || m.Reason != health.OutdatedLists(m.Updates.Age)) {
+	isExplained := m.Updates != nil && len(m.Updates.Packages) > 0 && m.Reason == health.OutdatedLists(m.Updates.Age)
+	if m.Reason != "" && !isExplained {
 		notes = append(notes, m.Reason)
 	}
 	if m.Unfinished != "" {
