@@ -60,6 +60,9 @@ func (w *world) isStillDrained(node string) bool {
 
 // findStoppedMembers returns the nodes that answer, and have left the cluster with their guests because a service has stopped.
 func (w *world) findStoppedMembers(ctx context.Context, t module.Target, nodes []string) []string {
+	if isStandalone := w.Quorate && w.Members != nil && w.Members.Cluster == nil; isStandalone { // Its corosync never runs.
+		return nil
+	}
 	ask := transport.Command{Argv: []string{"systemctl", "is-active", "pve-cluster", "corosync"}, Timeout: askTimeout}
 	return lists.Filter(nodes, func(node string) bool {
 		if n := w.answers[node]; n == nil || n.Err != nil || w.Members.Online(node) || w.isStillDrained(node) {
