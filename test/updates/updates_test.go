@@ -263,6 +263,26 @@ func TestANodeIsPatchedUntilItsUpgradeIsRolledBack(t *testing.T) {
 	})
 }
 
+func TestPatchingLeavesItsDateInTheMachine(t *testing.T) {
+	describe := func(l *layout) {
+		l.cluster("prod", "pve1")
+		l.debian("pve1", ct(200, "web"), "libc")
+		l.host("backup", "libc")
+	}
+	onLab(t, describe, func(t *testing.T, s *site) {
+		s.refresh("in200", "backup")
+		for row, command := range map[string]string{"200": "guest_upgrade --arg guests=[200]"} {
+			require.Zero(t, s.updates(someBehind).of(row).Patched, row)
+			began := time.Now().Truncate(time.Second)
+			s.run(engine.ExitDone, strings.Fields("apply --auto-approve "+command)...)
+			s.shell("pve1", "touch /run/reboot-required") // It keeps the exit code the same in each order.
+			after := s.updates(someBehind).of(row)
+			require.Empty(t, after.Updates.Packages, row)
+			require.WithinRange(t, after.Patched, began, time.Now(), row)
+		}
+	})
+}
+
 // One connection has only four sessions, and a guest's time must not pass while it waits for one.
 func TestSixteenGuestsAreReadAtOnceOnOneNode(t *testing.T) {
 	const guests = 40
