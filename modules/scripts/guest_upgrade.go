@@ -100,10 +100,11 @@ type guestUpgrade struct {
 	yields bool
 	// isCommitted says that the work on the guest is finished, whatever the time.
 	isCommitted bool
-	downloaded  bool
-	hasFailed   bool
-	attempt     patchAttempt
-	done        patchWork
+	// triedAhead says that the guest has begun a download during the change of an earlier guest.
+	triedAhead, downloaded bool
+	hasFailed              bool
+	attempt                patchAttempt
+	done                   patchWork
 }
 
 // bind gives the guest the operations that Lua has. They ask no gate, because the guest's change already has the gate's turn.

@@ -93,7 +93,8 @@ func (u *guestUpgrade) upgradeAndDownloadAhead(ctx context.Context, queue []*gue
 	defer downloads.Wait()
 	defer cancel()
 	for _, next := range queue[:min(len(queue), downloadsAhead)] {
-		if !next.downloaded && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 {
+		if !next.triedAhead && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 {
+			next.triedAhead = true
 			next.bind(u.t)
 			downloads.Go(func() { _ = next.tryDownload(ahead) }) // The guest's own change tries again, and reports a failure.
 		}
@@ -232,12 +233,14 @@ func (u *guestUpgrade) rebootIfAllowed(ctx context.Context) error {
 	if stop != nil {
 		u.mustStayUp = "the run is stopping"
 	}
-	if u.mustStayUp != "" {
+	if u.mustStayUp == "" {
+		if err := u.reboot(ctx); err != nil {
+			return err
+		}
+	}
+	if !u.done.rebooted {
 		u.t.Warn(u.Node, u.String()+" is not rebooted, because "+u.mustStayUp)
 		return nil
-	}
-	if err := u.reboot(ctx); err != nil {
-		return err
 	}
 	err := u.verify(ctx, nil)
 	u.done.verified = err == nil

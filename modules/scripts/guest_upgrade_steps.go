@@ -151,11 +151,17 @@ func (u *guestUpgrade) observe(ctx context.Context) (patch.Observation, error) {
 	return patch.ParseObservation(r)
 }
 
+// reboot sets mustStayUp instead if the guest could not start again.
 func (u *guestUpgrade) reboot(ctx context.Context) error {
 	if err := u.step(ctx, patch.Begin()); err != nil {
 		return err
 	}
-	if _, err := u.ops.Reboot(ctx, answerWithin, false, false); err != nil {
+	_, err := u.ops.Reboot(ctx, answerWithin, false, false)
+	if refusal, isRefused := errors.AsType[*module.Refusal](err); isRefused {
+		u.mustStayUp = refusal.Saw
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	u.done.rebooted = true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pxrun/pxrun/lab"
 	"github.com/pxrun/pxrun/lab/guest"
+	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -28,6 +29,35 @@ func BenchmarkPatching(b *testing.B) {
 			b.ReportMetric((s.lab.Clock().Elapsed()-began).Seconds()/float64(b.N), "lab-s/op")
 		})
 	}
+}
+
+// BenchmarkPatchingWithUpdates upgrades 100 containers, of which ten restart a service. The lab's programs run ten times as fast as
+// real ones, and pxrun's own waits do not.
+func BenchmarkPatchingWithUpdates(b *testing.B) {
+	const unit = `printf '[Service]\nExecStart=/usr/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/shop.service
+systemctl daemon-reload && systemctl enable --now shop`
+	s := newSiteWith(b, 10, 3, addContainersWithSystems)
+	defer s.close()
+	s.declare(`task "command" "unused" { run = "true" }`)
+	for i := 0; i < 100; i += 10 {
+		require.Zero(b, s.lab.Machine(fmt.Sprint("in", i)).Exec(b.Context(), machine.Proc{Argv: []string{"sh", "-c", unit}, Dir: "/"}))
+	}
+	version := 100
+	began := s.lab.Clock().Elapsed()
+	for b.Loop() {
+		version++
+		update := fmt.Sprint("base-files=", version)
+		for i := range 100 {
+			system := fmt.Sprint("in", i)
+			require.NoError(b, s.lab.AddUpdates([]string{system}, update))
+			if i%10 == 0 {
+				_, err := s.lab.AddFault(lab.Fault{Kind: "service-restart", Target: system, Value: "shop", Package: update})
+				require.NoError(b, err)
+			}
+		}
+		s.expect(0, "apply", "--auto-approve", "-i", s.dir, "guest_upgrade", "--arg", `tags=["patch"]`)
+	}
+	b.ReportMetric((s.lab.Clock().Elapsed()-began).Seconds()/float64(b.N), "lab-s/op")
 }
 
 func addContainersWithSystems(spec *lab.Spec, formed *lab.Formed) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -161,6 +162,44 @@ func TestOutdatedProcessesAreNamedAndRebootedOnRequest(t *testing.T) {
 		require.NotContains(t, rowOf(t, ann.expectPatch(patchCommand("--arg=reboot=outdated"), 0, module.PatchUpdated), 200).Detail, "shop")
 		ann.expectPatch(patchCommand("--arg=reboot=outdated"), 0, module.PatchUpToDate)
 		require.Equal(t, 2, n.bootsOf(200))
+	})
+}
+
+func TestAGuestThatCouldNotStartAgainIsNotRebooted(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		ann := n.laptop("ann")
+		ann.ask("pve1", "sed -i '/^net0:/d' /etc/pve/lxc/200.conf; echo 'net0: name=eth0,bridge=vmbr9' >>/etc/pve/lxc/200.conf")
+		out := ann.expectPatch(patchCommand("--arg=reboot=outdated"), 0, module.PatchUpdated, module.PatchUpdated)
+		require.True(t, rowOf(t, out, 200).NeedsReboot)
+		require.Equal(t, []int{1, 2}, []int{n.bootsOf(200), n.bootsOf(201)})
+		ann.requirePatched()
+	})
+}
+
+func TestOnlyTheNextTwoGuestsDownloadAheadAndOnlyADisturbedGuestIsWatched(t *testing.T) {
+	at(t, sunday, func(t *testing.T, n *night) {
+		n.prepare = func(hosts []lab.HostSpec, f *lab.Formed) []lab.HostSpec {
+			f.Files = map[string]string{"storage.cfg": thinStorage}
+			for id := 200; id < 205; id++ {
+				system, disks := fmt.Sprint("in", id), []guest.Disk{{Storage: "thin", SizeGiB: 1}}
+				f.Guests["pve1"] = append(f.Guests["pve1"], guest.Spec{ID: id, Type: "lxc", Running: true, Tags: []string{"patch"}, Disks: disks, System: system})
+				hosts = append(hosts, lab.HostSpec{Name: system, Address: fmt.Sprint(subnet, id), Updates: []string{"libc"}})
+			}
+			return hosts
+		}
+		n.cluster("pve", 1)
+		n.addService(201, "shop")
+		n.fault(lab.Fault{Kind: "service-restart", Target: "in201", Value: "shop", Package: "libc6"})
+		var withArchives []int
+		n.onInstallation(201, func(ctx context.Context) {
+			withArchives = lists.Filter([]int{200, 201, 202, 203, 204}, func(id int) bool {
+				return n.shell(ctx, fmt.Sprint("in", id), "ls /var/cache/apt/archives/*.deb") == 0
+			})
+		})
+		out := n.laptop("ann").expectPatch(patchCommand(), 0)
+		require.Equal(t, []int{201, 202, 203}, withArchives)
+		require.Equal(t, []string{"ct 201"}, lists.SortedSet(lists.Map(regexp.MustCompile(`(ct \d+) \S+ is healthy`).FindAllStringSubmatch(out, -1),
+			func(match []string) string { return match[1] })))
 	})
 }
 
