@@ -88,7 +88,8 @@ func (u *guestUpgrade) concludeByState(shortfall *patch.Obstacle) {
 
 func (u *guestUpgrade) asNotPatched(row module.PatchedGuest, o *patch.Obstacle) module.PatchedGuest {
 	row.Result, row.Problem, row.Accepted = module.PatchNotPatched, u.problem(o.Reason).Name(), u.accepts(o)
-	row.Detail = strings.TrimSuffix(firstLine(o.Detail)+"; otherwise: "+row.Detail, "; otherwise: ")
+	const longestCause = 240 // apt repeats its complaint for each repository
+	row.Detail = strings.TrimSuffix(humanize.Shorten(firstLine(o.Detail), longestCause)+"; otherwise: "+row.Detail, "; otherwise: ")
 	return row
 }
 

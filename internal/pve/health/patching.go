@@ -33,8 +33,8 @@ func (r *Report) unfinishedPatching(n Node, work atWork) {
 			Fault: checks.Problem{Check: "patching", Subject: fmt.Sprintf("%s%d:unfinished", kind, id)},
 			Saw:   fmt.Sprintf("the patching of %s has failed or was interrupted, and has left the snapshot %s%s", name, patch.SnapshotPrefix, run),
 			Look:  fmt.Sprintf("%s listsnapshot %d", tool, id),
-			Remedy: fmt.Sprintf("repair the guest if necessary. Then pxrun apply guest_upgrade --arg 'guests=[%d]' verifies the guest, "+
-				"deletes the snapshot and installs further updates", id),
+			// A command here would lack the site's own check, without which a broken guest could lose its snapshot.
+			Remedy: "repair the guest if necessary, or roll it back. The next run of the patching verifies the guest, and deletes the snapshot",
 		})
 	}
 }
