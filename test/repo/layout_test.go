@@ -176,6 +176,7 @@ func TestStoriesRunUnderTheJudgeOfPlans(t *testing.T) {
 		"test/failures/status_test.go": "status applies no plan",
 		"test/screens/status_test.go":  "status applies no plan",
 		"test/kinds/growth_test.go":    "a benchmark of processor time",
+		"test/updates/speed_test.go":   "it only reads, in a process without the lab",
 		"cli/faraway_test.go":          "it cannot import package judged, and calls admin.Watch itself",
 		"cli/script_test.go":           "the lab is another process",
 	}

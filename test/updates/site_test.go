@@ -21,6 +21,7 @@ import (
 	"github.com/pxrun/pxrun/lab/guest"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/modules"
+	"github.com/pxrun/pxrun/test/internal/judged"
 	"github.com/stretchr/testify/require"
 )
 
@@ -150,7 +151,7 @@ func (s *site) run(code int, args ...string) string {
 	s.t.Helper()
 	defer labkit.Limit(s.t)()
 	var out testkit.Transcript
-	got := cli.Main(append(args, "-i", filepath.Join(s.home, "site")), streams(s.home, s.controller.Dial, &out))
+	got := judged.Main(s.t, append(args, "-i", filepath.Join(s.home, "site")), streams(s.home, s.controller.Dial, &out), s.lab)
 	require.Equal(s.t, code, got, "%v\n%s", args, &out)
 	return out.String()
 }
