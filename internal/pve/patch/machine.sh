@@ -181,6 +181,7 @@ echo "patched=$(cat $patched 2>/dev/null)"
 
 case $step in
 status)
+  # shellcheck disable=SC2034 # apt.sh reads it
   read_only=yes
   show_state
   ;;

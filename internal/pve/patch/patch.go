@@ -112,14 +112,6 @@ func Finish(run string, isPatched bool) transport.Command {
 	return write(5*time.Minute, "finish", run, "unpatched")
 }
 
-// StepOf names the step of one of the commands above, such as "start", also inside pct exec or qm guest exec. It is "" for other commands.
-func StepOf(c transport.Command) string {
-	if i := slices.Index(c.Argv, script()); i >= 0 && i+2 < len(c.Argv) {
-		return c.Argv[i+2]
-	}
-	return ""
-}
-
 // ParseStep reads the answer to Begin, Start or Finish. A full disk is an *Obstacle.
 func ParseStep(r transport.Result) error {
 	a, err := parseAnswer(r, true)
