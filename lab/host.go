@@ -183,6 +183,10 @@ func (h *host) accounts() error {
 		if err := h.authorize("/root", 0, 0); err != nil {
 			return err
 		}
+		// A plain host has no simulated disks, but its fstab names this device.
+		if err := errors.Join(h.machine.FS.MkdirAll("/dev/pve", 0o755), h.machine.FS.WriteFile("/dev/pve/root", nil, 0o660)); err != nil {
+			return err
+		}
 	}
 	for i, u := range h.spec.Users {
 		sudo := map[string]machine.SudoRule{"password": machine.SudoPassword, "nopasswd": machine.SudoNoPassword}[u.Sudo]

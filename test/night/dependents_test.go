@@ -50,7 +50,6 @@ func withServers(t *testing.T, test func(t *testing.T, n *night)) {
 		login := regexp.MustCompile(`(?s)ssh \{.*?\}`).FindString(n.site)
 		for _, h := range others {
 			n.site += fmt.Sprintf("host %q {\n address = %q\n host_key = %q\n %s\n}\n", h.Name, h.Address, labkit.HostKey(t, n.labs[0], h.Name), login)
-			require.NoError(t, n.labs[0].Machine(h.Name).FS.WriteFile("/etc/fstab", nil, 0o644)) // the lab's line names a volume of nodes
 		}
 		for name, task := range map[string]string{
 			"boot": `task "reboot" "now" { mode = "always" }`, "update": `task "upgrade" "all" {}`,
