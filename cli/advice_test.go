@@ -85,6 +85,8 @@ var neverShown = map[string]string{
 	// It replaces the override of a guest that cannot start.
 	"power_off": "allow overcommit", // only a restore judges the full size of disks
 	"move_disk": "overcommit", "guest_upgrade": "allow overcommit",
+	// Its rows quote only the cause of a refusal, and its hosts have no guests.
+	"host_upgrade": "allow allow_other_versions fallback_kernel guests hold overcommit restart " + ofMigrations,
 	// The refusal names the guest whose own task has these.
 	"recovery": "allow boot_order cloud_init ensure full mac protection rename_from size storage unprivileged force shutdown_timeout",
 	// Only the steps restore and start give this advice, and IDs are numbers.
@@ -145,6 +147,7 @@ func TestAdviceCanBeFollowed(t *testing.T) {
 cluster "c" {
   node "X" { address = "127.0.0.1" }
 }
+host "other" { address = "127.0.0.2" }
 runbook "site" {
   task "command" "nothing" { run = "true" }
 }`), 0o600))

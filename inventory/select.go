@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 //	web, lab          the hosts of that group or cluster
 //	group:web         the same, where a name could mean something else; also cluster: and host:
 //	all               every host
+//	kind:other        the hosts that are neither nodes nor guests
 //	!pve3             without these; a pattern of nothing but exclusions starts from all hosts
 //
 // A term that stands for nobody is an error, also as an exclusion: it is a mistake in the spelling, and acting on the
@@ -66,6 +68,8 @@ func Select(site *Site, pattern string) ([]string, error) {
 func (s *Site) term(term string) ([]string, error) {
 	kind, name, _ := strings.Cut(term, ":")
 	switch kind {
+	case "kind":
+		return s.otherHosts(name)
 	case "host":
 		if _, ok := s.Host(name); ok {
 			return []string{name}, nil
@@ -99,6 +103,20 @@ func (s *Site) term(term string) ([]string, error) {
 	}
 	return nil, nobody("host, group or cluster", term, slices.Concat(s.hostNames(), s.groupNames(), s.clusterNames()))
 }
+
+func (s *Site) otherHosts(kind string) ([]string, error) {
+	if kind != "other" {
+		return nil, nobody("kind of host", kind, []string{"other"})
+	}
+	others := lists.Filter(s.Hosts, Host.IsOther)
+	if len(others) == 0 {
+		return nil, errors.New(`the site has no hosts besides its nodes and guests; declare one with host "NAME" { address = "ADDRESS" }`)
+	}
+	return lists.Map(others, func(h Host) string { return h.Name }), nil
+}
+
+// IsOther reports whether a host is neither a node nor a guest.
+func (h Host) IsOther() bool { return h.Cluster == "" && h.Guest == nil }
 
 func (s *Site) glob(pattern string) ([]string, error) {
 	var names []string

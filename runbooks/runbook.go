@@ -188,7 +188,10 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	}
 	bu.many = l.clustersToBuildFor(b)
 	info.Clusters, info.InWaves = bu.many, len(l.waves) > 0 && l.installsUpdates(rb.Name)
-	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name && bu.many == nil {
+	if chosen := l.skeleton.clusterBy[l.opts.Cluster]; chosen != nil && l.opts.Runbook == rb.Name && l.withoutCluster(rb.Name) {
+		l.report(diag.Warning("Cluster without effect",
+			fmt.Sprintf("The runbook %q works on hosts outside the clusters. To select some of them, use --limit.", rb.Name), diag.Range{}))
+	} else if chosen != nil && l.opts.Runbook == rb.Name && bu.many == nil {
 		l.report(bu.own.requireSameCluster(chosen.name, "this run", b.DefRange))
 		bu.cluster = chosen
 	}

@@ -128,7 +128,7 @@ func (l scheduleLoader) limit(s Schedule, a attributes) []string {
 	hosts, diags := selectHosts(l.site, v, placesIn(a.from["limit"].Expr))
 	l.report(diags)
 	usable, wanted := hosts, "host"
-	if c := l.skeleton.clusterBy[s.Cluster]; c != nil && (IsBuiltIn(s.Runbook) || l.installsUpdates(s.Runbook)) {
+	if c := l.skeleton.clusterBy[s.Cluster]; c != nil && !l.withoutCluster(s.Runbook) && (IsBuiltIn(s.Runbook) || l.installsUpdates(s.Runbook)) {
 		usable, wanted = sharedHosts(hosts, c.nodeNames()), "node of the cluster "+c.name
 	}
 	if len(usable) == 0 && !diags.HasErrors() {
@@ -223,6 +223,9 @@ func (l scheduleLoader) cluster(s Schedule, attr *hcl.Attribute) string {
 		if l.quietly(func() { c = l.runbookCluster(content, b.Body) }); c != nil {
 			return c.name
 		}
+		return ""
+	}
+	if l.withoutCluster(s.Runbook) {
 		return ""
 	}
 	names := l.skeleton.clusterNames()

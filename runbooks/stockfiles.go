@@ -57,7 +57,7 @@ func (l *loader) wanted() []string {
 func (l *loader) hasItsCluster(name string) bool {
 	clusters := l.skeleton.clusterNames()
 	switch {
-	case len(clusters) == 1, l.skeleton.clusterBy[l.opts.Cluster] != nil:
+	case !stock.NeedsCluster(name), len(clusters) == 1, l.skeleton.clusterBy[l.opts.Cluster] != nil:
 		return true
 	case l.src.diags.HasErrors(): // the cluster may stand in what could not be read
 	case len(clusters) == 0:
@@ -69,6 +69,12 @@ func (l *loader) hasItsCluster(name string) bool {
 			name, len(clusters), strings.Join(clusters, ", "), clusters[0]), diag.Range{}))
 	}
 	return false
+}
+
+// withoutCluster reports whether a name means a built-in runbook that works on no cluster.
+func (l *loader) withoutCluster(name string) bool {
+	_, own := l.decls.runbooks.get(name)
+	return !own && !slices.Contains(l.libraries.runbooks, name) && !stock.NeedsCluster(name)
 }
 
 // BuiltInArguments are the arguments of a built-in runbook, in their declared order. It needs no site.

@@ -20,6 +20,6 @@ func AllOn(read func(name string) ([]byte, error)) []module.Module {
 		drain(ownBootID(read), ownMachine), handover(), nodeHealthy(), packagesDownload(), release(), guestsRunning(),
 		upgradeCheck(), upgradePackages(), majorDownload(), majorInstall(), reboot(ownBootID(read)),
 		powerOff(ownBootID(read), ownMachine), powerOn(), powerRestore(), downgrade(),
-		oldCode(), oldCodeRestart(),
+		oldCode(), oldCodeRestart(), hostUpgradeModule(ownBootID(read)),
 	}
 }

@@ -41,7 +41,7 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	o := gateOptionsOf(ctx, t, host, args)
 	o.Settle = args.Wait
 	refusals, waited, err := mayReboot(ctx, t, host, o)
-	if t.Block() != nil && isHeldByBackup(host, refusals) {
+	if t.Block() != nil && t.Host().Cluster != "" && isHeldByBackup(host, refusals) {
 		waited = true
 		refusals, err = yieldToBackup(ctx, t, host, o, refusals)
 	}

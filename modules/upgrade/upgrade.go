@@ -36,6 +36,8 @@ type upgradeArgs struct {
 
 	Rejected   []string `hcl:"allow_rejected,optional" doc:"Versions to unblock: a package, package=version, a rollback's run ID, \"kernel\" or \"all\"." example:"[\"pve-qemu-kvm\"]"`
 	OldKernels bool     `hcl:"remove_old_kernels,optional" doc:"Purge old kernels first."`
+
+	sameRelease bool `hcl:"-"`
 }
 
 // Traits implements traits.Declarer.
@@ -87,7 +89,7 @@ func upgradePackages() module.Module {
 
 func (a upgradeArgs) limits() packages.Limits {
 	return packages.Limits{
-		Repositories: a.Repos, Removals: a.Removals, Holds: a.Hold, RemovesKernels: a.OldKernels,
+		Repositories: a.Repos, Removals: a.Removals, Holds: a.Hold, RemovesKernels: a.OldKernels, SameRelease: a.sameRelease,
 		Reclaim: true, FreeRoot: int64(a.MinFreeRoot) * mib, FreeBoot: int64(a.MinFreeBoot) * mib,
 	}
 }

@@ -29,6 +29,9 @@ func Names() []string {
 	return names
 }
 
+// NeedsCluster is false for the built-in runbook that works on the hosts outside all clusters.
+func NeedsCluster(name string) bool { return name != "host_upgrade" }
+
 // expanded caches the results of Source by name.
 var expanded sync.Map
 

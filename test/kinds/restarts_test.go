@@ -27,7 +27,7 @@ var withoutRestartRow = map[string]string{
 var restartsNoGuest = strings.Fields(`access_complete account accounts_complete acl acme api_token apt_repository assert backup_job boot_ready
 	ceph_config ceph_crush ceph_fs ceph_init ceph_install ceph_keys ceph_mds ceph_mgr ceph_mgr_module ceph_mon ceph_node ceph_osd
 	ceph_pool ceph_restart ceph_upgrade_daemons ceph_upgrade_finish ceph_upgrade_packages certificate cluster_create corosync_link
-	debug downgrade file firewall gate guests_running ha_groups_save ha_migrated handover health image kernel line local_disk
+	debug downgrade file firewall gate guests_running ha_groups_save ha_migrated handover health host_upgrade image kernel line local_disk
 	major_check major_download major_install major_prepare mapping_dir mapping_pci mapping_usb metric_server mount multipath network
 	network_check node_healthy node_join node_options node_remove notification_matcher notification_target old_code package
 	packages_download pause pool preflight qdevice realm replacement replication repository role sdn_apply storage sysctl syslog

@@ -220,7 +220,7 @@ end`
 // withoutGateRow lists the other built-in runbooks, by the reason why the table has no row for them.
 var withoutGateRow = map[string]string{
 	"it only returns nodes or guests to service":          "cluster_start release_nodes recover recover_complete",
-	"it takes no node out of service":                     "health_check recover_drill replace_osd guest_upgrade",
+	"it takes no node out of service":                     "health_check recover_drill replace_osd guest_upgrade host_upgrade",
 	"it stops all nodes at once, and test/kinds tries it": "cluster_stop",
 	"it needs a new machine, and test/kinds tries it":     "replace_node",
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -27,6 +28,8 @@ type Limits struct {
 	RemovesKernels bool
 	// Reclaim counts the archives of the way back as free: the upgrade deletes them if it must.
 	Reclaim bool
+	// SameRelease keeps a host that is not a node on its release too.
+	SameRelease bool
 }
 
 // Objection is why an upgrade must not begin.
@@ -62,7 +65,7 @@ const simulate = "apt-get -s -o Debug::NoLocking=1 dist-upgrade"
 
 // Objections are all reasons against an upgrade with the present lists (reference §7.2, §7.3). None means that it may begin.
 func (s State) Objections(l Limits) Objections {
-	return slices.Concat(s.sources(l), s.dpkg(), s.jumps(), s.debianJump(), s.rbdClient(),
+	return slices.Concat(s.sources(l), s.dpkg(), s.jumps(), s.debianJump(l), s.rbdClient(),
 		s.removals(l), s.holds(l), s.space(l), s.espSpace(l), s.kernel())
 }
 
@@ -87,15 +90,23 @@ func (s State) kernel() Objections {
 }
 
 // debianJump notices the next Debian whatever its repository is called: base-files carries the number of the release.
-func (s State) debianJump() Objections {
+func (s State) debianJump(l Limits) Objections {
 	c, ok := s.Upgrade.Find("base-files")
-	if !ok || !s.IsNode() || c.From == "" || pve.Major(c.From) == pve.Major(c.To) {
+	if !ok || !s.IsNode() && !l.SameRelease || c.From == "" || releaseOfBaseFiles(c.From) == releaseOfBaseFiles(c.To) {
 		return nil
 	}
 	return Objections{{About: "release", Diagnosis: module.Diagnosis{
 		Saw: fmt.Sprintf("the repositories offer another Debian release: base-files %s, and %s is installed", c.To, c.From), Want: "Debian " + s.OS.Codename,
 		Look: "apt-cache policy base-files", Fix: "disable that repository, then run apt-get update",
 	}}}
+}
+
+// releaseOfBaseFiles is the part of a version that no update within a release changes. Ubuntu 24.04 has 13ubuntu10, and 24.10 has 13.3ubuntu6.
+func releaseOfBaseFiles(version string) string {
+	if release, _, isUbuntu := strings.Cut(version, "ubuntu"); isUbuntu {
+		return release
+	}
+	return strconv.Itoa(pve.Major(version))
 }
 
 // sources are the reasons against even fetching the lists: repositories of another release, or none of Proxmox VE.

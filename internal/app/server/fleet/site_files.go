@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/notify"
 	"github.com/pxrun/pxrun/internal/app/report"
 	"github.com/pxrun/pxrun/internal/app/scheduler"
+	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/runbooks"
 	"github.com/pxrun/pxrun/runbooks/stock"
 )
@@ -92,7 +93,11 @@ func (f *Fleet) loadSite(ctx context.Context, found controller.Site, stamp strin
 		s.info.Runbooks = append(s.info.Runbooks, f.runbookOf(r))
 	}
 	for _, name := range stock.Names() {
-		if len(s.clusters) > 0 && !slices.ContainsFunc(s.info.Runbooks, func(r Runbook) bool { return r.Name == name }) {
+		applies := len(s.clusters) > 0
+		if !stock.NeedsCluster(name) {
+			applies = slices.ContainsFunc(doc.Site.Hosts, inventory.Host.IsOther)
+		}
+		if applies && !slices.ContainsFunc(s.info.Runbooks, func(r Runbook) bool { return r.Name == name }) {
 			s.info.Runbooks = append(s.info.Runbooks, f.builtIn(doc, name))
 		}
 	}
