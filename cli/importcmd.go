@@ -186,7 +186,7 @@ func importCluster(ctx context.Context, a *app, o importOptions) (result importe
 	if err != nil {
 		return result, err
 	}
-	return importedObject{Nodes: len(found.Nodes), HCL: string(text), Notes: append(notes, more...)}, nil
+	return importedObject{Nodes: len(found.Nodes), HCL: string(text), Notes: append(notes, more...), otherHosts: siteimport.OtherHosts(found, login)}, nil
 }
 
 func importAnsible(ctx context.Context, a *app, o importOptions) (result importedObject, err error) {
@@ -285,6 +285,8 @@ type importedObject struct {
 	HCL   string   `json:"hcl,omitempty"`
 	Hosts int      `json:"hosts,omitempty"` // of an Ansible inventory, nodes included
 	Notes []string `json:"notes,omitempty"`
+
+	otherHosts string // the comments that init adds
 }
 
 // target reads the argument.

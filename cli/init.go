@@ -191,7 +191,7 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	}
 	site.files, err = o.files(a, found, scaffold.SiteFile, true)
 	if err == nil && !o.ansible {
-		site.files[scaffold.SiteFile] += settings.HCL() + firstnight.Schedule
+		site.files[scaffold.SiteFile] += settings.HCL() + found.otherHosts + firstnight.Schedule
 	}
 	return site, err
 }

@@ -65,7 +65,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.nameCluster()
 	w.comment(w.root, "Written by pxrun import. It matched the cluster at the time of the import. You can edit this file.")
 	w.inventory(l)
-	w.arbiter()
+	w.arbiter(l)
 	w.root.AppendNewline()
 	book := w.root.AppendNewBlock("runbook", []string{"site"})
 	w.book = book.Body()
@@ -268,13 +268,14 @@ func (w *writer) arbiterName() string {
 }
 
 // arbiter writes the host of a QDevice.
-func (w *writer) arbiter() {
+func (w *writer) arbiter(l Login) {
 	if w.Conf == nil || w.Conf.Device == nil {
 		return
 	}
 	w.root.AppendNewline()
 	host := w.root.AppendNewBlock("host", []string{w.arbiterName()}).Body()
 	set(host, "address", w.Conf.Device.Host)
+	l.writeForOtherHost(host)
 }
 
 // forming writes what made the cluster, beginning with the network that its links are on.
