@@ -78,7 +78,7 @@ func (u *guestUpgrade) concludeByState(shortfall *patch.Obstacle) {
 	if u.done.verified {
 		result = module.PatchUpdated
 	}
-	row := u.row(result, slices.Concat(u.done.describe(), describeState(u.state))...)
+	row := u.row(result, slices.Concat(u.done.describe(), u.state.Remarks())...)
 	row.NeedsReboot = u.state.NeedsReboot || u.wantsReboot() && !u.done.rebooted
 	if shortfall != nil {
 		row = u.asNotPatched(row, shortfall)
@@ -102,25 +102,6 @@ func (w patchWork) describe() (details []string) {
 	}
 	if w.keptSnapshot != nil {
 		details = append(details, "its snapshot is left")
-	}
-	return details
-}
-
-// describeState names the updates that a patched guest lacks, or that are not yet in effect.
-func describeState(s patch.State) (details []string) {
-	list := func(title string, names []string) {
-		if len(names) > 0 {
-			details = append(details, title+" ("+humanize.Few(names, 8)+")")
-		}
-	}
-	list("held", patch.Names(s.Held))
-	list("phased", patch.Names(s.Phased))
-	if s.NeedsReboot {
-		list("needs a reboot", []string{s.RebootCause})
-	}
-	list("outdated until a restart", s.Outdated)
-	if s.OutdatedUnknown {
-		details = append(details, "unknown whether processes need a restart")
 	}
 	return details
 }
