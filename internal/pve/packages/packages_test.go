@@ -123,8 +123,12 @@ func TestObjections(t *testing.T) {
 		"little room and a download": {func(s *State) { s.Missing = []Archive{{Bytes: 9 << 30}} }, []string{"10.0 GiB free at /"}},
 		"little room in /boot":       {func(s *State) { s.Free["/boot"] = Space{Mount: "/boot", Free: 10 << 20} }, []string{"10 MiB free at /boot"}},
 		"the next Debian, renamed":   {func(s *State) { s.Upgrade.Installs = []Change{{Name: "base-files", From: "13.8+deb13u1", To: "14"}} }, []string{"another Debian release"}},
-		"the next Ubuntu":            {func(s *State) { s.Upgrade.Installs = []Change{{Name: "base-files", From: "13ubuntu10", To: "13.3ubuntu6"}} }, []string{"another Debian release"}},
-		"an Ubuntu point release":    {func(s *State) { s.Upgrade.Installs = []Change{{Name: "base-files", From: "13ubuntu10", To: "13ubuntu10.2"}} }, nil},
+		"the next Ubuntu": {func(s *State) {
+			s.Upgrade.Installs = []Change{{Name: "base-files", From: "13ubuntu10", To: "13.3ubuntu6"}}
+		}, []string{"another Debian release"}},
+		"an Ubuntu point release": {func(s *State) {
+			s.Upgrade.Installs = []Change{{Name: "base-files", From: "13ubuntu10", To: "13ubuntu10.2"}}
+		}, nil},
 		"a full ESP, no new kernel":  {func(s *State) { s.ESPs = []ESP{{"3C2A-91F4", 0}} }, nil},
 		"pinned to a missing kernel": {func(s *State) { s.Boot.Pin = "6.8.12-1-pve" }, []string{"which is not in /boot"}},
 		"half installed":             {func(s *State) { s.Unfinished = []Broken{{"libc6", "half-installed"}} }, []string{"libc6 (half-installed)"}},
