@@ -121,6 +121,9 @@ type run struct {
 	*stopper
 	*state
 
+	// servesUndo says that the run exists only to execute one undo (newUndoRun).
+	servesUndo bool
+
 	// mu of the state guards these too.
 	dropped map[string]string // hosts that are out, and where they failed
 	failure *RunError         // why no further task is begun

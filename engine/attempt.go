@@ -130,6 +130,9 @@ func (a *attempt) scope() Scope {
 // keeps its earlier result or failure, or may not run again without the user's choice.
 func (a *attempt) resume(ctx context.Context) (isDecided bool, _ error) {
 	r, scope := a.r, a.scope()
+	if r.servesUndo { // The undo is pending, so an earlier run of its hook has reverted only earlier work.
+		return false, nil
+	}
 	resumed := r.b.past.decideResumption(a.n, a.call, scope, &r.fresh)
 	if !r.b.resumesByJournal() {
 		resumed = r.e.resumeInScript(ctx, r.b, a.n, a.call)

@@ -467,3 +467,35 @@ func TestAResumeRefusesASecondPasswordThatAGuardWouldMiss(t *testing.T) {
 	require.Error(t, s.start().run())
 	assert.Equal(t, "abc", s.writers("password"))
 }
+
+func TestAnAfterHookRunsAgainAlthoughItHasRunAsAnUndo(t *testing.T) {
+	s := siteOf(t, `rolling "all" {{ over = ["a"]
+	task "serve" "out" {{ value = "yes" }}
+	task "put" "upgrade" {{ key = "version"; value = "2" }}
+	task "serve" "in" {{ value = "" }} }}
+---
+hook "site" "before_out" {
+  task "exec" "mute" {
+    key   = "muted"
+    value = "yes"
+  }
+}
+hook "site" "after_in" {
+  task "exec" "unmute" {
+    key   = "muted"
+    value = "no"
+  }
+}`)
+	s.adjust = func(rb *engine.Runbook) {
+		tasks := rb.Tasks()
+		tasks[len(tasks)-1].Point.FollowsReturn = true // as after_release does
+	}
+	s.failOn("a", "drained")
+	for _, writers := range []string{"aa", "aaaa"} {
+		require.Error(t, s.start().run())
+		assert.Equal(t, []string{"no,,", writers}, []string{s.values("muted"), s.writers("muted")}, "as an undo")
+	}
+	s.failOn("a", "")
+	require.NoError(t, s.start().run())
+	assert.Equal(t, []string{"no,,", "aaaaaa"}, []string{s.values("muted"), s.writers("muted")}, "in its place")
+}

@@ -80,6 +80,7 @@ func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (
 	if during != nil && during.b.taskOfUndo(p) != nil {
 		r := e.newRun(during.b, newStopper(), fresh)
 		r.results.byName = during.results.all()
+		r.servesUndo = true
 		return r, nil
 	}
 	loadRunbookOfUndo := e.cfg.Declaring
@@ -94,7 +95,9 @@ func (e *Engine) newUndoRun(ctx context.Context, during *run, p event.Pending) (
 	if problems.HasErrors() {
 		return nil, problems
 	}
-	return e.newRun(b, newStopper(), fresh), nil
+	r := e.newRun(b, newStopper(), fresh)
+	r.servesUndo = true
+	return r, nil
 }
 
 // undoFunctionRunner is implemented by the arguments of a script module. PayUndo runs the function that the origin names.

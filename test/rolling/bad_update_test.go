@@ -107,6 +107,7 @@ var keptWithOwners = []uint64{
 	13466, // A short-lived container ends right after its migration.
 	13475, // Containers end a second time while pxrun is dead.
 	13537, // The node of a rollback boots slowly.
+	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 
 // playDrawnNight returns the features of the night. The seeds of keptNights were drawn without the acts of owners, and before 9.2.
