@@ -45,14 +45,14 @@ func Of(e checks.Entry) Page {
 }
 
 // Risk is the first sentence on the risk of accepting a problem. Advice shows it beside the acceptance.
-// For a problem that risks an outage, a paragraph that names its subject takes precedence.
+// A paragraph that begins with the problem's subject takes precedence. For a problem that risks an outage, so does any that names it.
 func Risk(problem string) string {
 	text := Of(checks.EntryFor(problem)).Risk
 	subject := problem[strings.LastIndex(problem, ":")+1:]
 	namesSubject := func(paragraph string) bool {
-		return strings.Contains(paragraph, "`"+subject+"`")
+		return strings.HasPrefix(paragraph, "With `"+subject+"`") || checks.RisksOutage(problem) && strings.Contains(paragraph, "`"+subject+"`")
 	}
-	if own, found := lists.Find(strings.Split(text, "\n\n"), namesSubject); found && checks.RisksOutage(problem) {
+	if own, found := lists.Find(strings.Split(text, "\n\n"), namesSubject); found {
 		text = own
 	}
 	text = strings.Join(strings.Fields(text), " ")
