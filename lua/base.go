@@ -354,6 +354,7 @@ func (s *session) setmetatable(l *lua.LState) int {
 	if m, ok := t.Metatable.(*lua.LTable); ok && m.RawGetString("__metatable") != lua.LNil {
 		l.RaiseError("cannot change a protected metatable")
 	}
+	noteChange(observationOf(l), t)
 	t.Metatable = l.Get(2)
 	l.SetTop(1)
 	return 1

@@ -101,7 +101,7 @@ func (s *session) fill(l *lua.LState) int {
 	layout := l.CheckString(1)
 	keys := strings.Count(layout, string(keyFirst)) + strings.Count(layout, string(keyLast))
 	items := l.GetTop() - 1 - 2*keys // all arguments except the layout and the key-value pairs
-	return constructor{session: s, table: l.CreateTable(items, keys)}.add(l)
+	return constructor{session: s, table: noteCreation(l, l.CreateTable(items, keys))}.add(l)
 }
 
 // add handles one call of the chain. Argument 1 has the letters that describe the other arguments.

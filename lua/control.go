@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
 )
 
@@ -104,9 +105,17 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 		l.RaiseError("parallel: limit: %d must be between 1 and 64", limit)
 	}
 	s.alloc(l, int64(n)*slotCost+tableCost+firstSlotCost+int64(min(limit, n))*threadCost)
+	s.order = &itemOrder{positions: map[*lua.LState]int{}, moved: sync.NewCond(s.turn), setByWait: map[*lua.LState]map[sharedSlot]bool{}}
+	defer func() { s.order = nil }()
+	if s.root != nil {
+		sharing := s.scopeOf(l).NextTurn("read of a value that a wait has set") // only its presence in the record matters
+		if sharing.Position != replay.Unordered {
+			s.endScript(l, errSharedByWait)
+		}
+		s.order.recordSharing = sync.OnceFunc(sharing.Take)
+	}
 	s.wide = true
 	results := make([]lua.LValue, n)
-	needsAliasCheck := min(limit, n) > 1
 	failed := s.each(l, n, limit, func(thread *lua.LState, i int) error {
 		if s.root != nil {
 			s.scopes[thread] = s.scopeOf(l).Item(i + 1)
@@ -114,12 +123,8 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 			defer delete(s.scopes, thread)
 		}
 		s.keepOrder(thread, "item")()
-		if needsAliasCheck && s.order.isReplaying(thread) {
-			needsAliasCheck = false
-			if err := s.checkWaitAliases(f, items); err != nil {
-				return s.meter.end(err)
-			}
-		}
+		_, stopObserving := s.observe(thread, observationOf(l))
+		defer stopObserving()
 		thread.Push(f)
 		thread.Push(itemAt(items, i+1))
 		thread.Push(lua.LNumber(i + 1))
@@ -138,7 +143,7 @@ func parallel(s *session, l *lua.LState, args []Value) int {
 		}
 		l.RaiseError("parallel: %s", failed)
 	}
-	table := l.CreateTable(n, 0)
+	table := noteCreation(l, l.CreateTable(n, 0))
 	for i, v := range results {
 		if v != lua.LNil {
 			table.RawSetInt(i+1, v)
@@ -155,8 +160,6 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 	var workers sync.WaitGroup
 	var failed, cause error
 	next, first := 0, n
-	s.order = &itemOrder{positions: map[*lua.LState]int{}, moved: sync.NewCond(s.turn)}
-	defer func() { s.order = nil }()
 	for range min(limit, n) {
 		thread, cancel := l.NewThread()
 		cancel()

@@ -103,6 +103,9 @@ func (s *session) guestMetatable() *lua.LTable {
 // withFieldRefresh wraps a guest method so that each call copies the guest's current fields to its Lua table.
 func (s *session) withFieldRefresh(method lua.LGFunction) lua.LGFunction {
 	return func(l *lua.LState) int {
+		if _, isGuest := s.guests[l.Get(1)]; isGuest {
+			s.noteGuest(l, l.CheckTable(1)) // the method may fail halfway
+		}
 		n := method(l)
 		s.refreshGuestFields(l, l.CheckTable(1))
 		return n
@@ -110,6 +113,9 @@ func (s *session) withFieldRefresh(method lua.LGFunction) lua.LGFunction {
 }
 
 func (s *session) refreshGuestFields(l *lua.LState, guest *lua.LTable) {
+	if isOuter := s.noteGuest(l, guest); isOuter {
+		defer swapContext(l, s.meter)() // its new tags are outer too
+	}
 	for name, field := range s.guests[guest].visibleFields() {
 		v, err := s.lua(l, field)
 		s.must(l, err)

@@ -96,7 +96,7 @@ func (s *session) keyedItems(l *lua.LState, optional bool) []keyed {
 
 func (s *session) pushItems(l *lua.LState, all []keyed) int {
 	s.alloc(l, tableCost+listCost(len(all)))
-	t := l.CreateTable(len(all), 0)
+	t := noteCreation(l, l.CreateTable(len(all), 0))
 	for _, k := range all {
 		if k.item != lua.LNil {
 			t.RawSetInt(lengthOf(t)+1, k.item)
@@ -129,7 +129,7 @@ func listSort(s *session, l *lua.LState, _ []Value) int {
 
 func listGroup(s *session, l *lua.LState, _ []Value) int {
 	s.alloc(l, tableCost)
-	groups := l.CreateTable(0, 1)
+	groups := noteCreation(l, l.CreateTable(0, 1))
 	for _, k := range s.keyedItems(l, byRequired) {
 		if k.key == lua.LNil {
 			continue
@@ -137,7 +137,7 @@ func listGroup(s *session, l *lua.LState, _ []Value) int {
 		group, ok := groups.RawGet(k.key).(*lua.LTable)
 		if !ok {
 			s.alloc(l, tableCost+objectCost)
-			group = l.CreateTable(1, 0)
+			group = noteCreation(l, l.CreateTable(1, 0))
 			s.store(l, groups, k.key, group)
 		}
 		s.store(l, group, lua.LNumber(lengthOf(group)+1), k.item)

@@ -88,8 +88,10 @@ func (m *meter) work(n int) error {
 
 // chargeSteps charges n steps of a function that all sessions share. The next instruction looks at the limit.
 func chargeSteps(l *lua.LState, n int) {
-	l.Context().(*meter).steps += int64(n)
+	l.Context().(interface{ addSteps(n int) }).addSteps(n) // the meter, or an observation
 }
+
+func (m *meter) addSteps(n int) { m.steps += int64(n) }
 
 // alloc charges n bytes that are about to be allocated.
 func (m *meter) alloc(n int64) error {

@@ -18,6 +18,11 @@ type itemOrder struct {
 	// thread has an item, and replay.Unordered (last) for an operation that was not recorded.
 	positions map[*lua.LState]int
 	moved     *sync.Cond
+
+	// setByWait has the slots that the running wait of each thread has set; see parallel_sharing.go. recordSharing notes in the
+	// journal that another thread has read one.
+	setByWait     map[*lua.LState]map[sharedSlot]bool
+	recordSharing func()
 }
 
 func (o *itemOrder) move(thread *lua.LState, position int) {
@@ -44,11 +49,8 @@ func (o *itemOrder) isNext(position int) bool {
 // time limit bounds the wait.
 func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
 	// No order is kept outside parallel(), in a script that is not recorded, or inside wait().
-	if s.order == nil || s.root == nil {
+	if s.order == nil || s.root == nil || s.waits[l] > 0 {
 		return func() {}
-	}
-	if s.waits[l] > 0 {
-		return func() { s.searchStepsAtTurn(l) }
 	}
 	turn := s.scopeOf(l).NextTurn(label)
 	s.order.move(l, turn.Position)
@@ -59,7 +61,7 @@ func (s *session) keepOrder(l *lua.LState, label string) (awaitTurn func()) {
 		}
 		s.cause, s.explained = cause, explained
 		turn.Take()
-		s.searchStepsAtTurn(l)
+		delete(s.order.setByWait, l) // the thread's wait has ended, at the same point in each pass
 	}
 }
 

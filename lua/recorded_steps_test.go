@@ -143,6 +143,23 @@ func TestHostsAndGuestsKeepTheirIdentityThroughAStep(t *testing.T) {
 	require.NoError(t, err, "on another controller")
 }
 
+// What the observation of a step adds to its instructions.
+func BenchmarkLoopInStep(b *testing.B) {
+	for name, body := range map[string]string{"add": `x = x + i`, "field": `t.x = i`, "table": `x = {}`} {
+		b.Run(name, func(b *testing.B) {
+			script := compile(b, lua.New(nil), "x.lua", `step("s", function() local x, t = 0, {} for i = 1, 10000 do `+body+` end end)`)
+			before := busy(b)
+			for b.Loop() {
+				env, _ := world(func(e *lua.Environment) { e.Steps = &memory{} })
+				root := replay.New(replay.Config{Redact: strings.Clone, Write: func(context.Context, replay.Batch) error { return nil }})
+				_, err := script.Run(root.In(b.Context()), lua.Call{API: lua.Declare(env)})
+				require.NoError(b, err)
+			}
+			b.ReportMetric(float64(busy(b)-before)/float64(b.N*10000), "cpu-ns/round")
+		})
+	}
+}
+
 func BenchmarkThousandSteps(b *testing.B) {
 	script := compile(b, lua.New(nil), "x.lua", `for i = 1, 1000 do step("s" .. i, function() return {n = i} end) end`)
 	for b.Loop() {

@@ -85,7 +85,13 @@ func (s *session) require(l *lua.LState) int {
 	s.loading = append(s.loading, name)
 	defer func() { s.loading = s.loading[:len(s.loading)-1] }()
 	s.addNameUses(script)
-	s.files[script.Name] = script
+	// A step that loads a file is skipped only if its replay has loaded the file too. So the loading is not observed, and
+	// what the file creates is outer. A wait has no such check, and must keep its history.
+	observationOf(l).noteFunction(script.proto)
+	if s.waits[l] > 0 {
+		noteChange(observationOf(l), l.G.Global)
+	}
+	defer swapContext(l, s.meter)()
 	l.Push(l.NewFunctionFromProto(script.proto))
 	for _, f := range s.charges {
 		l.Push(f)
@@ -101,7 +107,7 @@ func (s *session) require(l *lua.LState) int {
 	}
 	s.loaded[name] = value
 	s.must(l, s.noteModule(l, name))
-	s.searchReplayedSteps()
+	s.noteLoaded(script.proto)
 	l.Push(s.loaded[name])
 	return 1
 }

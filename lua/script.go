@@ -48,9 +48,6 @@ type Script struct {
 	uses    map[string]nameUse
 	text    []byte
 	globals globalUses
-
-	indexOnce   sync.Once // fills definitions
-	definitions map[definitionKey][]*ast.FunctionExpr
 }
 
 // Compile reads a script. Name is the path of its file.

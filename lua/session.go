@@ -76,10 +76,11 @@ type session struct {
 	onPurpose   bool     // the error under way comes from error, assert or fail
 	guestChecks guestChecks
 	order       *itemOrder // nil outside a parallel
-	// builtinNames has the original names of the Go functions, such as "table.insert", for findOuterChange.
-	builtinNames  map[*lua.LFunction]string
-	files         map[string]*Script     // the script and the files that it has required, by their paths
-	replayedSteps map[*replayedStep]bool // the completed steps that are being replayed at the moment
+
+	// These fields are set in a runbook, for step_skip.go.
+	loadedCode   map[uint32]int // counts the functions of the script and its required files, by fingerprint
+	assigners    []lua.LValue   // see assignerNames
+	tableLibrary lua.LValue
 
 	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
 	guests    map[lua.LValue]guestObject // by their tables
@@ -140,18 +141,18 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 		SkipOpenLibs:     true,
 	})
 	s.hosts = map[string]lua.LValue{}
-	s.files = map[string]*Script{script.Name: script}
 	s.waits = map[*lua.LState]int{}
 	if s.root = replay.Of(ctx); s.root != nil {
 		s.scopes = map[*lua.LState]*replay.Scope{s.state: s.root}
-		s.replayedSteps = map[*replayedStep]bool{}
+		s.loadedCode = map[uint32]int{}
 	}
 	s.open()
 	if s.preview = preview.Of(ctx); s.preview != nil {
 		s.watchGlobals()
 	}
 	if s.root != nil {
-		s.nameBuiltins()
+		s.noteAssigners()
+		s.noteLoaded(script.proto)
 	}
 	s.state.SetContext(s.meter)
 	return s

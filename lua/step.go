@@ -1,12 +1,10 @@
 package lua
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
-	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
@@ -27,7 +25,7 @@ import (
 // fn, are recorded separately. The first matching rule applies:
 //
 //  1. The replay succeeds. The step returns its recorded results, or its new ones if it follows a retry.
-//  2. fn assigns an outer variable. The resume fails, because the rest of the script would see a wrong value.
+//  2. fn has changed an outer variable (step_skip.go). The resume fails, because the rest of the script would see a wrong value.
 //  3. A call's result is lost. The step is skipped: it only returns its own recorded results.
 //  4. The step follows no retry. It is skipped with a warning.
 //  5. The step runs anew, with real calls. If that would do any of its work twice, the resume fails instead.
@@ -63,7 +61,7 @@ func (s *session) runOrReplayStep(l *lua.LState, env Environment, name string, f
 	if outer != nil && outer.IsSkipped(s.scopeName(name)) {
 		outer.VisitStep(s.scopeName(name), true)
 		if s.mayHaveResult(f) {
-			s.endScript(l, fmt.Errorf("the step %q cannot be skipped: it returns a value or sets an outer variable", name))
+			s.endScript(l, fmt.Errorf("the step %q cannot be skipped: it returns a value or may set an outer variable", name))
 		}
 		return nil
 	}
@@ -80,13 +78,6 @@ func (s *session) runOrReplayStep(l *lua.LState, env Environment, name string, f
 	default:
 		return s.runStep(l, name, f)
 	}
-}
-
-func (s *session) mayHaveResult(f *lua.LFunction) bool {
-	search := replayedStep{changeSearch: s.newChangeSearch(f)}
-	// An instruction begins with its opcode, and a return ends with its number of values plus one.
-	returnsValue := func(code uint32) bool { return int(code>>26) == lua.OP_RETURN && code&0x1ff != 1 }
-	return f.IsG || slices.ContainsFunc(f.Proto.Code, returnsValue) || search.changeAfterFailedReplay().line > 0
 }
 
 // recordStepBegin tells the journal that a step begins. If the step was completed before a resume, it returns its result.
@@ -120,7 +111,7 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 			s.abortScope(scope)
 		}
 	}()
-	results := callForResults(l, f)
+	results, observed := s.callObserved(l, f)
 	encoded, err := s.encodeStepResults(l, scope, results)
 	if err != nil {
 		l.RaiseError("step: the result of %q cannot be stored in the journal: %s", name, err)
@@ -128,7 +119,9 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 	returned = true
 	awaitTurn := s.keepOrder(l, "end")
 	defer awaitTurn()
-	_, err = s.outside(func(ctx context.Context) ([]Value, error) { return nil, s.recordStepEnd(ctx, name, scope, encoded) })
+	_, err = s.outside(func(ctx context.Context) ([]Value, error) {
+		return nil, s.recordStepEnd(ctx, name, scope, encoded, observed)
+	})
 	if err != nil {
 		s.raise(l, "step", err)
 	}
@@ -164,6 +157,14 @@ func (s *session) enterStep(l *lua.LState, name string, scope *replay.Scope) (le
 	}
 }
 
+// callObserved calls the function of a step, and returns its results and its stored observation.
+func (s *session) callObserved(l *lua.LState, f *lua.LFunction) (results []lua.LValue, observed string) {
+	o, stopObserving := s.observe(l, observationOf(l))
+	defer stopObserving()
+	results = callForResults(l, f)
+	return results, o.stored()
+}
+
 // callForResults calls a function and takes its results off the stack. No result counts as nil.
 func callForResults(l *lua.LState, f *lua.LFunction) []lua.LValue {
 	top := l.GetTop()
@@ -182,9 +183,9 @@ func callForResults(l *lua.LState, f *lua.LFunction) []lua.LValue {
 
 // recordStepEnd writes the step's calls and results first, so that a step never counts as completed without them. A
 // step in which a task has failed stays incomplete, even if the script caught the error.
-func (s *session) recordStepEnd(ctx context.Context, name string, scope *replay.Scope, results stepResults) error {
+func (s *session) recordStepEnd(ctx context.Context, name string, scope *replay.Scope, results stepResults, observed string) error {
 	if scope != nil {
-		if complete, err := scope.EndStep(ctx, results.exact); err != nil || !complete {
+		if complete, err := scope.EndStep(ctx, results.exact, observed); err != nil || !complete {
 			return err
 		}
 	}
@@ -199,11 +200,11 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 	}
 	scope := s.scopeOf(l).ReplayStep(s.scopeName(name)) // only opens the step's record
 	recorded := stepResults{plain: plain, exact: scope.Result(), findGuest: s.guestFinder(f)}
-	step, stopWatching := s.watchReplay(l, scope, f) // prepares rule 2
-	defer stopWatching()
+	observed, stopObserving := s.observe(l, observationOf(l))
+	defer stopObserving()
 	results, replayed := s.replayFunction(l, name, scope, f)
 	if !replayed {
-		return s.handleFailedReplay(l, name, step, scope, recorded)
+		return s.handleFailedReplay(l, name, f, scope, recorded, s.outerChangeOf(f, scope, observed))
 	}
 	// Rule 1. Results that differ from the record are accepted only after a retry.
 	newResults, err := s.encodeStepResults(l, scope, results)
@@ -216,21 +217,21 @@ func (s *session) repeatStep(l *lua.LState, name string, f *lua.LFunction, plain
 
 // handleFailedReplay applies rules 2 to 5.
 func (s *session) handleFailedReplay(
-	l *lua.LState, name string, step *replayedStep, scope *replay.Scope, recorded stepResults,
+	l *lua.LState, name string, f *lua.LFunction, scope *replay.Scope, recorded stepResults, change outerChange,
 ) []lua.LValue {
-	// Rule 2. change.line is the line in which the step may assign an outer variable, or 0 if there is none.
-	// change.guests holds the outer guest objects that the step may update through their methods, each with a line number.
-	change := step.changeAfterFailedReplay()
-	if change.line > 0 {
-		s.endScript(l, fmt.Errorf(cannotReplay, name, change.line, whyNotReplayed(scope)))
+	refuseIf := func(mustRefuse bool) {
+		if mustRefuse {
+			s.endScript(l, fmt.Errorf(cannotReplay, name, cmp.Or(change.place, s.currentPlace(l)), whyNotReplayed(scope)))
+		}
 	}
+	// Rule 2.
+	refuseIf(change.place != "")
 	// Rule 3. No warning is needed, because nothing suggests that the step has changed.
 	if scope.Divergence() == replay.Lost {
-		s.restoreGuestFields(l, scope, change.guests)
-		for guest, line := range change.guests {
-			if s.hasEditedField(l, guest) { // It is unknown whether the lost call overwrote the script's edit.
-				s.endScript(l, fmt.Errorf(cannotReplay, name, line, whyNotReplayed(scope)))
-			}
+		refuseIf(!s.restoreGuestFields(l, scope, change.guests))
+		for _, guest := range change.guests {
+			refuseIf(s.hasEditedField(l, guest)) // It is unknown whether the lost call overwrote the script's edit.
+			s.noteGuest(l, guest)
 		}
 		return s.useRecordedStepResults(l, name, recorded)
 	}
@@ -239,7 +240,7 @@ func (s *session) handleFailedReplay(
 	differs := fmt.Sprintf("%s:%d: the completed step %q now makes different calls", file, line, name)
 	if !scope.FollowsRetry() {
 		scope.Warn(differs + ". The step keeps its recorded results and does not run again")
-		s.restoreGuestFields(l, scope, change.guests)
+		refuseIf(!s.restoreGuestFields(l, scope, change.guests))
 		return s.useRecordedStepResults(l, name, recorded)
 	}
 	// Rule 5. TryRestartStep refuses if some work would be done twice.
@@ -248,43 +249,7 @@ func (s *session) handleFailedReplay(
 	}
 	scope.Warn(differs + ", so it runs again")
 	delete(s.random, scope.Name()) // the step draws its random numbers from the start again
-	return s.runStep(l, name, step.function)
-}
-
-// restoreGuestFields updates guests as the method calls of a skipped step did. Otherwise g.node and g.host would still be
-// the node from before a g:migrate in that step.
-func (s *session) restoreGuestFields(l *lua.LState, step *replay.Scope, guests map[*lua.LTable]int) {
-	if len(guests) == 0 {
-		return
-	}
-	for _, result := range step.RecordedResults() {
-		var stored storedResults
-		if json.Unmarshal([]byte(result), &stored) != nil || stored.Guest == nil {
-			continue // The result is lost, or does not come from a guest's method.
-		}
-		id := decodeGuestFields(stored.Guest)["id"]
-		for guest := range guests {
-			if s.guests[guest].Fields()["id"] == id {
-				s.must(l, s.attachGuest(guest, stored.Guest))
-				s.refreshGuestFields(l, guest)
-			}
-		}
-	}
-}
-
-// hasEditedField reports whether the script has altered a field that the guest's methods overwrite, as in g.status = "todo".
-func (s *session) hasEditedField(l *lua.LState, guest *lua.LTable) bool {
-	for name, field := range s.guests[guest].visibleFields() {
-		inScript, err := s.lua(l, field) // Converting both ways gives the field the same Go types as the script's value.
-		s.must(l, err)
-		original, err := s.value(inScript)
-		s.must(l, err)
-		present, err := s.value(guest.RawGetString(name))
-		if err != nil || !reflect.DeepEqual(present, original) {
-			return true
-		}
-	}
-	return false
+	return s.runStep(l, name, f)
 }
 
 // useRecordedStepResults converts the results to Lua values, after checking that nobody has replaced a guest in them.
@@ -315,7 +280,7 @@ func (s *session) replayFunction(l *lua.LState, name string, scope *replay.Scope
 }
 
 const (
-	cannotReplay = "the run cannot be resumed: the completed step %q may change a variable outside itself in line %d, " +
+	cannotReplay = "the run cannot be resumed: the completed step %q may change a variable outside itself in %s, " +
 		"and cannot be replayed, because %s"
 	otherValues = "a retried operation returned different values, so the step now makes different calls. Start a new run"
 )

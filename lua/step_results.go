@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
@@ -159,7 +160,8 @@ func (s *session) onlyGuestWithFields(candidates map[lua.LValue]bool, fields any
 // reachableFrom returns the tables and functions that f can reach through upvalues and globals.
 func (s *session) reachableFrom(f *lua.LFunction) map[lua.LValue]bool {
 	seen := map[lua.LValue]bool{s.state.G.Global: true} // _G would lead to every global, even those that f never reads
-	for queue := []lua.LValue{f}; len(queue) > 0; queue = queue[1:] {
+	stringMethods := s.state.GetMetaField(lua.LString(""), "__index")
+	for queue := []lua.LValue{f, stringMethods}; len(queue) > 0; queue = queue[1:] {
 		if seen[queue[0]] {
 			continue
 		}
@@ -167,7 +169,11 @@ func (s *session) reachableFrom(f *lua.LFunction) map[lua.LValue]bool {
 		case *lua.LTable:
 			seen[v] = true
 			queue = append(queue, v.Metatable)
-			v.ForEach(func(_, item lua.LValue) { queue = append(queue, item) })
+			v.ForEach(func(key, item lua.LValue) {
+				if v != s.tableLibrary || !slices.Contains(s.assigners, item) { // table.concat does not lead to table.insert
+					queue = append(queue, key, item)
+				}
+			})
 		case *lua.LFunction:
 			seen[v] = true
 			if v.IsG { // implemented in Go

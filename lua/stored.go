@@ -326,7 +326,7 @@ func (d *decoder) table(id float64) *lua.LTable {
 		d.tables = map[float64]*lua.LTable{}
 	}
 	if d.tables[id] == nil {
-		d.tables[id] = d.l.CreateTable(0, 0)
+		d.tables[id] = noteCreation(d.l, d.l.CreateTable(0, 0))
 	}
 	return d.tables[id]
 }

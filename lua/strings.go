@@ -230,7 +230,9 @@ func (s *session) stringGmatch(l *lua.LState) int {
 	p := s.pattern(l, checkString(l, 2), false)
 	s.alloc(l, 300)
 	at := 0
+	noteCreation(l, &at)
 	l.Push(l.NewFunction(func(l *lua.LState) int {
+		noteChange(observationOf(l), &at)
 		if at > len(text) {
 			return 0
 		}

@@ -124,6 +124,7 @@ func (s *session) store(l *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	if n, ok := key.(lua.LNumber); ok && math.IsNaN(float64(n)) {
 		l.RaiseError("table index is NaN")
 	}
+	noteAssignment(l, t, key, value)
 	if t.RawGet(key) == lua.LNil {
 		if value == lua.LNil {
 			return // setting nothing to nothing would make room for it
@@ -220,6 +221,7 @@ func (s *session) tableSort(l *lua.LState) int {
 	}
 	quicksort(items, less)
 	for i, item := range items {
+		noteAssignment(l, t, lua.LNumber(i+1), item)
 		t.RawSetInt(i+1, item)
 	}
 	return 0
@@ -254,6 +256,7 @@ func (s *session) tableInsert(l *lua.LState) int {
 		}
 		s.alloc(l, s.slots(t, 1))
 		s.work(l, (n-at+1)/64)
+		noteAssignment(l, t, lua.LNumber(at), l.Get(3))
 		dropTrailingNils(t, n)
 		t.Insert(at, alone(l.Get(3)))
 	default:
@@ -291,6 +294,7 @@ func (s *session) tableRemove(l *lua.LState) int {
 		return 0
 	}
 	s.work(l, (n-at)/64)
+	noteAssignment(l, t, lua.LNumber(at), lua.LNil)
 	l.Push(itemAt(t, at))
 	if n < denseKeys {
 		t.Remove(at)

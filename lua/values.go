@@ -197,7 +197,7 @@ func (s *session) list(l *lua.LState, n, depth int, item func(i int) Value) (lua
 	if err := errors.Join(s.meter.work(n), s.meter.alloc(tableCost+listCost(n))); err != nil {
 		return nil, err
 	}
-	t := l.CreateTable(n, 0)
+	t := noteCreation(l, l.CreateTable(n, 0))
 	for i := range n {
 		v, err := s.luaAt(l, item(i), depth+1)
 		if err != nil {
@@ -212,7 +212,7 @@ func (s *session) named(l *lua.LState, keys []string, depth int, item func(k str
 	if err := errors.Join(s.meter.work(len(keys)), s.meter.alloc(tableCost+int64(len(keys))*fieldCost)); err != nil {
 		return nil, err
 	}
-	t := l.CreateTable(0, max(len(keys), 1))
+	t := noteCreation(l, l.CreateTable(0, max(len(keys), 1)))
 	for _, k := range keys {
 		v, err := s.luaAt(l, item(k), depth+1)
 		if err != nil {
@@ -276,4 +276,11 @@ func (s *session) class(name string) *lua.LTable {
 	}
 	s.classes[name] = meta
 	return meta
+}
+
+// newIndexMetatable returns the metatable {__index = index}.
+func (s *session) newIndexMetatable(index lua.LGFunction) *lua.LTable {
+	metatable := s.state.CreateTable(0, 1)
+	metatable.RawSetString("__index", s.state.NewFunction(index))
+	return metatable
 }

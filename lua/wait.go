@@ -9,13 +9,15 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// runningWait is one call of Lua's wait(), which polls a condition function until it returns a true value. If the function may set
+// runningWait is one call of Lua's wait(), which polls a condition function until it returns a true value. If the function has set
 // outer variables, its failed attempts are recorded as the wait's history. A resume first replays those, without pauses.
 type runningWait struct {
 	*session
 	thread    *lua.LState
 	condition *lua.LFunction
 	timeout   time.Duration
+	observed  *observation
+	place     string // FILE:LINE
 
 	// In a recorded script, record holds the history, and timeoutCall records a timeout. Otherwise both are nil.
 	record         *replay.Wait
@@ -29,6 +31,9 @@ func waiting(env Environment) builtin {
 		options := args[1].(map[string]Value)
 		w := &runningWait{session: s, thread: l, condition: args[0].(*Function).f, timeout: options["timeout"].(time.Duration)}
 		w.loadRecord()
+		observed, stopObserving := s.observe(l, observationOf(l))
+		defer stopObserving()
+		w.observed = observed
 		holds := false
 		for !holds && w.record.IsReplaying() {
 			holds = w.poll()
@@ -40,7 +45,7 @@ func waiting(env Environment) builtin {
 		if !holds && !w.poll() {
 			w.keepPolling(env, deadline, max(options["every"].(time.Duration), 10*time.Millisecond))
 		}
-		w.record.End(false)
+		w.endRecord(false)
 		return 1
 	}
 }
@@ -58,14 +63,18 @@ func (w *runningWait) loadRecord() {
 	w.timeoutCall = scope.NewCall([]string{"wait", source})
 	w.timedOutBefore = w.timeoutCall.ReplayWait("wait") != ""
 	file, line := w.currentLine(w.thread)
-	place := fmt.Sprintf("%s:%d", file, line)
-	w.record = scope.BeginWait(conditionText.FindString(source), place, w.timedOutBefore)
-	if scope.IsRecording() {
-		search := w.newChangeSearch(w.condition)
-		search.findOuterChange()
-		w.record.KeepsHistory = search.found.line != 0 || search.found.unloadedLine != 0
-		w.record.WarnIfEdited(place)
+	w.place = fmt.Sprintf("%s:%d", file, line)
+	w.record = scope.BeginWait(conditionText.FindString(source), w.place, w.timedOutBefore)
+	w.record.KeepsHistory = w.record.IsReplaying()
+}
+
+func (w *runningWait) endRecord(timedOut bool) {
+	if w.root == nil || !w.root.IsRecording() {
+		return
 	}
+	w.record.KeepsHistory = w.record.KeepsHistory || w.observed.changedAt != ""
+	w.record.WarnIfEdited(w.place)
+	w.record.End(timedOut)
 }
 
 // poll calls the condition once. If it holds, its value stays on the stack.
@@ -112,7 +121,7 @@ func (w *runningWait) keepPolling(env Environment, deadline time.Time, every tim
 
 func (w *runningWait) raiseTimeout() {
 	if w.root != nil && !w.timedOutBefore {
-		w.record.End(true)
+		w.endRecord(true)
 		_ = w.timeoutCall.End(w.meter.ctx, replay.Outcome{Value: replay.TimedOut, Harmless: true}) // End only buffers this, so it cannot fail
 	}
 	w.explained = true

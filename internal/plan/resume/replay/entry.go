@@ -121,6 +121,8 @@ type Entry struct {
 	On Subject `json:"on,omitempty"`
 	// Command is set in a CommandDone entry, and in a CommandDropped entry if it starts over. Value then has the reason.
 	Command *Command `json:"command,omitempty"`
+	// Observed is set in a StepResult. It says whether the step has changed outer variables. Older releases have not recorded that.
+	Observed string `json:"observed,omitempty"`
 	Use
 }
 

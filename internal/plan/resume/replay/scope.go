@@ -96,8 +96,8 @@ func (s *Scope) BeginStep(name string) *Scope {
 
 // EndStep ends a step whose function has returned. It reports false if a task has failed in the step, which therefore is
 // not complete. result is the encoded return value of the function, or "" if the step's own event in the journal
-// already holds that value without loss.
-func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err error) {
+// already holds that value without loss. observed becomes Entry.Observed.
+func (s *Scope) EndStep(ctx context.Context, result, observed string) (complete bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	onlyPlans := !s.IsRecording()
@@ -108,15 +108,21 @@ func (s *Scope) EndStep(ctx context.Context, result string) (complete bool, err 
 	entries := s.pending
 	s.pending = nil
 	_, hadResult := s.past.calls[s.resultAddress()]
-	if hadResult || result != "" { // even an empty result must replace that of an earlier attempt
-		entries = append(entries, pendingEntry{Entry: Entry{Kind: StepResult, Scope: s.name, Value: result}})
-	}
-	isEmptyStep := len(entries) == 1 && entries[0].Kind == StepBegun // only the entry from BeginStep
-	hasUnwrittenOrder := len(s.parallelOrder) > 0                    // every write also stores the order in which parallel items ran
+	needsResult := hadResult || result != ""                                         // even an empty result must replace that of an earlier attempt
+	isEmptyStep := !needsResult && len(entries) == 1 && entries[0].Kind == StepBegun // only the entry from BeginStep
+	hasUnwrittenOrder := len(s.parallelOrder) > 0                                    // every write also stores the order in which parallel items ran
 	if isEmptyStep && !hasUnwrittenOrder {
 		return true, nil
 	}
-	return true, s.write(ctx, entries)
+	return true, s.write(ctx, append(entries, pendingEntry{Entry: Entry{Kind: StepResult, Scope: s.name, Value: result, Observed: observed}}))
+}
+
+// Observed is the observation that EndStep has stored for a step, or "".
+func (s *Scope) Observed() string {
+	if c := s.past.calls[s.resultAddress()]; c != nil {
+		return c.Observed
+	}
+	return ""
 }
 
 // Result is what EndStep has stored for a step, or "".

@@ -44,7 +44,7 @@ type failedAttempt struct {
 
 // Wait is one call of wait(). The methods of a nil *Wait record and replay nothing.
 type Wait struct {
-	// KeepsHistory says that the wait's function may set outer variables, so the failed attempts must be recorded.
+	// KeepsHistory says that the wait's function has set outer variables, so End must record the failed attempts.
 	KeepsHistory bool
 
 	call        *Call           // under which the history is recorded
@@ -147,10 +147,7 @@ func (w *Wait) Attempt(condition func() bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w.advanceReplay()
-	discarded := s.discardPending(pendingBefore)
-	if w.KeepsHistory {
-		w.addToHistory(discarded)
-	}
+	w.addToHistory(s.discardPending(pendingBefore))
 	return false
 }
 
@@ -203,6 +200,9 @@ func (w *Wait) End(timedOut bool) {
 	s := w.call.scope
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !w.KeepsHistory {
+		w.history = waitHistory{}
+	}
 	// An empty history needs an entry only to replace an older one, or so that an enclosing wait can uncount w.call.
 	needsEntry := len(w.history.Attempts) > 0 || w.history.Incomplete || w.call.IsRecorded() || len(s.waits) > 0
 	w.history.TimedOut = timedOut

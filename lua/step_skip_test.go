@@ -2,9 +2,14 @@ package lua_test
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/require"
 )
@@ -12,7 +17,6 @@ import (
 // resumeWithoutReplay resumes a script on another controller, which cannot replay the step with the given body.
 func resumeWithoutReplay(t *testing.T, before, body, after string) ([]lua.Value, error) {
 	t.Helper()
-	// The step gets a line of its own, because the search cannot distinguish functions that begin in the same line.
 	src := before + `
 		step("s", function() local v = h:query("get x");
 		` + body + ` end) h:run("die") ` + after
@@ -68,6 +72,9 @@ func TestAResumeNeverDropsAnIndirectWriteOfAStep(t *testing.T) {
 		{body: `wait(function() return t end)[1] = 1`},
 		{body: `step("inner", function() set(t) end)`},
 		{body: `table.sort({t, t}, set)`},
+		{before: `setmetatable(t, {__index = function(u) return rawget(u, "f") and 1 end})`, body: `local u = setmetatable({}, {__newindex = t}) function u.f() end`},
+		{before: `local word = ("a b"):gmatch("%a") setmetatable(t, {__index = function() return word() == "b" and 1 end})`, body: `word()`},
+		{before: `local g = cluster():guests()[1] setmetatable(t, {__index = function() return g.tags[9] end})`, body: `g:start() g.tags[9] = 1`},
 	} {
 		t.Run(tt.body, func(t *testing.T) {
 			values, err := newRecordedRun(t).process(shared + tt.before + ` local v = ""; ` + tt.body + ` return t[1]`)
@@ -219,7 +226,7 @@ func TestTheFunctionOfAStepMayBeBuiltIn(t *testing.T) {
 	newRecordedRun(t).resumed(`step("s", time.now) h:run("die")`)
 }
 
-// The search for outer changes relies on this, because it treats g.host as a value of the step.
+// Hosts are not observed, so they must have no state.
 func TestAHostCannotBeModified(t *testing.T) {
 	_, err := newRecordedRun(t).process(`cluster():guests()[1].host.x = 1`)
 	require.ErrorContains(t, err, "cannot be set")
@@ -237,4 +244,91 @@ func TestASkippedStepStillUpdatesItsGuests(t *testing.T) {
 		require.NoError(t, err, body)
 		require.Equal(t, []lua.Value{node, node}, values, body)
 	}
+}
+
+func TestABranchThatNeverRanRefusesNoResume(t *testing.T) {
+	const script = `local failed, g = {}, cluster():guests()[1]
+		step("s", function()
+			local own = {}
+			own.answer = h:query("get x")
+			if own.answer ~= "yes" then table.insert(failed, h.name) total = 1 g:migrate("pve2") end
+		end)
+		h:run("die") `
+	for _, end := range []string{"", `h:run("added later")`} {
+		r := killedElsewhere(t, script)
+		r.edited = end != ""
+		values, err := r.process(script + end + ` return #failed, g.node`)
+		require.NoError(t, err)
+		require.Equal(t, []lua.Value{0.0, "pve1"}, values)
+	}
+}
+
+func TestTheObservationOfAStepDoesNotCoverItsEditedCode(t *testing.T) {
+	const script = `local t, n, put = {}, 0, table.insert
+		local function helper(v) %s end
+		local function twin(v) end
+		step("s", function() local v = h:query("get x") helper(v) %s end) h:run("die")`
+	for edit, refused := range map[string]bool{
+		`n = v`: true, `global = v`: true, `t.x = v`: true, `table.insert(t, v)`: true, `put(t, table.concat({v}))`: true,
+		`function t.f() end`: true, `require("lib").count()`: true, `setmetatable(t, {})`: true,
+		`print(table.concat({v, n}))`: false,
+	} {
+		for _, edited := range []string{fmt.Sprintf(script, edit, ""), fmt.Sprintf(script, "", edit)} {
+			r := killedElsewhere(t, fmt.Sprintf(script, "", ""))
+			r.edited = true
+			_, err := r.process(edited)
+			if refused {
+				require.ErrorContains(t, err, "may change a variable outside itself", edited)
+			} else {
+				require.NoError(t, err, edited)
+			}
+		}
+	}
+}
+
+func TestASkippedStepDoesNotGuessWhichTableOfAGuestItHasUpdated(t *testing.T) {
+	const twice = `local a, b = cluster():guests()[1], cluster():guests()[1]`
+	_, err := resumeWithoutReplay(t, twice, `a:migrate("pve2") print(b.node)`, "")
+	require.ErrorContains(t, err, "may change a variable outside itself")
+	_, err = resumeWithoutReplay(t, `g = cluster():guests()[1]`, `_G["g" .. ""]:migrate("pve2")`, "")
+	require.ErrorContains(t, err, "may change a variable outside itself")
+}
+
+func TestARecordWithoutObservationsResumes(t *testing.T) {
+	src, err := os.ReadFile("testdata/unobserved/steps.lua")
+	require.NoError(t, err)
+	text, err := os.ReadFile("testdata/unobserved/record.json")
+	require.NoError(t, err)
+	resumeOldRun := func(hasFiles bool) ([]lua.Value, error) {
+		var stored struct {
+			Journal []replay.Entry
+			Files   map[string][]byte
+			Steps   map[string]lua.Value
+		}
+		require.NoError(t, json.Unmarshal(text, &stored))
+		r := newRecordedRun(t)
+		r.journal, r.steps.kept, r.died, r.killed = stored.Journal, stored.Steps, true, true
+		r.flags["x"] = true
+		if hasFiles {
+			r.files = stored.Files
+		}
+		return r.process(string(src))
+	}
+	values, err := resumeOldRun(true)
+	require.NoError(t, err)
+	require.Equal(t, []lua.Value{"yes", "pve2", "yes"}, values)
+
+	_, err = resumeOldRun(false)
+	require.ErrorContains(t, err, `step "assigns" may change a variable outside itself`, "the steps before it are skipped")
+}
+
+func TestTheRefusalNamesTheLineOfTheChange(t *testing.T) {
+	_, err := resumeWithoutReplay(t, "", strings.Repeat("\n", 5)+`seen = v`, "")
+	require.ErrorContains(t, err, "in line 8 of x.lua")
+}
+
+func TestAnObservedStepIsRefundedTheStringsOfItsFreedTables(t *testing.T) {
+	_, err := newRecordedRun(t).process(`local big = ("x"):rep(2^20)
+		step("s", function() for i = 1, 200 do local t = {big .. i} end end)`)
+	require.NoError(t, err)
 }
