@@ -25,9 +25,8 @@ import (
 // The module guest_upgrade works in passes. The task is planned again after each:
 //
 //  1. All guests refresh their package lists, several at once. Those that need or can get no installation have their result.
-//  2. Guests that an earlier run or process has left unverified are verified.
-//  3. The other guests are upgraded, one at a time.
-//  4. So are the guests that were busy in the third pass, as with a backup.
+//  2. Guests that an earlier run or process has left unverified are verified. The guests are then upgraded, one at a time.
+//  3. So are the guests that were busy in the second pass, as with a backup.
 //
 // The plan for the approval shows all passes at once (guest_upgrade_plan.go).
 
@@ -135,17 +134,17 @@ func planGuestUpgrade(ctx context.Context, t module.Target, args guestUpgradeArg
 	if err := examineGuests(ctx, open); err != nil {
 		return nil, err
 	}
-	if unverified := lists.Filter(open, (*guestUpgrade).isUnverified); unverified != nil {
-		changes := lists.Map(unverified, func(u *guestUpgrade) module.Change { return u.planVerification(open) })
-		changes[len(changes)-1].Invalidates = func() bool { return true }
-		return changes, nil
-	}
-	if why := t.Rules().OutOfTime(); why != "" && open != nil {
+	verifications := lists.Map(lists.Filter(open, (*guestUpgrade).isUnverified), func(u *guestUpgrade) module.Change { return u.planVerification(open) })
+	why := t.Rules().OutOfTime()
+	switch {
+	case why == "":
+		upgrades, err := planUpgrades(ctx, open)
+		return append(verifications, upgrades...), err
+	case verifications == nil && open != nil:
 		leaveOut(open, why)
 		t.Rules().Defer(fmt.Sprintf("%d of %s done, %d left for the next run: %s", len(all)-len(open), humanize.Count(len(all), "guest"), len(open), why))
-		return nil, nil
 	}
-	return planUpgrades(ctx, open)
+	return verifications, nil
 }
 
 func selectGuests(ctx context.Context, t module.Target, args guestUpgradeArgs) (all []*guestUpgrade, _ error) {

@@ -46,7 +46,7 @@ func (a patchAttempt) rollbackObstacle(failure error, now time.Time, within time
 func (u *guestUpgrade) fail(ctx context.Context, failure error) error {
 	result, err := u.rollBackIfAllowed(ctx, failure)
 	if result == module.PatchRolledBack {
-		u.done.packages = nil
+		u.done.packages = u.done.earlier
 	}
 	u.concludeFailed(u.row(result, firstLine(failure.Error())))
 	return err

@@ -76,11 +76,11 @@ func (u *guestUpgrade) previewObstacle() (mayUpgrade bool) {
 	return true
 }
 
-// refuseIfNoneHasSnapshots refuses a run that would install nothing, although each of its guests has updates and could get them.
+// refuseIfNoneHasSnapshots refuses a run that can never install anything, unless the site accepts that a guest has no snapshot.
 func refuseIfNoneHasSnapshots(running []*guestUpgrade) error {
 	var refusals module.Refusals
 	for _, u := range running {
-		if u.noSnapshot == nil || !u.state.NeedsInstallation() {
+		if u.noSnapshot == nil {
 			return nil
 		}
 		refusals.Add(accept.Named(u.refusal(u.noSnapshot), u.problem(noSnapshot)))

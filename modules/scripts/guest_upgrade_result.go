@@ -29,9 +29,10 @@ const (
 	unfinished     patch.Reason = "unfinished"
 )
 
-// patchWork is what a change has done to a guest.
+// patchWork is what the changes of a pass have done to a guest.
 type patchWork struct {
-	packages []patch.Package
+	// packages include the earlier ones, which are those of an unfinished upgrade that has now passed its verification.
+	packages, earlier []patch.Package
 	// verified says that an installation or a reboot has passed its verification.
 	verified, rebooted bool
 	// keptSnapshot is why the snapshot could not be deleted, or nil.

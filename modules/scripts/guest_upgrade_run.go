@@ -87,13 +87,17 @@ func (u *guestUpgrade) hasWork() bool {
 
 // upgradeAndDownloadAhead upgrades the guest, while the next guests of the queue download their updates.
 func (u *guestUpgrade) upgradeAndDownloadAhead(ctx context.Context, queue []*guestUpgrade) error {
+	if !u.isOpen() { // Its verification has left no work.
+		u.t.Output().ReportUnchanged()
+		return nil
+	}
 	ahead, cancel := context.WithCancel(ctx)
 	var downloads, watcher conc.WaitGroup
 	defer watcher.Wait()
 	defer downloads.Wait()
 	defer cancel()
 	for _, next := range queue[:min(len(queue), downloadsAhead)] {
-		if !next.triedAhead && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 {
+		if next.isOpen() && !next.triedAhead && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 {
 			next.triedAhead = true
 			next.bind(u.t)
 			downloads.Go(func() { _ = next.tryDownload(ahead) }) // The guest's own change tries again, and reports a failure.
@@ -279,7 +283,7 @@ func (u *guestUpgrade) finishEarlierUpgrade(ctx context.Context) error {
 	case u.done.verified:
 		u.record(u.row(module.PatchUpdated, u.done.describe()...))
 	}
-	u.isCommitted = false
+	u.isCommitted, u.attempt, u.done.earlier = false, patchAttempt{}, u.done.packages
 	return nil
 }
 

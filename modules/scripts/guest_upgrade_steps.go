@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -138,9 +139,11 @@ func (u *guestUpgrade) awaitInstallation(ctx context.Context) (job patch.Install
 }
 
 func (u *guestUpgrade) notePackages(o patch.Observation) {
-	if o.Changed {
-		u.attempt.changed, u.done.packages = true, o.Packages
+	if !o.Changed {
+		return
 	}
+	isReplaced := func(old patch.Package) bool { return slices.Contains(patch.Names(o.Packages), old.Name) }
+	u.attempt.changed, u.done.packages = true, append(slices.DeleteFunc(slices.Clone(u.done.earlier), isReplaced), o.Packages...)
 }
 
 func (u *guestUpgrade) observe(ctx context.Context) (patch.Observation, error) {

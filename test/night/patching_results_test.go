@@ -113,6 +113,13 @@ func TestTheTasksAfterThePatchingFollowAnUnpatchedGuestButNoClosedWindow(t *test
 	}
 }
 
+func TestAScriptContinuesAfterAnUnpatchedGuestAndFailsAtItsEnd(t *testing.T) {
+	patching(t, func(t *testing.T, n *night) {
+		n.script("patch", `for _, id in ipairs({204, 200, 201}) do task("guest_upgrade", {guests = {id}}) end`, "cluster = cluster.pve")
+		n.laptop("ann").expectPatch([]string{"apply", "patch", "--auto-approve", "--json"}, exitFailed, module.PatchNotPatched, module.PatchUpdated, module.PatchUpdated)
+	})
+}
+
 func TestARowNamesWhatIsHeldAndWhatWasInstalled(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")

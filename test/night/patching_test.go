@@ -205,7 +205,6 @@ func TestAGuestWithoutSnapshotsNeedsAnAcceptance(t *testing.T) {
 	patching(t, func(t *testing.T, n *night) {
 		ann := n.laptop("ann")
 		command := []string{"apply", "guest_upgrade", "--arg", "guests=[202]", "--auto-approve"}
-		ann.ask("pve1", "pct exec 202 -- apt-get update")
 		code, out := ann.run(command...)
 		require.Equal(t, exitRefused, code, out)
 		require.False(t, n.isPatched(202))
