@@ -42,7 +42,7 @@ type guestUpgradeArgs struct {
 	Check          string        `hcl:"check_command,optional" doc:"A read-only shell command that succeeds in a healthy guest."`
 	HealthyWithin  time.Duration `hcl:"healthy_within,optional" default:"90s" min:"1s" doc:"How long a guest may take to be healthy after its installation or reboot."`
 	Reboot         string        `hcl:"reboot,optional" default:"never" oneof:"never needed outdated" doc:"When to reboot a guest: if its updates need that, or also if it has outdated processes."`
-	RollbackWithin time.Duration `hcl:"rollback_within,optional" default:"0s" min:"0s" doc:"Roll a broken guest back if its snapshot is younger than this. The guest loses its writes since the snapshot."`
+	RollbackWithin time.Duration `hcl:"rollback_within,optional" default:"0s" min:"0s" doc:"Roll a broken guest back if its snapshot is younger than this. It loses its writes since the snapshot."`
 }
 
 // Traits implements traits.Declarer.

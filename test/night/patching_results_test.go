@@ -41,6 +41,7 @@ func TestAGuestThatCannotBePatchedFailsTheRunButNotTheOthers(t *testing.T) {
 	inside := func(host, script string) func(*night) {
 		return func(n *night) { require.Zero(n.t, n.shell(n.t.Context(), host, script)) }
 	}
+	const installs = "^apt-get .*confold --with-new-pkgs upgrade"
 	for name, c := range map[string]struct {
 		id            int
 		cause         func(*night)
@@ -58,8 +59,8 @@ func TestAGuestThatCannotBePatchedFailsTheRunButNotTheOthers(t *testing.T) {
 		"a held lock":           {id: 200, problem: "ct200:locked", cause: fault(lab.Fault{Kind: "dpkg-lock", Target: "in200"})},
 		"a stale lock":          {id: 200, problem: "ct200:busy", cause: inside("pve1", "pct set 200 --lock snapshot")},
 		"a failed first check":  {id: 200, problem: "ct200:check_failed", cause: inside("in200", "touch /root/broken")},
-		"apt fails before dpkg": {id: 200, problem: "ct200:install_refused", cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*confold --with-new-pkgs upgrade", Every: true})},
-		"apt does nothing":      {id: 200, problem: "ct200:still_pending", cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: "^apt-get .*confold --with-new-pkgs upgrade", Value: "0:", Every: true})},
+		"apt fails before dpkg": {id: 200, problem: "ct200:install_refused", cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: installs, Every: true})},
+		"apt does nothing":      {id: 200, problem: "ct200:still_pending", cause: fault(lab.Fault{Kind: "fail", Target: "in200", Match: installs, Value: "0:", Every: true})},
 		"a kept-back package":   {id: 200, problem: "ct200:kept_back", cause: fault(lab.Fault{Kind: "apt-removes", Target: "in200", Value: "cron"}), getsTheOthers: true},
 	} {
 		t.Run(name, func(t *testing.T) {
