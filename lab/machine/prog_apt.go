@@ -62,7 +62,8 @@ type pkgChange struct {
 
 func runAptGet(ctx context.Context, p *Proc) int {
 	opts, rest, ok := p.getopt("yqsdfo:t:uVmb", "yes=y", "assume-yes=y", "quiet=q", "simulate=s", "dry-run=s", "just-print=s", "download-only=d", "fix-broken=f", "option=o", "no-install-recommends", "install-recommends",
-		"allow-downgrades", "allow-remove-essential", "allow-change-held-packages", "allow-releaseinfo-change", "only-upgrade", "purge", "auto-remove", "autoremove", "reinstall", "target-release=t", "fix-missing=m", "with-new-pkgs", "ignore-hold", "no-remove", "print-uris", "force-yes", "allow-unauthenticated", "no-upgrade", "error-on=", "upgradable")
+		"allow-downgrades", "allow-remove-essential", "allow-change-held-packages", "allow-releaseinfo-change", "only-upgrade", "purge", "auto-remove", "autoremove", "reinstall", "target-release=t", "fix-missing=m", "with-new-pkgs", "ignore-hold", "no-remove", "print-uris", "force-yes", "allow-unauthenticated", "no-upgrade", "error-on=", "upgradable",
+		"no-release-info", "format=")
 	if !ok {
 		return p.quit(aptError, "E: Command line option is not understood")
 	}
@@ -87,7 +88,7 @@ func runAptGet(ctx context.Context, p *Proc) int {
 		return a.list(names)
 	}
 	a.verb, a.reinstall = verb, verb == "reinstall" || opts.has("reinstall")
-	if !a.simulate && !a.uris && p.UID != 0 && !slices.Contains([]string{"download", "check", "changelog"}, verb) {
+	if !a.simulate && !a.uris && p.UID != 0 && !slices.Contains([]string{"download", "check", "changelog", "indextargets"}, verb) {
 		return p.quit(aptError, "E: Could not open lock file /var/lib/dpkg/lock-frontend - open (13: Permission denied)\nE: Unable to acquire the dpkg frontend lock (/var/lib/dpkg/lock-frontend), are you root?")
 	}
 	if verb != "clean" && !p.sourcesReadable(a.dirs) {
@@ -109,6 +110,8 @@ func runAptGet(ctx context.Context, p *Proc) int {
 	case "check":
 		a.have = p.Machine.selection()
 		return a.checkDependencies(&change{})
+	case "indextargets":
+		return a.indexTargets(opts, names)
 	case "changelog":
 		return a.changelog(names)
 	case "clean":
