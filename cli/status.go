@@ -50,7 +50,7 @@ that needs a reboot. This section is shown even if no update is pending.
 QDevice. These predictions do not affect the exit status.
 
 --updates shows instead which nodes, guests and other hosts are behind: their pending updates, the age of their package
-lists, a due reboot, and when pxrun last patched them. Only this flag runs a command inside guests. It writes nothing.
+lists, a due restart, and when pxrun last patched them. Only this flag runs a command inside guests. It writes nothing.
 The exit status is then 2 if a machine is behind, and otherwise 4 if a machine is unknown. -v lists the packages.
 
 --json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press

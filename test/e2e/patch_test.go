@@ -279,4 +279,5 @@ func TestRealDnfIsPatched(t *testing.T) {
 	h.write("/etc/yum.repos.d/gone.repo", "[gone]\nname=gone\nbaseurl=file:///srv/gone\nskip_if_unavailable=True\n")
 	_, err := patch.ParseState(h.inside(patch.Refresh("RUN")), "RUN")
 	require.Equal(t, patch.DeadRepository, patch.ReasonOf(err), err)
+	require.ErrorContains(t, h.statusWithoutWrites().Shortfall(), "gone")
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/behind"
 	"github.com/pxrun/pxrun/lab"
@@ -188,6 +189,51 @@ func TestAMachineThatCannotBeReadIsUnknown(t *testing.T) {
 	})
 }
 
+func TestAMachineThatLacksTheListOfARepositoryIsNeverCurrent(t *testing.T) {
+	const repository = "https://packages.example.org/paid"
+	describe := func(l *layout) {
+		l.cluster("prod", "pve1")
+		l.debian("pve1", ct(200, "web"), "libc")
+		l.host("backup")
+	}
+	onLab(t, describe, func(t *testing.T, s *site) {
+		for _, name := range []string{"pve1", "in200", "backup"} {
+			s.lab.Machine(name).SetAptFaults(machine.AptFaults{Unauthorized: []string{repository}})
+			s.shell(name, "echo 'deb "+repository+" trixie main' >/etc/apt/sources.list.d/paid.list; ! apt-get -qq update")
+			s.ageLists(name, 1)
+		}
+		got := s.updates(someBehind)
+		require.Equal(t, []string{"200 behind", "pve1 unknown", "backup unknown"}, got.states())
+		for _, m := range got {
+			require.Contains(t, m.Updates.Incomplete, repository, m)
+		}
+		expect(t, "repository", s.run(someBehind, "status", "--updates"))
+		for _, name := range []string{"pve1", "backup"} {
+			s.lab.Machine(name).SetAptFaults(machine.AptFaults{})
+			s.refresh(name)
+		}
+		require.Equal(t, []string{"200 behind", "pve1 current", "backup current"}, s.updates(someBehind).states())
+	})
+}
+
+func TestAGuestIsBehindUntilItsOutdatedServicesRestart(t *testing.T) {
+	describe := func(l *layout) {
+		l.cluster("prod", "pve1")
+		l.debian("pve1", ct(200, "web"), "libc")
+	}
+	onLab(t, describe, func(t *testing.T, s *site) {
+		s.shell("in200", `printf '[Service]\nExecStart=/usr/bin/sleep infinity\n' >/etc/systemd/system/shop.service; systemctl daemon-reload; systemctl start shop`)
+		summary := s.run(engine.ExitDone, "apply", "--auto-approve", "guest_upgrade", "--arg", "guests=[200]")
+		outdated := s.updates(someBehind).of("200").Reboot.Outdated
+		require.Contains(t, outdated, "shop")
+		require.Contains(t, strings.Join(strings.Fields(summary), " "), "("+humanize.Few(outdated, 8)+")")
+		s.ageLists("in200", 1)
+		expect(t, "outdated", s.run(someBehind, "status", "--updates"))
+		s.shell("pve1", "pct reboot 200")
+		s.updates(allCurrent)
+	})
+}
+
 func TestGuestsThatCannotBeListedAreUnknown(t *testing.T) {
 	describe := func(l *layout) {
 		l.cluster("prod", "pve1", "pve2")
@@ -271,7 +317,7 @@ func TestPatchingLeavesItsDateInTheMachine(t *testing.T) {
 	}
 	onLab(t, describe, func(t *testing.T, s *site) {
 		s.refresh("in200", "backup")
-		for row, command := range map[string]string{"200": "guest_upgrade --arg guests=[200]"} {
+		for row, command := range map[string]string{"200": "guest_upgrade --arg guests=[200]", "backup": "host_upgrade"} {
 			require.Zero(t, s.updates(someBehind).of(row).Patched, row)
 			began := time.Now().Truncate(time.Second)
 			s.run(engine.ExitDone, strings.Fields("apply --auto-approve "+command)...)

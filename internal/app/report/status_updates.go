@@ -14,7 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 )
 
-var updateTitles = []string{"updates", "security", "lists", "reboot", "patched"}
+var updateTitles = []string{"updates", "security", "lists", "restart", "patched"}
 
 // updateRow is a machine in the table of updates.
 type updateRow struct {
@@ -99,7 +99,7 @@ func (l Look) updateRow(m behind.Machine, namesCluster bool) updateRow {
 
 func (l Look) updateCells(m behind.Machine) []string {
 	const unknown = "unknown"
-	updates, security, age, reboot, patched := unknown, unknown, unknown, unknown, l.pick("–", "-")
+	updates, security, age, patched := unknown, unknown, unknown, l.pick("–", "-")
 	if u := m.Updates; u != nil {
 		updates = lowerBound(health.Tally{N: len(u.Packages), Partial: u.Incomplete != ""})
 		security = lowerBound(health.Tally{N: len(u.Security), Partial: u.Incomplete != "" || u.Security == nil && len(u.Packages) > 0})
@@ -107,13 +107,24 @@ func (l Look) updateCells(m behind.Machine) []string {
 			age = listsAge(u.Age)
 		}
 	}
-	if m.Reboot != nil {
-		reboot = map[bool]string{true: "due", false: "no"}[m.Reboot.Due]
-	}
 	if !m.Patched.IsZero() {
 		patched = m.Patched.Local().Format(time.DateOnly)
 	}
-	return []string{updates, security, age, reboot, patched}
+	return []string{updates, security, age, dueRestart(m.Reboot), patched}
+}
+
+func dueRestart(r *behind.Reboot) string {
+	switch {
+	case r == nil:
+		return "unknown"
+	case r.Due:
+		return "reboot"
+	case len(r.Outdated) > 0:
+		return "services"
+	case r.OutdatedUnknown:
+		return "unknown"
+	}
+	return "no"
 }
 
 // updateNotes are the lines below a row. A count with "+" needs none for old lists, because the row shows their age.
@@ -140,6 +151,9 @@ func (l Look) updateNotes(m behind.Machine) (notes []string) {
 	}
 	list("kept back", m.KeptBack)
 	list("held or phased", m.Held)
+	if m.Reboot != nil {
+		list("outdated until a restart", m.Reboot.Outdated)
+	}
 	if l.Whole && m.Reboot != nil {
 		list("reboot", m.Reboot.Reasons)
 	}

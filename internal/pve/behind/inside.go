@@ -51,7 +51,7 @@ func (r reader) readHost(ctx context.Context, name string) Machine {
 
 // with fills the row from the machine's answer. Kept-back updates count, because nobody has chosen to do without them.
 func (m Machine) with(s patch.State, now time.Time) Machine {
-	m.Patched, m.Reboot = s.PatchedAt, &Reboot{Due: s.NeedsReboot}
+	m.Patched, m.Reboot = s.PatchedAt, &Reboot{Due: s.NeedsReboot, Outdated: s.Outdated, OutdatedUnknown: s.OutdatedUnknown}
 	if s.NeedsReboot {
 		m.Reboot.Reasons = []string{s.RebootCause}
 	}
@@ -68,7 +68,7 @@ func (m Machine) with(s patch.State, now time.Time) Machine {
 	pending := slices.Concat(s.Updates, s.KeptBack)
 	m.Updates = &health.Updates{
 		Packages: append([]string{}, patch.Names(pending)...),
-		Fetched:  now.Add(-s.ListAge).UTC().Truncate(time.Second), Age: s.ListAge, Incomplete: health.OutdatedLists(s.ListAge),
+		Fetched:  now.Add(-s.ListAge).UTC().Truncate(time.Second), Age: s.ListAge, Incomplete: health.IncompleteLists(s.ListAge, s.Repositories),
 	}
 	if s.KnowsSecurity {
 		security := lists.Filter(pending, func(p patch.Package) bool { return p.Security })

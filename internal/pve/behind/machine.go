@@ -28,7 +28,7 @@ type State string
 
 // The states.
 const (
-	// Behind machines have pending updates, an unfinished installation or a due reboot.
+	// Behind machines have pending updates, an unfinished installation or a due restart.
 	Behind State = "behind"
 	// Unknown machines may be behind: they could not be read, or their package lists prove nothing.
 	Unknown  State = "unknown"
@@ -65,10 +65,13 @@ type Machine struct {
 	Patched time.Time `json:"patched,omitzero"`
 }
 
-// Reboot says whether installed updates still need a reboot to take effect.
+// Reboot says whether installed updates still need a reboot or a restart to take effect.
 type Reboot struct {
 	Due     bool     `json:"due"`
 	Reasons []string `json:"reasons,omitempty"`
+	// Outdated are the services and programs of a guest or host that still map a replaced file. With OutdatedUnknown there may be more.
+	Outdated        []string `json:"outdated,omitempty"`
+	OutdatedUnknown bool     `json:"outdated_unknown,omitempty"`
 }
 
 // String names the machine within its cluster: pve1, or ct 200 (web).
@@ -89,8 +92,11 @@ func (m Machine) judged() Machine {
 	if m.Updates != nil {
 		m.Reason = cmp.Or(m.Reason, m.Updates.Incomplete)
 	}
+	if m.Reboot != nil && m.Reboot.OutdatedUnknown {
+		m.Reason = cmp.Or(m.Reason, "some of its processes cannot be read")
+	}
 	switch {
-	case m.pending() > 0 || m.Unfinished != "" || m.Reboot != nil && m.Reboot.Due:
+	case m.pending() > 0 || m.Unfinished != "" || m.Reboot != nil && (m.Reboot.Due || len(m.Reboot.Outdated) > 0):
 		m.State = Behind
 	case m.Updates == nil || m.Reboot == nil || m.Reason != "":
 		m.State = Unknown

@@ -23,6 +23,8 @@ func TestOnlyAMachineThatWasFullyReadIsCurrent(t *testing.T) {
 		"old lists":              {Machine{Updates: &health.Updates{Incomplete: "old"}, Reboot: noReboot}, Unknown},
 		"old lists with updates": {Machine{Updates: &health.Updates{Incomplete: "old", Packages: []string{"a"}}}, Behind},
 		"only a reboot":          {Machine{Reboot: &Reboot{Due: true}}, Behind},
+		"outdated processes":     {Machine{Updates: none, Reboot: &Reboot{Outdated: []string{"a"}}}, Behind},
+		"unread processes":       {Machine{Updates: none, Reboot: &Reboot{OutdatedUnknown: true}}, Unknown},
 		"half installed":         {Machine{Updates: none, Reboot: noReboot, Unfinished: "a"}, Behind},
 	} {
 		require.Equal(t, test.want, test.judged().State, name)
@@ -54,6 +56,18 @@ func TestOnlyARunningGuestThatIsFreeIsEntered(t *testing.T) {
 		require.Equal(t, test.want, state, name)
 		require.Equal(t, state == Unknown, reason != "", name)
 	}
+}
+
+func TestARepositoryThatAptDoesNotReachIsNamed(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	for _, r := range []patch.Repositories{{Missing: []string{"enterprise"}}, {Ages: map[string]time.Duration{"debian": time.Hour, "enterprise": month}}} {
+		m := Machine{}.with(patch.State{Repositories: r}, time.Now())
+		require.Equal(t, Unknown, m.State)
+		require.Contains(t, m.Reason, "enterprise")
+		require.NotContains(t, m.Reason, "debian")
+	}
+	reached := patch.Repositories{Ages: map[string]time.Duration{"debian": time.Hour}}
+	require.Equal(t, Current, Machine{}.with(patch.State{Repositories: reached}, time.Now()).State)
 }
 
 func TestKeptBackUpdatesCountAndHeldOnesDoNot(t *testing.T) {

@@ -2,10 +2,12 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/patch"
 )
 
 // listsOutdated allows for two failures of the daily update of Proxmox VE.
@@ -17,6 +19,21 @@ func OutdatedLists(age time.Duration) string {
 		return ""
 	}
 	return fmt.Sprintf("the package lists are %d days old", age/day)
+}
+
+// IncompleteLists is OutdatedLists that also names the repositories which the last `apt update` has not reached.
+func IncompleteLists(age time.Duration, r patch.Repositories) string {
+	if len(r.Missing) > 0 {
+		return "apt has no package list for " + few(r.Missing)
+	}
+	if old := OutdatedLists(age); old != "" {
+		return old
+	}
+	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Ages)), func(name string) bool { return r.Ages[name] <= listsOutdated })
+	if len(lost) > 0 {
+		return fmt.Sprintf("for over %d days, apt has not reached %s", listsOutdated/day, few(lost))
+	}
+	return ""
 }
 
 const upgradeRemedy = "pxrun apply rolling_upgrade"

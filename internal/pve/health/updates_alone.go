@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/packages"
+	"github.com/pxrun/pxrun/internal/pve/patch"
 )
 
 // NodeUpdates is the part of a node's maintenance that concerns its packages.
@@ -26,10 +28,11 @@ type NodeUpdates struct {
 	Unfinished string
 }
 
-// ReadUpdates judges a node's packages as ReadWithMaintenance does. It reads nothing else, and leaves even apt's cache unchanged.
+// ReadUpdates judges a node's packages as ReadWithMaintenance does, and also each of its repositories.
+// It reads nothing else, and leaves even apt's cache unchanged.
 func ReadUpdates(ctx context.Context, host string, connect Connector) NodeUpdates {
 	reads := slices.Concat(packages.QuickBootReads(), []frame.Read{
-		pve.IdentityRead, packages.UncachedUpgradableRead("u_updates"), major.UnfinishedRead, subscriptionRead,
+		pve.IdentityRead, packages.UncachedUpgradableRead("u_updates"), patch.RepositoriesRead("u_repositories"), major.UnfinishedRead, subscriptionRead,
 	})
 	n := readNode(ctx, host, untilDeadline(ctx, probeOf(reads)), connect)
 	if n.Err != nil {
@@ -45,6 +48,12 @@ func ReadUpdates(ctx context.Context, host string, connect Connector) NodeUpdate
 	u.subscription(n) // the updates depend on it
 	if found.Updates = u.updates(n, UpdateCache{}, kernels.Rejected); found.Updates == nil {
 		found.Err = errors.New(u.Findings[len(u.Findings)-1].Saw)
+		return found
 	}
+	text, err := n.text("u_repositories")
+	if err != nil {
+		found.Err = cmp.Or(found.Err, fmt.Errorf("cannot read apt's repositories: %w", err))
+	}
+	found.Updates.Incomplete = cmp.Or(found.Updates.Incomplete, IncompleteLists(found.Updates.Age, patch.ParseRepositories(text)))
 	return found
 }

@@ -1,5 +1,5 @@
-# The steps of patching, for any package manager. $1 names the step. The files apt.sh, apk.sh and dnf.sh come before this one.
-# Each defines NAME_packages, NAME_lists, NAME_pending, NAME_refresh, NAME_download, NAME_install and NAME_clean.
+# The steps of patching, for any package manager. $1 names the step. The other scripts come before this one.
+# Each of apt.sh, apk.sh and dnf.sh defines NAME_packages, NAME_lists, NAME_pending, NAME_refresh, NAME_download, NAME_install and NAME_clean.
 unit=pxrun-upgrade
 # The services and packages before the installation. The file exists until the upgrade is verified.
 baseline=/var/lib/$unit
@@ -184,6 +184,8 @@ status)
   # shellcheck disable=SC2034 # apt.sh reads it
   read_only=yes
   show_state
+  [ $manager != apt ] || attempt repositories apt_repositories
+  show_outdated
   ;;
 inspect | refresh)
   show_state

@@ -3,7 +3,7 @@
 //
 //	command   parser            purpose
 //	Status    ParseStatus       who is behind; writes nothing at all
-//	Inspect   ParseState        the same for a plan, with outdated processes
+//	Inspect   ParseState        the same for a plan
 //	Refresh   ParseState        refreshes the package lists, and then inspects
 //	Download  ParseDownload     fetches the archives
 //	Start     ParseStep         records the baseline, and detaches the installation
@@ -58,13 +58,18 @@ var script = sync.OnceValue(func() string {
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		fmt.Fprintf(&b, "export %s=%s\n", name, env[name])
 	}
-	for line := range strings.Lines(aptScript + apkScript + dnfScript + steps) {
+	return b.String() + withoutComments(repositoriesScript+aptScript+apkScript+dnfScript+steps)
+})
+
+func withoutComments(text string) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
 		if line = strings.TrimLeft(line, " "); line != "\n" && line[0] != '#' {
 			b.WriteString(line)
 		}
 	}
 	return b.String()
-})
+}
 
 func read(step string, args ...string) transport.Command {
 	return transport.Command{Argv: append([]string{"sh", "-c", script(), "sh", step}, args...), Timeout: 2 * time.Minute}
@@ -79,7 +84,7 @@ func write(limit time.Duration, step string, args ...string) transport.Command {
 // Status reads what is pending by the lists that the machine has. It does not even write apt's cache. The caller may shorten its Timeout.
 func Status() transport.Command { return read("status") }
 
-// Inspect is Status with the outdated processes. It is faster, because apt may use and rebuild its cache.
+// Inspect is Status without State.Repositories. It is faster, because apt may use and rebuild its cache.
 func Inspect() transport.Command { return read("inspect") }
 
 // Refresh refreshes the package lists for a run, and then inspects the machine.

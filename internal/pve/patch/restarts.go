@@ -19,7 +19,7 @@ type Restarts struct {
 	// NeedsReboot follows the distribution's flag, or a newer kernel outside a container. RebootCause is a clause that says which.
 	NeedsReboot bool
 	RebootCause string
-	// Outdated are the services, or else the programs, whose processes map a replaced file. Status does not read them.
+	// Outdated are the services, or else the programs, whose processes map a replaced file.
 	Outdated []string
 	// OutdatedUnknown says that some processes could not be read, so that Outdated may be incomplete.
 	OutdatedUnknown bool

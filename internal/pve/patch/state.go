@@ -63,6 +63,8 @@ type State struct {
 	// ListAge is the age of the package lists, by the machine's clock. HasLists is false if they were never fetched.
 	ListAge  time.Duration
 	HasLists bool
+	// Repositories shows lists that are missing or left behind. Only Status reads it: a refresh fails for such a repository.
+	Repositories Repositories
 	// AwaitsRefresh says that this run has not yet tried to refresh the lists, and RefreshFailed that its last try has failed.
 	AwaitsRefresh, RefreshFailed bool
 	// Current says that this run has refreshed the lists, and that Pending is complete.
@@ -100,7 +102,7 @@ func ParseState(r transport.Result, run string) (State, error) {
 func (a answer) state(run string) State {
 	s := State{
 		Manager: Manager(a.facts["manager"]), KnowsSecurity: a.manager.knowsSecurity, Begun: a.facts["begun"] != "",
-		Restarts: a.restarts(), PatchedAt: seconds(a.facts["patched"]),
+		Restarts: a.restarts(), PatchedAt: seconds(a.facts["patched"]), Repositories: ParseRepositories(a.sections["repositories"]),
 	}
 	var newest time.Time
 	for line := range strings.Lines(a.sections["lists"]) {
@@ -115,6 +117,8 @@ func (a answer) state(run string) State {
 		s.Unreadable = a.obstacle("packages", Unresolved)
 	case !s.HasLists:
 		s.Unreadable = &Obstacle{Unresolved, "it has no package lists"}
+	case a.has("repositories") && !a.succeeded("repositories"):
+		s.Unreadable = a.obstacle("repositories", Unresolved)
 	default:
 		p, failure := a.manager.pending(a, installed)
 		s.Pending, s.Unreadable = Pending{sorted(p.Updates), sorted(p.Held), sorted(p.Phased), sorted(p.KeptBack)}, failure
