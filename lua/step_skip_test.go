@@ -177,6 +177,18 @@ func TestAResumeLosesNoWriteThroughAnAliasFromAWait(t *testing.T) {
 	}
 }
 
+// The wait is unfinished, and succeeds at once in the resume. So only the first run sees the alias.
+func TestTheRecordSaysThatAnItemHasReadAnAliasFromAWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecordedRun(t)
+		src := scriptWithWait(`alias = t`, `if alias then alias[1] = 1 end end) step("dies", function() h:run("die")`)
+		_, err := r.process(src)
+		require.ErrorIs(t, err, context.Canceled)
+		_, err = r.process(src)
+		require.ErrorContains(t, err, "through a shared value")
+	})
+}
+
 func TestOrdinaryAssignmentsInAWaitDoNotPreventAResume(t *testing.T) {
 	for inWait, inStep := range map[string]string{
 		`own = t`:                   `if own then own[2] = 1 end`,
