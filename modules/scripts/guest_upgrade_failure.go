@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/pve/patch"
@@ -112,6 +113,7 @@ func (u *guestUpgrade) failAgain(ctx context.Context, failure error) error {
 // adviseRepair tells what a person can do with a guest that was not rolled back.
 func (u *guestUpgrade) adviseRepair(ctx context.Context) string {
 	advice := "repair the guest, and resume the run. If a service is meant to stay down, first delete " + patch.BaselineFile + " in the guest"
+	advice += "\n  or, if the guest only needs longer than " + humanize.Span(u.args.HealthyWithin) + ", run again with a larger healthy_within"
 	d, _ := u.ops.read(ctx) // Without an answer, status names the snapshot.
 	for _, name := range patchSnapshots(d.Snapshots) {
 		if s, _ := d.Snapshot(name); u.mustStayUp == "" { // A rollback by hand would harm the dependents too.

@@ -135,6 +135,9 @@ func (u *guestUpgrade) awaitInstallation(ctx context.Context) (job patch.Install
 		return !errors.Is(err, errNotRunning) && u.elapsed()-heard < silentWithin, err
 	})
 	u.notePackages(job.Observation)
+	if errors.Is(err, errNotRunning) {
+		err = fmt.Errorf("%w, and its installation may be unfinished", err)
+	}
 	return job, err
 }
 
