@@ -107,6 +107,7 @@ var keptWithOwners = []uint64{
 	13466, // A short-lived container ends right after its migration.
 	13475, // Containers end a second time while pxrun is dead.
 	13537, // The node of a rollback boots slowly.
+	20029, // An owner reboots a container that is being watched.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -208,12 +208,29 @@ func (h *history) setProbation(start incident.Event, migrated bool) {
 	firstAtHome := upgraded && h.found.Stops && start.Node == h.found.Home && !h.startedAtHome
 	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
 	restarted = restarted || upgraded && h.cause == asfound.Crash && h.since.Equal(h.endedAgain)
-	h.probation = restarted || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
+	// A migration or a reboot during the watch proves nothing.
+	cutShort := upgraded && h.cause != asfound.PowerOff && h.isSuspect(start.At)
+	h.probation = restarted || cutShort || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
-	cutShort := h.probation && h.watchedFor(start.At) < h.lived+watchMargin // pxrun's own stop proves nothing
 	if !restarted && !cutShort {
 		h.lived = 0
 	}
+}
+
+// isSuspect reports whether a container has ended suspiciously, and no later life has been long enough to clear it.
+func (h *history) isSuspect(at time.Time) bool {
+	return h.lived > 0 && h.watchedFor(at) < h.lived+watchMargin
+}
+
+// watchUntil is the earliest time at which a container can be cleared; zero if there is nothing to wait for. verdict is its present cause.
+func (h *history) watchUntil(verdict asfound.Cause) time.Time {
+	switch {
+	case h.lived > 0 && verdict == "" && h.cause == "":
+		return h.started.Add(h.lived + watchMargin)
+	case h.isSuspect(h.facts.Now) && (h.cause == asfound.Restart && verdict == "" || verdict == asfound.Restart || verdict == asfound.Busy):
+		return h.facts.Now.Add(h.lived + watchMargin)
+	}
+	return time.Time{}
 }
 
 // watchedFor is how long the guest's latest life has lasted, if the next one begins at a time.

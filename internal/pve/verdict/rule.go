@@ -89,10 +89,8 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 		Counted: found.Counted || found.Home != "" || f.Worked || f.Named,
 		OwnLock: f.Guest.Lock == "migrate" && h.hasMigrated && found.Moves && f.Task == "",
 	}
-	if v.Cause, v.Detail = h.decide(); v.Cause == "" {
-		if h.cause == "" && h.lived > 0 {
-			v.WatchUntil = h.started.Add(h.lived + watchMargin)
-		}
+	v.Cause, v.Detail = h.decide()
+	if v.WatchUntil = h.watchUntil(v.Cause); v.Cause == "" {
 		return v
 	}
 	v.Since = h.since

@@ -162,6 +162,15 @@ func TestAMigrationDoesNotEndTheWatchOfAContainer(t *testing.T) {
 	require.Equal(t, asfound.EarlyEnd, migratedAt(20).at(23, incident.Ended).judge().Cause, "it had outlived the watch")
 }
 
+func TestARebootDoesNotEndTheWatchOfAContainer(t *testing.T) {
+	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started).at(6, incident.Restarting)
+	s.Retried = 1
+	for _, s.Runs = range []bool{true, false} {
+		require.True(t, s.judge().WatchUntil.After(s.Now))
+	}
+	require.True(t, s.at(7, incident.Started).at(10, incident.Ended).judge().WouldEndAgain())
+}
+
 func TestASecondEndThatWasJudgedInItsOwnSecondStaysOne(t *testing.T) {
 	s := newSample(guest.CT).moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended)
 	s.Retried = 1
