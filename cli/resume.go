@@ -18,7 +18,7 @@ so completed work is not repeated. Like "pxrun apply", the command shows the pla
 
 The plan says which work is skipped, retried or started over. If continuing could do harm, for example because a value
 that the run has read has changed, pxrun shows the difference and asks. With --auto-approve it refuses instead, unless
-you answer with --on-doubt. See docs/reference/runs.md.
+you answer with --on-doubt. See docs/reference/resume.md.
 
 RUN is a run ID, or the first or last characters of an ID. The default is the last unfinished run. If several runs are
 unfinished, pxrun asks you to choose. With --auto-approve, it resumes the newest run. To resume a run that stopped

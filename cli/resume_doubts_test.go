@@ -23,7 +23,7 @@ func TestADoubtNeedsAnExplicitChoice(t *testing.T) {
 }
 
 func TestReferenceOfResumeIsCurrent(t *testing.T) {
-	const path, start, end = "../docs/reference/runs.md", "<!-- rules -->\n", "<!-- end -->\n"
+	const path, start, end = "../docs/reference/events.md", "<!-- rules -->\n", "<!-- end -->\n"
 	table := "| situation of a task or call | action | `reason` in JSON |\n|---|---|---|\n"
 	for _, rule := range resume.Rules {
 		table += fmt.Sprintf("| %s | %s | `%s` |\n", rule.When, strings.ReplaceAll(string(rule.Action), "_", " "), rule.Reason)
@@ -37,5 +37,5 @@ func TestReferenceOfResumeIsCurrent(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(before+start+table+end+after), 0o644))
 		return
 	}
-	require.Equal(t, table, have, "docs/reference/runs.md is stale: make generate")
+	require.Equal(t, table, have, "docs/reference/events.md is stale: make generate")
 }
