@@ -139,12 +139,8 @@ func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, f
 // repeatsFileTask reports whether a call that has succeeded may run again, although the user has not asked for that.
 func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 	switch r.decision.Reason {
-	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost: // The user has no part in these reasons.
+	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost, resume.Edited:
 		return !r.skipped
-	case resume.Edited:
-		// This reason covers any difference in the arguments, including one that comes from a new result of another task.
-		isCertainlyUsersEdit := w.runbookEdited && !w.book.argumentsUseResults(pc.node)
-		return !isCertainlyUsersEdit
 	case resume.Failed:
 		// When a failed block starts over, the resume drops the records of all its calls, so even the successful ones look failed.
 		// But if the run has checked the call's file when it stopped, the call must have run.

@@ -52,13 +52,16 @@ func TestAFileThatWasRepairedByHandAsks(t *testing.T) {
 	}
 }
 
-func TestAnEditReachesAFileThatWasKept(t *testing.T) {
-	s := failedSite(t, configureAndGrow)
-	s.machines["b"].put("conf", "repaired")
-	s.start(continuing).runUntil("b", "run work=1")
-	s.replace("v1", "v2")
-	require.NoError(t, s.start(edited).run())
-	assert.Equal(t, "v2,v2,v2", s.values("conf"))
+func TestAnEditAsksAboutAFileThatWasKept(t *testing.T) {
+	for want, choice := range map[string]func(*engine.Config){"v2,repaired,v2": continuing, "v2,v2,v2": startingOver} {
+		s := failedSite(t, configureAndGrow)
+		s.machines["b"].put("conf", "repaired")
+		s.start(continuing).runUntil("b", "run work=1")
+		s.replace("v1", "v2")
+		assert.Equal(t, []string{"conf b work_reverted"}, s.start(edited).decisions(resume.Ask))
+		require.NoError(t, s.start(edited, choice).run())
+		assert.Equal(t, want, s.values("conf"))
+	}
 }
 
 func TestACommandAfterAnAddedTaskAsks(t *testing.T) {

@@ -91,6 +91,10 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	if verb == "status" {
 		return lua.Output{Stdout: fmt.Sprintf("x=%t y=%t time=%d", r.flags["x"], r.flags["y"], r.now.Unix())}, nil
 	}
+	if verb == "count" {
+		set := slices.DeleteFunc([]string{"x", "y", "z"}, func(name string) bool { return !r.flags[name] })
+		return lua.Output{Stdout: fmt.Sprint(len(set))}, nil
+	}
 	if verb == "get" {
 		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil
 	}
@@ -100,7 +104,8 @@ func (r *recordedRun) command(ctx context.Context, c lua.Command, kill func()) (
 	case preview.Of(ctx) != nil:
 		preview.Skip(ctx, preview.Effect{})
 		return lua.Output{}, nil
-	case verb == "show":
+	case verb == "show" || verb == "warm":
+		defer func() { r.flags[flag] = r.flags[flag] || verb == "warm" }() // A cold cache is warm at the second try.
 		r.changes = append(r.changes, c.Script)
 		return lua.Output{Stdout: map[bool]string{true: "yes", false: "no"}[r.flags[flag]]}, nil
 	case verb == "need" && !r.flags[flag] && !c.Check:
@@ -172,6 +177,7 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	machines[0].run = func(ctx context.Context, c lua.Command) (lua.Output, error) { return r.command(ctx, c, kill) }
 	machines[1].run = machines[0].run // both hosts see the same flags
 	machines[0].write = r.writeConf
+	machines[0].files = map[string]string{"/conf": r.conf}
 	machines[1].files = map[string]string{"/etc/ceph/ceph.conf": fmt.Sprint(r.flags["x"])}
 	cfg := replay.Config{
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Attended: r.attended, Write: r.write, Files: r,

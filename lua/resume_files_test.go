@@ -83,11 +83,13 @@ func TestEditsAfterAKeptWriteGotNewContent(t *testing.T) {
 		choice     resume.Choice
 		err        error
 	}{
-		"added call":             {src: added, want: "repaired"},
-		"edited write":           {src: edited, choice: resume.ChoiceContinue, want: "v2"},
-		"old journal asks":       {src: added, oldJournal: true, want: "repaired", err: errDoubt},
-		"old journal keeps":      {src: added, oldJournal: true, choice: resume.ChoiceContinue, want: "repaired"},
-		"old journal overwrites": {src: edited, oldJournal: true, choice: resume.ChoiceStartOver, want: "v2"},
+		"added call":              {src: added, want: "repaired"},
+		"edited write":            {src: edited, want: "repaired", err: errDoubt},
+		"edited write keeps":      {src: edited, choice: resume.ChoiceContinue, want: "repaired"},
+		"edited write overwrites": {src: edited, choice: resume.ChoiceStartOver, want: "v2"},
+		"old journal asks":        {src: added, oldJournal: true, want: "repaired", err: errDoubt},
+		"old journal keeps":       {src: added, oldJournal: true, choice: resume.ChoiceContinue, want: "repaired"},
+		"old journal overwrites":  {src: edited, oldJournal: true, choice: resume.ChoiceStartOver, want: "v2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRecordedRun(t, "x")
@@ -111,7 +113,7 @@ func TestEditsAfterAKeptWriteGotNewContent(t *testing.T) {
 	}
 }
 
-func TestAnEditReachesAFileThatWasKept(t *testing.T) {
+func TestAnEditAsksAboutAFileThatWasKept(t *testing.T) {
 	const src = `h:write("/conf", "v1") h:run("need ready")`
 	r := newRecordedRun(t)
 	r.choice = resume.ChoiceContinue
@@ -122,7 +124,11 @@ func TestAnEditReachesAFileThatWasKept(t *testing.T) {
 	}
 	r.edited = true
 	r.flags["ready"] = true
+	r.choice = ""
 	_, err := r.process(strings.Replace(src, "v1", "v2", 1))
+	require.ErrorIs(t, err, errDoubt)
+	r.choice = resume.ChoiceStartOver
+	_, err = r.process(strings.Replace(src, "v1", "v2", 1))
 	require.NoError(t, err)
 	assert.Equal(t, "v2", r.conf)
 }

@@ -17,6 +17,8 @@ type resumeCase struct {
 	// toggled is a flag that somebody changes before the resume. elsewhere resumes on another controller.
 	toggled   string
 	elsewhere bool
+	// unchecked says that the run could not repeat its reads when it stopped, as after a lost connection.
+	unchecked bool
 	// asks is the reason of the question. continued and startedOver are the changes after each answer.
 	asks                   resume.Reason
 	continued, startedOver string
@@ -111,6 +113,31 @@ var resumeCases = map[string]resumeCase{
 		continued: "need ready",
 	},
 	"a bad exit status that is no failure": {script: `if not try("need y") then run("set y") end assert(try("need ready"))`, continued: "need ready"},
+	"a bad exit status before one that is no failure": {
+		script: `local ok = try("need ready") try("need y") assert(ok)`,
+		asks:   resume.ChangesAfterFailure, continued: "need ready", startedOver: "need ready",
+	},
+	"a bad output before a good one": {
+		script:    `local a, b = run("warm y").stdout, host("pve2"):run("warm y").stdout assert(a == "yes" and b == "yes") run("two")`,
+		continued: "warm y,two",
+	},
+	"something that is missing and stays missing": {
+		script:    `if h:run("probe y", {changes = false, check = false}).exit == 0 then run("tidy") end run("one") run("need ready")`,
+		unchecked: true, continued: "need ready",
+	},
+	"a lost value that finished work has used": {
+		script: `run("log " .. get("x")) run("need ready")`, elsewhere: true, unchecked: true, continued: "need ready",
+	},
+	"a file that the run has edited": {
+		script: `local v = h:read("/conf") h:write("/conf", v .. "+") run("need ready") run("log " .. #v)`, unchecked: true, continued: "need ready,log 0",
+	},
+	"a check for the work of a finished step": {
+		script: `step("s", function() assert(h:query("count") == "1") run("set y") end) run("need ready")`, toggled: "z", continued: "need ready",
+	},
+	"a new value that the run had changed too": {
+		script: `local v = h:query("count") run("save " .. v) run("set y") run("need ready") run("log " .. v)`, toggled: "z",
+		asks: resume.AnswerChanged, continued: "need ready,log 1", startedOver: "save 3,set y,need ready,log 3",
+	},
 	"the output of a command": {
 		script:    `run("one") local v = get("x") run("clear x") assert(run("show ready").stdout == "yes") run("log " .. v)`,
 		continued: "show ready,log yes",
@@ -131,7 +158,11 @@ var resumeCases = map[string]resumeCase{
 	"an edit of a finished change": {
 		script: `run("backup") step("s", function() run("copy v1") end) run("restart") run("need ready")`,
 		edited: `run("backup") step("s", function() run("copy v2") end) run("restart") run("need ready")`,
-		asks:   resume.EditedCommand, continued: "need ready", startedOver: "copy v2,restart,need ready",
+		asks:   resume.EditedCommand, continued: "need ready", startedOver: "backup,copy v2,restart,need ready",
+	},
+	"an edit between a preparation and its cleanup": {
+		script: `run("mount") run("copy v1") run("unmount") run("need ready")`, edited: `run("mount") run("copy v2") run("unmount") run("need ready")`,
+		asks: resume.MayHavePrepared, continued: "need ready", startedOver: "mount,copy v2,unmount,need ready",
 	},
 	"a corrected command in a loop": {
 		script: `for _, flag in ipairs({"x", "y"}) do run("stop") run("need " .. flag) run("start") end`,
@@ -162,6 +193,9 @@ func (c resumeCase) check(t *testing.T, choice resume.Choice, want string) {
 	r.flags[c.toggled] = !r.flags[c.toggled]
 	r.changes = nil
 	r.edited = c.edited != ""
+	if c.unchecked {
+		r.journal = slices.DeleteFunc(r.journal, func(e replay.Entry) bool { return e.Kind == replay.AnswerAtStop })
+	}
 	if c.elsewhere {
 		clear(r.files)
 	}

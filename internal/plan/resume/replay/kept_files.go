@@ -16,8 +16,7 @@ import (
 // In a later resume, the first rule that applies decides:
 //  1. A source of the write, such as a template, was edited. The file is overwritten.
 //  2. The script is unedited, or the write has the arguments that it had originally or in the last resume. The file stays kept.
-//  3. An earlier call has a new result, which may explain the new arguments. The user is asked again.
-//  4. Only the edit explains the new arguments. The file is overwritten.
+//  3. The write has other arguments. The user is asked again.
 //
 // The recorded write c has two keys: the original one in c.address(), and c.skippedKey from the last resume that skipped the
 // write.
@@ -80,40 +79,15 @@ func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
 	}
 }
 
-// reviewKeptWrite applies rule 3 or 4 to a write with new arguments. dry.calls lists the calls of the present script in order,
+// reviewKeptWrite applies rule 3 to a write with new arguments. dry.calls lists the calls of the present script in order,
 // each with the recorded call that has supplied its result.
 func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 	i := slices.IndexFunc(dry.calls, func(v *dryRunCall) bool { return v.record != nil && v.record.address() == c.address() })
 	if i < 0 {
 		return // the dry run has not reached the write, but the real run may, so the file stays kept
 	}
-	earlierCalls, write := dry.calls[:i], dry.calls[i]
-	if dry.hasNewInputFor(c, earlierCalls) {
-		r.askAgainAboutFile(c, write.address)
-	} else {
-		r.stopKeepingFile(c)
-	}
-}
-
-// hasNewInputFor reports whether the write's new content may come from a new result of an earlier call, such as a version
-// that was read again.
-func (dry *dryRun) hasNewInputFor(write *pastCall, earlierCalls []*dryRunCall) bool {
-	lastMadeOrSkipped := max(write.position, write.skippedPosition) // positions are indexes into the journal
-	for _, call := range earlierCalls {
-		if call.record == nil {
-			return true // the result is not from the journal: the dry run has guessed it, or has read it anew
-		}
-		isInput := call.record.onlyReads() || dry.outputUsed[call.address]
-		if isInput && call.record.position > lastMadeOrSkipped {
-			return true
-		}
-	}
-	return false
-}
-
-// askAgainAboutFile lets the user choose between the kept file and the new write, which is shown as not in effect on the host.
-func (r *reviewer) askAgainAboutFile(c *pastCall, newWrite address) {
-	r.descriptions[c.address()] = r.descriptions[newWrite]
+	// The user chooses between the kept file and the new write, which is shown as not in effect on the host.
+	r.descriptions[c.address()] = r.descriptions[dry.calls[i].address]
 	r.adjustedAnswers[c.address()] = Answer{Value: NotInEffect}
 	c.putFileInDoubt()
 	if r.choice == resume.ChoiceStartOver {

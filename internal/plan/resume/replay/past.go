@@ -195,9 +195,8 @@ type pastCall struct {
 
 	// keepsFile means that somebody has changed the file that the call wrote, and has chosen to keep it. The write is then skipped.
 	keepsFile bool
-	// The write's Key changes with its content. skippedKey is the Key that it had when it was last skipped, at skippedPosition.
-	skippedKey      string
-	skippedPosition int
+	// The write's Key changes with its content. skippedKey is the Key that it had when it was last skipped.
+	skippedKey string
 
 	// The other fields are not in the journal. The present resume sets them while it decides which calls run again.
 	facts             resume.History // the input of resume.Decide
@@ -246,7 +245,6 @@ func (p *past) applyAmendment(position int, e Entry) {
 		p.keptFiles[address{e.Scope, e.Value}] = c // Value identifies the write regardless of the file's content
 		if e.SkippedKey != "" {
 			c.skippedKey = e.SkippedKey
-			c.skippedPosition = position
 		}
 	case SourcesAtStop:
 		c.sourcesAtStop = e

@@ -44,8 +44,7 @@ func (r *reviewer) reviewEdits(dry *dryRun) {
 	for _, c := range editedOrRemoved {
 		if newAddress, isEdited := addressAfterEdit[c]; isEdited {
 			r.descriptions[c.address()] = r.descriptions[newAddress] // from now on, r.describe(c) gives the edited call
-			isRepair := len(editedOrRemoved) == 1 && r.shareMachine(c, r.recordedCalls[len(r.recordedCalls)-1])
-			r.noteEdit(c, isRepair)
+			r.noteEdit(c)
 			if r.actionFor(c) == resume.Skip && newAddress != c.address() {
 				r.moveRecordTo(newAddress, c) // otherwise the call would look new, and would run against the user's choice
 			}
@@ -60,11 +59,11 @@ func (r *reviewer) hasEditedSources(c *pastCall) bool {
 	return before != "" && now != "" && !identity.Equal(before, now)
 }
 
-// noteEdit notes the facts about an edited call. A repair repeats no earlier work.
-func (r *reviewer) noteEdit(c *pastCall, isRepair bool) {
+// noteEdit notes the facts about an edited call.
+func (r *reviewer) noteEdit(c *pastCall) {
 	c.facts.Edited = true
 	c.facts.Command = r.describe(c).IsCommand
-	if userDecides := resume.Decide(c.facts, resume.NoChoice).Action == resume.Ask; userDecides && !isRepair {
+	if userDecides := resume.Decide(c.facts, resume.NoChoice).Action == resume.Ask; userDecides {
 		r.markPreparations(c)
 	}
 }
