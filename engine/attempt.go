@@ -55,7 +55,7 @@ func (s assignment) newAttempt(item *Item, o *outcome) *attempt {
 	return a
 }
 
-// perform takes the task through its phases: evaluate, resume, open, admit, apply, prove and finish.
+// perform takes the task through its phases: evaluate, resume, open, admit, apply, prove, canary test and finish.
 func (a *attempt) perform(ctx context.Context) (err error) {
 	ctx = a.startTimer(ctx)
 	defer func() { err = a.end(ctx, err) }()
@@ -133,7 +133,7 @@ func (a *attempt) resume(ctx context.Context) (isDecided bool, _ error) {
 	if r.servesUndo { // The undo is pending, so an earlier run of its hook has reverted only earlier work.
 		return false, nil
 	}
-	resumed := r.b.past.decideResumption(a.n, a.call, scope, &r.fresh)
+	resumed := resumeDecider{r.b.past}.decideResumption(a.n, a.call, scope, &r.fresh)
 	if !r.b.resumesByJournal() {
 		resumed = r.e.resumeInScript(ctx, r.b, a.n, a.call)
 	}

@@ -43,9 +43,12 @@ func (b *book) tasksByBlock() map[*flow.Block][]*node {
 	return all
 }
 
+// blockRewinder removes the work of failed blocks from the journal's entries, before they are indexed.
+type blockRewinder struct{ *pastWork }
+
 // rewindAtEachStop removes from a journal the work that has to be retried. A run that was resumed before has stopped
 // several times, so the rules are applied at each stop.
-func (w *pastWork) rewindAtEachStop(entries []progress.Entry) (kept []progress.Entry) {
+func (w blockRewinder) rewindAtEachStop(entries []progress.Entry) (kept []progress.Entry) {
 	if len(w.tasksOfBlock) == 0 {
 		return entries
 	}
@@ -66,7 +69,7 @@ func (w *pastWork) rewindAtEachStop(entries []progress.Entry) (kept []progress.E
 // rewindFailedBlocks takes the entries up to a stop of the run, and returns them without the work to retry. stopNumber is 1 for
 // the first stop. Each task whose work may have been reverted (rule 4) gets that number in w.blockFailedAtStop, so that the user
 // is asked only once about each failure. If the task had made a change, it is also marked in w.cleanedUp.
-func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stopNumber int) []progress.Entry {
+func (w blockRewinder) rewindFailedBlocks(entries []progress.Entry, stopNumber int) []progress.Entry {
 	index := progress.NewIndex(entries)
 	retries := w.findRetries(index)
 	for key, reverted := range retries {
@@ -80,7 +83,7 @@ func (w *pastWork) rewindFailedBlocks(entries []progress.Entry, stopNumber int) 
 }
 
 // noteRetryBegan records that a block no longer awaits its retry on a host, because one of its tasks has begun a change.
-func (w *pastWork) noteRetryBegan(entry progress.Entry) {
+func (w blockRewinder) noteRetryBegan(entry progress.Entry) {
 	awaitsRetry := w.blockFailedAtStop[progress.Key{Step: entry.Step, Host: entry.Host}] != 0
 	if !awaitsRetry {
 		return
@@ -97,7 +100,7 @@ type blockRetry struct {
 }
 
 // findRetries has a key for each task and host to retry, even if its value is false. The value is blockRetry.reverted.
-func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
+func (w blockRewinder) findRetries(index progress.Index) map[progress.Key]bool {
 	retries := map[progress.Key]bool{}
 	for block, tasks := range w.tasksOfBlock {
 		endedAtProcedure := w.book.blockContainsProcedure(block) && !w.hasRunBeyond(index, tasks[len(tasks)-1])
@@ -113,7 +116,7 @@ func (w *pastWork) findRetries(index progress.Index) map[progress.Key]bool {
 
 // retryOnHost applies the four rules. endedAtProcedure means that the block contains a procedure, and that the run got no further
 // than this block.
-func (w *pastWork) retryOnHost(index progress.Index, blockTasks []*node, host string, endedAtProcedure bool) blockRetry {
+func (w blockRewinder) retryOnHost(index progress.Index, blockTasks []*node, host string, endedAtProcedure bool) blockRetry {
 	var tasks []*node           // those that concern the host
 	var records []progress.Task // what the journal says about each of them
 	for _, n := range blockTasks {
@@ -158,7 +161,7 @@ func (w *pastWork) retryOnHost(index progress.Index, blockTasks []*node, host st
 }
 
 // isKnownToRunOn reports whether a task is for the host, as far as that is known without the results of other tasks.
-func (w *pastWork) isKnownToRunOn(n *node, host string) bool {
+func (w blockRewinder) isKnownToRunOn(n *node, host string) bool {
 	hosts, _, _ := w.engine.hostsOf(w.book, n, Scope{})
 	return slices.Contains(hosts, host)
 }
@@ -170,7 +173,7 @@ func (b *book) blockContainsProcedure(block *flow.Block) bool {
 }
 
 // hasRunBeyond reports whether the journal has an entry for any task after last.
-func (w *pastWork) hasRunBeyond(index progress.Index, last *node) bool {
+func (w blockRewinder) hasRunBeyond(index progress.Index, last *node) bool {
 	for key := range index.Tasks {
 		if n := w.book.byPath(key.Step); n != nil && n.index > last.index {
 			return true
@@ -181,7 +184,7 @@ func (w *pastWork) hasRunBeyond(index progress.Index, last *node) bool {
 
 // resumeInBlock decides on a call if its task is in a block or its failure is ignored. If
 // decided is false, the caller treats it like any other task. fresh has the changes that the resume itself makes.
-func (w *pastWork) resumeInBlock(pc pastCall, fresh *freshChanges) (_ resumption, decided bool) {
+func (w resumeDecider) resumeInBlock(pc pastCall, fresh *freshChanges) (_ resumption, decided bool) {
 	n, host, recorded := pc.node, pc.host, pc.recorded
 	if !n.isInBlockOrIgnored() {
 		return resumption{}, false
@@ -275,7 +278,7 @@ func (w *pastWork) handledFailure(n *node, host string) string {
 // replayFailure restores the outcome of the call c, which is task n for one host and item. It reports false if that is
 // impossible. failedOn is the host for which the journal has the failure. Only for a run_once or cluster-wide task can that
 // differ from c.host.
-func (w *pastWork) replayFailure(n *node, c *call, failedOn string) (resumption, bool) {
+func (w resumeDecider) replayFailure(n *node, c *call, failedOn string) (resumption, bool) {
 	recorded := w.progressOf(n, failedOn)
 	failure := w.loadFailure(n, c.host, c.item)
 	switch {
@@ -303,7 +306,7 @@ func (w *pastWork) loadFailure(n *node, host, item string) *replayedError {
 }
 
 // isItemWithoutFailure reports whether a call that has no stored failure is a for_each item that did not fail.
-func (w *pastWork) isItemWithoutFailure(n *node, c *call, recorded progress.Task) bool {
+func (w resumeDecider) isItemWithoutFailure(n *node, c *call, recorded progress.Task) bool {
 	if n.task.Items == nil {
 		return false
 	}
@@ -315,7 +318,7 @@ func (w *pastWork) isItemWithoutFailure(n *node, c *call, recorded progress.Task
 
 // needsOutputOfFailure reports whether a task that runs after a failure may use the output of the failed task n, as a rescue
 // does that prints its stderr. That concerns only general-purpose modules, such as commands.
-func (w *pastWork) needsOutputOfFailure(n *node, host string) bool {
+func (w resumeDecider) needsOutputOfFailure(n *node, host string) bool {
 	if !n.usesGeneralModule() || !n.outputsUsed() {
 		return false
 	}

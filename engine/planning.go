@@ -35,7 +35,7 @@ func (e *Engine) Plan(ctx context.Context, rb *Runbook) (*Plan, diag.List) {
 		return nil, diag.Sort(problems)
 	}
 	if from := e.cfg.Place.From; from != "" {
-		if err := b.past.continueAt(from); err != nil {
+		if err := (placeChooser{b.past}).continueAt(from); err != nil {
 			return nil, diag.Error("Cannot continue at "+from, err.Error(), diag.Range{})
 		}
 	}

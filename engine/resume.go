@@ -16,8 +16,11 @@ import (
 )
 
 // Suppose that a run executes a command, writes a file, and then fails. Its resume can see the file on the host, but only the
-// journal shows that the command has run (ADR 124). This file reads the journal into a pastWork, with which the resume then
-// decides what runs again (resume_decision.go).
+// journal shows that the command has run (ADR 124). This file reads the journal into a pastWork. Each call then passes three jobs:
+//
+//  1. factFinder collects the facts, such as "finished" or "edited" (resume_facts.go).
+//  2. resumeDecider derives from them, by resume.Decide, whether the call runs again (resume_decision.go).
+//  3. hostReview looks at the host, and may turn that decision into a question (resume_review.go).
 //
 // A progress.Key names a task on one host, and a progress.Work also names one for_each item.
 //
@@ -57,21 +60,21 @@ type pastWork struct {
 
 	// The remaining fields start empty, and are filled concurrently as the resume examines its hosts.
 
-	reviewed   syncSet[progress.Work] // the calls that have been compared with their hosts, by the plan or else by the run
-	rolledBack syncSet[string]        // the hosts on which another run has rolled this run's upgrade back
-	reopened   syncSet[blockHost]     // the hosts that a rolling block had finished, but must work on again
-	causes     sync.Map               // the causeOfWork of each progress.Key with a planned change
+	rolledBack syncSet[string]    // the hosts on which another run has rolled this run's upgrade back
+	reopened   syncSet[blockHost] // the hosts that a rolling block had finished, but must work on again
 
 	// The output of a finished task may be lost, for example because it was secret. These sets record how the resume handles that.
 
-	unneededOutputs    syncSet[string]        // the paths of the tasks whose lost output no unfinished task needs
-	regeneratedOutputs syncSet[string]        // the paths of the tasks that run again to replace their output
-	overwrittenReads   syncSet[progress.Work] // the reads that cannot be repeated, as of a password that the run has since replaced
+	unneededOutputs    syncSet[string] // the paths of the tasks whose lost output no unfinished task needs
+	regeneratedOutputs syncSet[string] // the paths of the tasks that run again to replace their output
 
-	// mu guards the next two maps, and Index.Choices.
-	mu         sync.Mutex
-	newAnswers map[progress.Work]cty.Value // the outputs of the read-only commands that this resume has repeated
-	decisions  map[decisionKey]resume.Item // the decisions that the plan shows to the user
+	// Each job of a resume is a type that embeds pastWork. These jobs have state of their own.
+
+	choices resumeChoices
+	review  hostReview
+	answers answerReview
+	repeats repeatReview
+	listing resumeListing
 
 	originalResultsCache struct {
 		once    sync.Once
@@ -101,13 +104,17 @@ func (e *Engine) readPastWork(b *book) *pastWork {
 		engine: e, book: b, tasksOfBlock: b.tasksByBlock(),
 		recordedHosts: map[string][]string{}, failedHosts: map[string]bool{}, inLateRetry: map[string]bool{},
 		cleanedUp: map[progress.Key]bool{}, blockFailedAtStop: map[progress.Key]int{},
-		newAnswers: map[progress.Work]cty.Value{}, decisions: map[decisionKey]resume.Item{},
 	}
-	entries := w.rewindAtEachStop(progressBelow(b.scriptCall.RunbookPath(), e.cfg.Past.Progress)) // This also fills blockFailedAtStop and cleanedUp.
+	w.review = hostReview{pastWork: w}
+	w.answers = answerReview{pastWork: w, newAnswers: map[progress.Work]cty.Value{}}
+	w.repeats = repeatReview{pastWork: w}
+	w.listing = resumeListing{pastWork: w, decisions: map[decisionKey]resume.Item{}}
+	entries := blockRewinder{w}.rewindAtEachStop(progressBelow(b.scriptCall.RunbookPath(), e.cfg.Past.Progress)) // This also fills blockFailedAtStop and cleanedUp.
 	w.Index = progress.NewIndex(entries)
+	w.choices = resumeChoices{pastWork: w, all: w.Choices}
 	w.collectRecordedHosts()
 	w.runbookEdited = e.cfg.Edited || w.WasEdited || slices.ContainsFunc(b.nodes, w.anyCallHasEditedSource)
-	w.applyChoiceToLateDoubts() // The previous process may have stopped with a question, which the user has now answered.
+	w.choices.applyChoiceToLateDoubts() // The previous process may have stopped with a question, which the user has now answered.
 	for _, n := range b.nodes {
 		w.inLateRetry[n.task.Path] = len(w.failedHosts) > 0 && w.belongsToLateRetry(n)
 		w.collectPossibleChanges(n)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -25,6 +26,13 @@ import (
 //
 // A choice is used up once the task has run again. The lookups therefore compare positions, which number the journal's events.
 
+// resumeChoices has the user's choices, from the journal and from this process.
+type resumeChoices struct {
+	*pastWork
+	mu  sync.Mutex
+	all []progress.Choice // the oldest first
+}
+
 // decideWithChoice decides what the resume does with a call. If the facts about the call leave a doubt, the first
 // matching rule applies:
 //
@@ -34,7 +42,7 @@ import (
 //
 // doubtID, stored as Choice.Occasion, distinguishes two doubts with the same call and reason. If a task was edited, for example,
 // doubtID is the digest of its new arguments, so that a second edit raises the question again.
-func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID string) resume.Decision {
+func (w *resumeChoices) decideWithChoice(pc pastCall, facts resume.History, doubtID string) resume.Decision {
 	byFacts := decisionWithoutChoice(facts)
 	if byFacts.Action != resume.Ask {
 		return byFacts
@@ -50,14 +58,14 @@ func (w *pastWork) decideWithChoice(pc pastCall, facts resume.History, doubtID s
 }
 
 // choose records a decision as the user's choice, unless it is still a question, and returns it.
-func (w *pastWork) choose(pc pastCall, chosen resume.Decision, doubtID string) resume.Decision {
+func (w *resumeChoices) choose(pc pastCall, chosen resume.Decision, doubtID string) resume.Decision {
 	if chosen.Action != resume.Ask {
 		w.addChoice(progress.Choice{Work: pc.work(), Decision: chosen, Occasion: doubtID})
 	}
 	return chosen
 }
 
-func (w *pastWork) wasChosenBefore(choice progress.Choice) bool {
+func (w *resumeChoices) wasChosenBefore(choice progress.Choice) bool {
 	for _, earlier := range w.listChoices() {
 		earlier.Position = choice.Position
 		if earlier == choice {
@@ -76,17 +84,17 @@ func (w *pastWork) mayAsk(n *node) bool {
 	return n.isUserTask() && (!isAfterCrash || w.engine.cfg.Edited)
 }
 
-func (w *pastWork) addChoice(choice progress.Choice) {
+func (w *resumeChoices) addChoice(choice progress.Choice) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	choice.Position = positionOfThisProcess
-	w.Choices = append(w.Choices, choice)
+	w.all = append(w.all, choice)
 }
 
-func (w *pastWork) listChoices() []progress.Choice {
+func (w *resumeChoices) listChoices() []progress.Choice {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.Choices
+	return w.all
 }
 
 // recordChoices writes to the journal what later resumes must respect. If the plan is blocked, the choices are omitted.
@@ -97,7 +105,7 @@ func (r *run) recordChoices(ctx context.Context, blocked bool) error {
 		return nil
 	}
 	chosen := progress.Chosen{Edited: r.e.cfg.Edited}
-	chosen.Choices = lists.Filter(w.listChoices(), func(c progress.Choice) bool { return !blocked && c.Position == positionOfThisProcess })
+	chosen.Choices = lists.Filter(w.choices.listChoices(), func(c progress.Choice) bool { return !blocked && c.Position == positionOfThisProcess })
 	if !chosen.Edited && len(chosen.Choices) == 0 {
 		return nil
 	}
@@ -108,7 +116,7 @@ func (r *run) recordChoices(ctx context.Context, blocked bool) error {
 }
 
 // choiceAboutCall returns the newest choice that the user has made about a call since it finished, or the zero value.
-func (w *pastWork) choiceAboutCall(pc pastCall) progress.Choice {
+func (w *resumeChoices) choiceAboutCall(pc pastCall) progress.Choice {
 	task, item := pc.recorded, pc.call.item
 	finishedAt := task.End
 	if onlyItemFinished := !task.IsDone() && task.HasMade(item); onlyItemFinished {
@@ -123,18 +131,18 @@ func (w *pastWork) choiceAboutCall(pc pastCall) progress.Choice {
 }
 
 // callStartsOver is startsOver for the choices made since the call's task last ran.
-func (w *pastWork) callStartsOver(pc pastCall) bool {
+func (w *resumeChoices) callStartsOver(pc pastCall) bool {
 	return w.startsOver(pc.node, pc.host, pc.recorded.Latest())
 }
 
 // startsOver reports whether the user has chosen to start over at task n or an earlier task.
-func (w *pastWork) startsOver(n *node, host string, sincePosition int) bool {
+func (w *resumeChoices) startsOver(n *node, host string, sincePosition int) bool {
 	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
 		return c.Action == resume.StartOver && c.Position >= sincePosition && w.startingOverIncludes(c, n, host)
 	})
 }
 
-func (w *pastWork) startingOverIncludes(c progress.Choice, n *node, host string) bool {
+func (w *resumeChoices) startingOverIncludes(c progress.Choice, n *node, host string) bool {
 	first := w.book.byPath(c.Step)
 	if first == nil { // An edit has removed the task.
 		return false
@@ -153,7 +161,7 @@ func (w *pastWork) startingOverIncludes(c progress.Choice, n *node, host string)
 }
 
 // choiceAboutUsedRead finds the newest choice that repeats a read whose output task n uses on a host.
-func (w *pastWork) choiceAboutUsedRead(n *node, host string, sincePosition int) (_ progress.Choice, found bool) {
+func (w *resumeChoices) choiceAboutUsedRead(n *node, host string, sincePosition int) (_ progress.Choice, found bool) {
 	for _, c := range slices.Backward(w.listChoices()) {
 		if !choiceRepeatsRead(c) || c.Position < sincePosition || !n.refersToTaskAt(c.Step) {
 			continue
@@ -169,7 +177,7 @@ func (w *pastWork) choiceAboutUsedRead(n *node, host string, sincePosition int) 
 // actsOnNewAnswer reports whether task n is a command that uses a read's new output, with which the user has chosen to continue.
 // Such a command, like the download, makes later tasks run again only if they use its result or write the same file.
 // That limit still applies after the command has run, so a used-up choice counts too.
-func (w *pastWork) actsOnNewAnswer(n *node, host string) bool {
+func (w *resumeChoices) actsOnNewAnswer(n *node, host string) bool {
 	const startOfRun = 0
 	choice, found := w.choiceAboutUsedRead(n, host, startOfRun)
 	return found && choice.Action == resume.Skip && n.hasImperativeModule()
@@ -180,4 +188,14 @@ const repeatedReadPrefix = "answer "
 
 func choiceRepeatsRead(c progress.Choice) bool {
 	return strings.HasPrefix(c.Occasion, repeatedReadPrefix)
+}
+
+// applyChoiceToLateDoubts settles all recorded doubts, if the user has made a choice.
+func (w *resumeChoices) applyChoiceToLateDoubts() {
+	for _, doubt := range w.LateDoubts {
+		doubt.Action = w.engine.cfg.OnDoubt.Action()
+		if userHasChosen := doubt.Action != resume.Ask; userHasChosen {
+			w.addChoice(doubt)
+		}
+	}
 }

@@ -63,10 +63,13 @@ type resumption struct {
 	assumedCause *certainty.Change
 }
 
+// resumeDecider turns the facts about a call into a resumption. The plan and the run both ask it.
+type resumeDecider struct{ *pastWork }
+
 // decideResumption decides how to resume a call. fresh lists the tasks that make new changes in this resume. If a
 // configuration file is written again, for example, a finished command after it may have to run again too.
-func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) resumption {
-	if isNewRun := w == nil; isNewRun {
+func (w resumeDecider) decideResumption(n *node, c *call, s Scope, fresh *freshChanges) resumption {
+	if isNewRun := w.pastWork == nil; isNewRun {
 		return resumption{}
 	}
 	// Most hooks run again, because their effect, such as silenced alerts, may be gone.
@@ -95,12 +98,12 @@ func (w *pastWork) decideResumption(n *node, c *call, s Scope, fresh *freshChang
 // the task be planned again. The exception is a task whose outcome the runbook has already handled, as when a rescue
 // section has run after its failure. resumeInBlock replays that outcome, unless the user has edited the runbook or starts
 // over.
-func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
+func (w resumeDecider) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumption {
 	isFinishedFollowUp := pc.node.isUserTask() && pc.node.hasFollowUpSources() && pc.recorded.IsDone() && pc.hasMadeChange()
 	if w.book.scripted && isFinishedFollowUp && !pc.node.outputsUsed() && !w.followsNewChange(pc, fresh) {
 		return w.skipCall(pc, decisionForFinishedWork) // A called runbook makes each follow-up once.
 	}
-	if w.engine.cfg.Edited || w.callStartsOver(pc) {
+	if w.engine.cfg.Edited || w.choices.callStartsOver(pc) {
 		return resumption{}
 	}
 	r, isHandled := w.resumeInBlock(pc, fresh) // If isHandled is false, r does not skip the call.
@@ -111,7 +114,7 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 	// change was already made. Such a change is skipped, unless it is due again, or a later block or task has failed and the
 	// cleanup after that failure may have reverted the change.
 	isDueAgain := w.runbookEdited || w.followsNewChange(pc, fresh) || w.hasFailedAssertionOn(pc.node, pc.host)
-	mayBeCleanedUp := w.failedBlockAfter(pc) != "" || w.failedTaskAfter(pc) != ""
+	mayBeCleanedUp := preparationFinder{w.pastWork}.failedBlockAfter(pc) != "" || preparationFinder{w.pastWork}.failedTaskAfter(pc) != ""
 	if !isDueAgain && !mayBeCleanedUp {
 		r.isAlreadyMade = func(changeID string) bool { return w.isChangeAlreadyMade(pc, changeID) }
 	}
@@ -119,7 +122,7 @@ func (w *pastWork) resumeProxmoxTask(pc pastCall, fresh *freshChanges) resumptio
 }
 
 // resumeCommandOrFile decides by what the journal says about the call. resumeByJournal has the detailed rules.
-func (w *pastWork) resumeCommandOrFile(pc pastCall, fresh *freshChanges) resumption {
+func (w resumeDecider) resumeCommandOrFile(pc pastCall, fresh *freshChanges) resumption {
 	// Somebody has changed the call's file by hand, and the user has chosen to keep that version.
 	if w.keepsFile(pc, fresh) {
 		return w.skipCall(pc, resume.Decision{Action: resume.Skip, Reason: resume.WorkReverted})
@@ -142,7 +145,7 @@ func decisionWithoutChoice(facts resume.History) resume.Decision {
 }
 
 // repeatOrSkipCall repeats a call if the decision is to start over. Otherwise it skips the call, also while a question is open.
-func (w *pastWork) repeatOrSkipCall(pc pastCall, decision resume.Decision) resumption {
+func (w resumeDecider) repeatOrSkipCall(pc pastCall, decision resume.Decision) resumption {
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}
@@ -150,13 +153,13 @@ func (w *pastWork) repeatOrSkipCall(pc pastCall, decision resume.Decision) resum
 }
 
 // skipCall leaves a call finished, and gives later tasks its recorded result.
-func (w *pastWork) skipCall(pc pastCall, decision resume.Decision) resumption {
+func (w resumeDecider) skipCall(pc pastCall, decision resume.Decision) resumption {
 	return resumption{decision: decision, skipped: true, result: w.recordedResult(pc)}
 }
 
 // repeatCall lets a call be planned as in a new run. If it made a change before the resume, later tasks still see it as
 // changed.
-func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption {
+func (w resumeDecider) repeatCall(pc pastCall, decision resume.Decision) resumption {
 	r := w.loadRecordedResult(pc)
 	r.decision = decision
 	followsEarlierTask := decision.Reason == resume.FollowsChange
@@ -169,7 +172,7 @@ func (w *pastWork) repeatCall(pc pastCall, decision resume.Decision) resumption 
 }
 
 // loadRecordedResult returns a resumption that has the call's earlier result, if any, and no decision yet.
-func (w *pastWork) loadRecordedResult(pc pastCall) resumption {
+func (w resumeDecider) loadRecordedResult(pc pastCall) resumption {
 	if pc.hasNoRecord() {
 		return resumption{}
 	}
@@ -212,13 +215,13 @@ func (n *node) refuseResume(host, saw, want, fix string) *module.Refusal {
 
 // resumeByJournal handles three exceptions, and leaves all other calls to the table. fresh has the tasks that make new changes
 // during this resume.
-func (w *pastWork) resumeByJournal(pc pastCall, fresh *freshChanges) resumption {
+func (w resumeDecider) resumeByJournal(pc pastCall, fresh *freshChanges) resumption {
 	// The user has already chosen to start this call over, or has made a choice that needs this read or check again.
-	if choice := w.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
+	if choice := w.choices.choiceAboutCall(pc); choice.Action == resume.StartOver || choiceRepeatsRead(choice) {
 		return w.repeatCall(pc, choice.Decision)
 	}
 	// The user has declined to repeat the command, or the command may have run under another task name.
-	facts := w.collectFacts(pc, fresh)
+	facts := factFinder{w.pastWork}.collectFacts(pc, fresh)
 	if decision, applies := w.preventUnwantedRepeat(pc, facts.History); applies {
 		return w.repeatOrSkipCall(pc, decision)
 	}
@@ -230,13 +233,13 @@ func (w *pastWork) resumeByJournal(pc pastCall, fresh *freshChanges) resumption 
 }
 
 // resumeWithOtherArguments handles a call whose arguments differ although the user has not edited the call itself.
-func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (_ resumption, applies bool) {
+func (w resumeDecider) resumeWithOtherArguments(pc pastCall, facts resume.History) (_ resumption, applies bool) {
 	// After a new change by an earlier task, or after the cleanup of its block, the call is due whatever its arguments are.
 	if facts.FollowsChange || facts.CleanedUp {
 		return resumption{}, false
 	}
 	// The call is "install VERSION", and the read-only command that supplies VERSION now prints v2 instead of v1.
-	choice, usesNewAnswer := w.choiceAboutUsedRead(pc.node, pc.host, pc.recorded.LastChange)
+	choice, usesNewAnswer := w.choices.choiceAboutUsedRead(pc.node, pc.host, pc.recorded.LastChange)
 	if usesNewAnswer && facts.Finished && w.isSameItemWithOtherArguments(pc) {
 		return w.resumeWithNewAnswer(pc, choice), true
 	}
@@ -249,12 +252,12 @@ func (w *pastWork) resumeWithOtherArguments(pc pastCall, facts resume.History) (
 	return resumption{}, false
 }
 
-func (w *pastWork) isSameItemWithOtherArguments(pc pastCall) bool {
+func (w resumeDecider) isSameItemWithOtherArguments(pc pastCall) bool {
 	return pc.call.known() && !w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same
 }
 
 // resumeWithNewAnswer lets the user's choice about the new output (v2) decide whether the call changes the host a second time.
-func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
+func (w resumeDecider) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resumption {
 	_, hasRecordedArguments := pc.recorded.Identities[pc.call.item] // They are recorded even if there was nothing to change.
 	hasRun := hasRecordedArguments || pc.hasMadeChange()
 	changesHost := pc.node.affectsLaterTasks() && !pc.isRead()
@@ -269,11 +272,11 @@ func (w *pastWork) resumeWithNewAnswer(pc pastCall, choice progress.Choice) resu
 }
 
 // resumeByTable follows the decision of the table, or the user's choice if the table is in doubt.
-func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
+func (w resumeDecider) resumeByTable(pc pastCall, facts callFacts, fresh *freshChanges) resumption {
 	// An earlier resume may have asked the same question. Its choice to continue still applies if it was stored with the same
 	// doubt ID. For an edit, the ID is the digest of the new arguments, so a second edit raises the question again.
 	reason := decisionWithoutChoice(facts.History).Reason
-	decision := w.decideWithChoice(pc, facts.History, facts.doubtIDs[reason])
+	decision := w.choices.decideWithChoice(pc, facts.History, facts.doubtIDs[reason])
 	if decision.Action == resume.StartOver {
 		return w.repeatCall(pc, decision)
 	}
@@ -289,10 +292,10 @@ func (w *pastWork) resumeByTable(pc pastCall, facts callFacts, fresh *freshChang
 
 // resumeFromRecord keeps the progress that the journal has for a call, unless that record is out of date. An unfinished call
 // can continue from its record, but an edited call must begin anew. The table says "retry" for both, so the facts decide here.
-func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision resume.Decision, fresh *freshChanges) resumption {
+func (w resumeDecider) resumeFromRecord(pc pastCall, facts resume.History, decision resume.Decision, fresh *freshChanges) resumption {
 	// An edit, or a choice to start over, makes every record out of date.
 	followsEdit := w.runbookEdited && facts.FollowsChange
-	if facts.Edited || followsEdit || w.callStartsOver(pc) {
+	if facts.Edited || followsEdit || w.choices.callStartsOver(pc) {
 		return w.repeatCall(pc, decision)
 	}
 	if !facts.FollowsChange && w.staysSkipped(pc) {
@@ -310,7 +313,7 @@ func (w *pastWork) resumeFromRecord(pc pastCall, facts resume.History, decision 
 
 // staysSkipped reports whether a host had skipped a task, and has ended its turn in a rolling block. A condition such as
 // any_changed covers only the hosts so far, so the results of later hosts must not make it true.
-func (w *pastWork) staysSkipped(pc pastCall) bool {
+func (w resumeDecider) staysSkipped(pc pastCall) bool {
 	n := pc.node
 	wasSkipped := pc.recorded.Ending == progress.Skipped && pc.recorded.LastChange == 0
 	if !wasSkipped || pc.call.skip != "" || w.runbookEdited || n.once() {
@@ -329,65 +332,9 @@ func (w *pastWork) staysSkipped(pc pastCall) bool {
 	return turn.Started && !turn.Open && !awaitsFailure
 }
 
-// callFacts is the input of resume.Decide for one call.
-type callFacts struct {
-	resume.History
-	// doubtIDs has an ID for each question that the facts may raise, such as the digest of edited arguments. The user's
-	// choice is stored with the ID, and the question is not asked again while the ID stays the same.
-	doubtIDs map[resume.Reason]string
-	// retriedTask names the failed task behind RetryMayRevert.
-	retriedTask string
-}
-
-// collectFacts collects the facts about a call. fresh has the tasks that make changes in this process.
-func (w *pastWork) collectFacts(pc pastCall, fresh *freshChanges) callFacts {
-	facts := callFacts{doubtIDs: map[resume.Reason]string{}}
-	itemFinished := pc.node.task.Items != nil && pc.hasMadeChange() // Another item of the task may have failed.
-	facts.Finished = pc.recorded.IsDone() || itemFinished
-	facts.FollowsChange = w.followsNewChange(pc, fresh)
-	facts.FromPlace = w.engine.cfg.Place.From != "" && pc.node.index >= w.place
-	facts.Edited = w.newResultAltersArguments(pc)
-	if pc.call.runs() && (w.runbookEdited || w.hasEditedSource(pc)) {
-		w.addUserEdit(&facts, pc)
-	}
-	// w.cleanedUp has the tasks whose changes a cleanup has reverted. The resume drops their old records, so Finished must be set
-	// here. If such a call does have a record, it has run again after the cleanup, and no longer counts as cleaned up.
-	if w.cleanedUp[pc.node.keyOn(pc.host)] && pc.hasNoRecord() {
-		facts.Finished = true
-		facts.CleanedUp = true
-	}
-	w.addBoot(&facts, pc)
-	w.addPreparation(&facts, pc)
-	w.addLateRetryDoubt(&facts, pc, fresh)
-	return facts
-}
-
-// newResultAltersArguments reports whether the call gets other arguments from a task that runs again.
-func (w *pastWork) newResultAltersArguments(pc pastCall) bool {
-	if w.lateRetryAltersArguments(pc) { // The call uses the result of a failed keep_going task, which is now retried.
-		return true
-	}
-	// The call's for_each is the output of a read. If [sda, sdb] has become [sdb], item 0 is now another disk.
-	return w.loopListMayHaveShifted(pc) && w.compareArguments(pc) != identity.Same
-}
-
-// followsNewChange reports whether a task before the call has changed the host since the call ran, or is about to. The
-// user's choice to start over counts as such a change.
-func (w *pastWork) followsNewChange(pc pastCall, fresh *freshChanges) bool {
-	n := pc.node
-	// A run_once task is exempt, because it is not about the host that happened to run it.
-	changedByEarlierResume := pc.recorded.IsDone() && !n.once() && !w.isStillValid(n, pc.host, pc.recorded.End)
-	return changedByEarlierResume || w.callStartsOver(pc) || fresh.requiresRerun(w.book, n, pc.host, pc.scope)
-}
-
-// hasFinishedHost reports whether the task is in a rolling block that had finished the host before the resume.
-func (w *pastWork) hasFinishedHost(n *node, host string) bool {
-	return n.isInRollingBlock() && w.engine.finishedBefore(w.book, n.block, host)
-}
-
 // resumeTemporaryChange treats the work of pc, a task on one host and for_each item, as reverted if its undo has begun, or if
 // alwaysRedoesTemporaryChange says so. Otherwise applies is false, and the caller uses the ordinary rules of a resume.
-func (w *pastWork) resumeTemporaryChange(pc pastCall) (_ resumption, applies bool) {
+func (w resumeDecider) resumeTemporaryChange(pc pastCall) (_ resumption, applies bool) {
 	_, isUndone := pc.recorded.UndoneItems[pc.call.item]
 	if isUndone || w.alwaysRedoesTemporaryChange(pc.node) {
 		return resumption{decision: decisionWithoutChoice(resume.History{Finished: pc.recorded.IsDone(), Undone: true})}, true

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"crypto/rand"
-	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -127,17 +126,4 @@ func (r *run) bootID(host string) string {
 		return informed.BootID(host)
 	}
 	return ""
-}
-
-// addBoot raises a doubt about a finished command if its machine has booted, and work remains for its host.
-func (w *pastWork) addBoot(facts *callFacts, pc pastCall) {
-	boot := w.engine.cfg.Booted[pc.node.machineOf(pc.host)]
-	if boot == "" || !pc.node.isUserTask() || !pc.isFinishedCommand() || pc.footprint().HasGuard() {
-		return
-	}
-	facts.doubtIDs[resume.HostBooted] = boot
-	facts.Booted = slices.ContainsFunc(w.book.nodes, func(n *node) bool {
-		_, recorded := w.hostAndProgressOf(n, pc.host)
-		return n.left == "" && !recorded.IsDone() && !recorded.Handled && n.includes(pc.host)
-	})
 }

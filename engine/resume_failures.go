@@ -67,7 +67,7 @@ func (w *pastWork) revertsForRetry(n *node, change *certainty.Change) bool {
 
 // failureToReplay returns the stored failure of a keep_going task if the resume must replay it, and otherwise nil.
 // blocks_resume.go does the same for rescued and ignored failures.
-func (w *pastWork) failureToReplay(n *node, c *call) *replayedError {
+func (w resumeDecider) failureToReplay(n *node, c *call) *replayedError {
 	if !n.keepsGoing() {
 		return nil
 	}

@@ -168,7 +168,7 @@ func (b *book) makesDueAgain(changed, n *node, host string) bool {
 	//   - A read now gives another answer, and the user has chosen to continue. The change is from a command that uses the answer.
 	// The change reaches only the tasks that write the same file or use its result. In the first case, using the result is not
 	// enough if n has already written a file (keepsFileDespiteRetry).
-	if b.past.inLateRetry[changed.task.Path] || b.past.actsOnNewAnswer(changed, host) {
+	if b.past.inLateRetry[changed.task.Path] || b.past.choices.actsOnNewAnswer(changed, host) {
 		usesIt := b.refersToResult(n, changed) && !b.past.keepsFileDespiteRetry(changed, n, host)
 		return usesIt || b.past.writeSameFile(changed, n, host)
 	}
@@ -190,7 +190,7 @@ func (n *node) affectsLaterTasks() bool {
 // doneAt still counts: no change has made n due again since, and the user has not chosen to start over.
 func (w *pastWork) isStillValid(n *node, host string, doneAt int) bool {
 	neverDone := doneAt <= 0
-	if neverDone || w.startsOver(n, host, doneAt) {
+	if neverDone || w.choices.startsOver(n, host, doneAt) {
 		return false
 	}
 	for _, earlier := range w.book.nodes[:n.index] {
@@ -205,7 +205,7 @@ func (w *pastWork) isStillValid(n *node, host string, doneAt int) bool {
 
 // reopensHost reports whether the block must return to the host for pc, a task on one host (the restart on pve1). decision
 // says whether and why that task would run again. fresh has the tasks that make changes during this resume.
-func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
+func (w resumeDecider) reopensHost(pc pastCall, decision resume.Decision, fresh *freshChanges) bool {
 	n := pc.node
 	isUserTaskInBlock := n.isInRollingBlock() && n.isUserTask()
 	if decision.Action != resume.StartOver || !isUserTaskInBlock || !n.isImperative(pc.call.args) {
@@ -215,7 +215,7 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 	case resume.OutputLost: // Only the command's output is missing. Its work on the host is done.
 		return false
 	case resume.FollowsChange: // Not every earlier change is a reason to work on a finished host again.
-		userChoseToStartOver := w.callStartsOver(pc)
+		userChoseToStartOver := w.choices.callStartsOver(pc)
 		return userChoseToStartOver || slices.ContainsFunc(w.book.nodes[:n.index], func(earlier *node) bool {
 			return w.isCorrectionFor(pc, earlier, fresh)
 		})
@@ -225,7 +225,7 @@ func (w *pastWork) reopensHost(pc pastCall, decision resume.Decision, fresh *fre
 }
 
 // isCorrectionFor reports whether the task earlier (the write of app.conf) gives the host a state that pc (the restart) has not seen.
-func (w *pastWork) isCorrectionFor(pc pastCall, earlier *node, fresh *freshChanges) bool {
+func (w resumeDecider) isCorrectionFor(pc pastCall, earlier *node, fresh *freshChanges) bool {
 	// A task that runs again only because a cleanup has reverted it, such as a temporary mount, brings nothing new.
 	wasReverted := w.Temporary[earlier.task.Path] || w.cleanedUp[earlier.keyOn(pc.host)]
 	isInSameBlock := earlier.block == pc.node.block

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
@@ -19,6 +20,13 @@ type decisionKey struct {
 	host, item string
 }
 
+// resumeListing collects the decisions that the plan shows.
+type resumeListing struct {
+	*pastWork
+	mu        sync.Mutex
+	decisions map[decisionKey]resume.Item
+}
+
 // recordResumeDecision adds a call of task n to the list. r says how the call is resumed, and hp is its new plan.
 func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	w := p.b.past // nil in a new run
@@ -27,14 +35,14 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 		return
 	}
 	// If this call makes changes, finished commands after it may have to run again. Note that for their decisions.
-	w.recordCauseOfWork(n, r.decision, hp)
+	w.repeats.recordCauseOfWork(n, r.decision, hp)
 
-	decision, isListed := w.decisionToList(n, r.decision, hp)
+	decision, isListed := w.listing.decisionToList(n, r.decision, hp)
 	if !isListed {
 		return
 	}
 	change := r.external
-	w.listItem(n, hp.Item, resume.Item{
+	w.listing.listItem(n, hp.Item, resume.Item{
 		Decision: decision, Host: hp.Host, Retried: r.retriedTask,
 		// A question about a changed value shows both values, and says which of them the run would continue with.
 		Old: resume.Excerpt(change.oldValue, change.newValue), New: resume.Excerpt(change.newValue, change.oldValue),
@@ -42,7 +50,7 @@ func (p *planner) recordResumeDecision(n *node, r resumption, hp *HostPlan) {
 	})
 }
 
-func (w *pastWork) listItem(n *node, key string, item resume.Item) {
+func (w *resumeListing) listItem(n *node, key string, item resume.Item) {
 	item.Work = n.task.Name
 	if key != "" {
 		item.Work += "[" + key + "]"
@@ -54,7 +62,7 @@ func (w *pastWork) listItem(n *node, key string, item resume.Item) {
 
 // decisionToList says whether a call is listed, and with which decision. The given decision was made before the call was
 // planned, so the plan hp may correct it: a finished file task starts over if the plan finds that the file is gone.
-func (w *pastWork) decisionToList(n *node, decision resume.Decision, hp *HostPlan) (_ resume.Decision, isListed bool) {
+func (w *resumeListing) decisionToList(n *node, decision resume.Decision, hp *HostPlan) (_ resume.Decision, isListed bool) {
 	_, recorded := w.hostAndProgressOf(n, hp.Host)
 	switch decision.Reason {
 	case simplyPlannedAgain, resume.Failed:
@@ -98,9 +106,9 @@ func (w *pastWork) listAsFinished(n *node, hp HostPlan) {
 		return
 	}
 	key := decisionKey{n.index, hp.Host, hp.Item}
-	if item := w.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
+	if item := w.listing.decisions[key]; item.Action == resume.StartOver || item.Action == resume.Retry {
 		item.Decision = decisionForFinishedWork
-		w.decisions[key] = item
+		w.listing.decisions[key] = item
 	}
 }
 
@@ -108,12 +116,30 @@ func (w *pastWork) listDecisions() (items []resume.Item) {
 	if w == nil {
 		return nil
 	}
-	w.addLateDoubts() // The journal has the doubts that arose only after an earlier resume had begun to run.
+	w.listing.addLateDoubts() // The journal has the doubts that arose only after an earlier resume had begun to run.
 	byPlace := func(a, b decisionKey) int {
 		return cmp.Or(cmp.Compare(a.task, b.task), cmp.Compare(a.item, b.item), cmp.Compare(a.host, b.host))
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(w.decisions), byPlace) {
-		items = append(items, w.decisions[key])
+	for _, key := range slices.SortedFunc(maps.Keys(w.listing.decisions), byPlace) {
+		items = append(items, w.listing.decisions[key])
 	}
 	return items
+}
+
+// addLateDoubts lists the recorded doubts in the plan, even if this plan cannot evaluate their calls either.
+func (w *resumeListing) addLateDoubts() {
+	for _, doubt := range w.LateDoubts {
+		n := w.book.byPath(doubt.Step)
+		if n == nil { // An edit has removed the task.
+			continue
+		}
+		item := resume.Item{Decision: doubt.Decision, Host: doubt.Host}
+		item.Action = w.engine.cfg.OnDoubt.Action()
+		if doubt.Reason == resume.AnswerChanged {
+			item.Old = "(not recorded)"
+			item.New = "(read during the run)"
+			item.OldLost = true
+		}
+		w.listItem(n, doubt.Item, item)
+	}
 }

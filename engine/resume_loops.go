@@ -19,7 +19,7 @@ import (
 
 // refuseIfLoopItemMoved refuses to treat a task as finished if it has run for another item. pc is the task as the resume has
 // evaluated it, with its recorded progress. decision is what the resume would otherwise do with the task.
-func (w *pastWork) refuseIfLoopItemMoved(pc pastCall, decision resume.Decision) error {
+func (w resumeDecider) refuseIfLoopItemMoved(pc pastCall, decision resume.Decision) error {
 	n := pc.node
 	isCalledInLoop := n.task.LoopItem != nil
 	staysFinished := w.engine.cfg.OnDoubt == resume.ChoiceContinue && decision.Action != resume.StartOver
@@ -41,7 +41,7 @@ func (w *pastWork) refuseIfLoopItemMoved(pc pastCall, decision resume.Decision) 
 
 // hasOtherLoopItem evaluates the loop's item with the run's original results and with the present ones. It reports whether
 // the two are known to differ.
-func (w *pastWork) hasOtherLoopItem(pc pastCall) bool {
+func (w resumeDecider) hasOtherLoopItem(pc pastCall) bool {
 	original := pc.scope
 	original.Results = w.originalResults()
 	before, now := pc.node.task.LoopItem(original), pc.node.task.LoopItem(pc.scope)
@@ -83,7 +83,7 @@ func (w *pastWork) loopsOverList(pc pastCall) bool {
 // loopsOverNewOutput evaluates for_each without the results that have a new output. If it becomes unknown, it depends on them.
 func (w *pastWork) loopsOverNewOutput(pc pastCall) bool {
 	unchanged := maps.Clone(pc.scope.Results)
-	for _, choice := range w.listChoices() { // The journal records the use of each new output as a choice.
+	for _, choice := range w.choices.listChoices() { // The journal records the use of each new output as a choice.
 		if read := w.book.byPath(choice.Step); read != nil && choiceRepeatsRead(choice) {
 			delete(unchanged, read.task.Name)
 		}
@@ -96,7 +96,7 @@ func (w *pastWork) loopsOverNewOutput(pc pastCall) bool {
 }
 
 // resultOfMovedItem finds the result of a command that has run under another key, before its for_each was edited.
-func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
+func (w resumeDecider) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 	if pc.node.task.Items == nil || !pc.call.runs() || !pc.node.isImperative(pc.call.args) {
 		return HostResult{}, false
 	}
@@ -115,7 +115,7 @@ func (w *pastWork) resultOfMovedItem(pc pastCall) (_ HostResult, found bool) {
 
 // oldKeyOfCommand finds the key under which the same command has run, by the digest of its arguments. Several items may
 // have that command. If it ran as items 1 and 2 and is now items 0 and 1, then 1 has kept its key, and 0 is paired with 2.
-func (w *pastWork) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
+func (w resumeDecider) oldKeyOfCommand(pc pastCall) (oldKey string, moved bool) {
 	digest := w.argumentsDigest(pc)
 	oldKeys := slices.Clone(pc.recorded.ItemsByIdentity[digest])
 	if len(oldKeys) == 0 || !w.isStillValid(pc.node, pc.host, pc.recorded.LastChange) {

@@ -14,8 +14,11 @@ import (
 
 var chosenSkip = resume.Decision{Action: resume.Skip, Reason: resume.Chosen}
 
+// placeChooser applies --from.
+type placeChooser struct{ *pastWork }
+
 // continueAt turns --from into choices: each host starts over at the named task, and skips its unfinished tasks before it.
-func (w *pastWork) continueAt(name string) error {
+func (w placeChooser) continueAt(name string) error {
 	found, err := (&selection{fullBook: w.book}).find(name)
 	if err != nil {
 		return err
@@ -30,7 +33,7 @@ func (w *pastWork) continueAt(name string) error {
 			continue
 		}
 		choose := func(n *node, action resume.Action) {
-			w.addChoice(progress.Choice{
+			w.choices.addChoice(progress.Choice{
 				Work: progress.Work{Step: n.task.Path, Host: host}, Decision: resume.Decision{Action: action, Reason: resume.Chosen},
 			})
 		}
@@ -46,7 +49,7 @@ func (w *pastWork) continueAt(name string) error {
 }
 
 // unfinishedBeforePlace omits rescue and always sections, which run as usual.
-func (w *pastWork) unfinishedBeforePlace(host string) (tasks []*node) {
+func (w placeChooser) unfinishedBeforePlace(host string) (tasks []*node) {
 	passed := false
 	for _, n := range slices.Backward(w.book.nodes) {
 		if n.isDeselected() || !n.includes(host) || slices.ContainsFunc(n.enclosingBlocks, func(f flow.Frame) bool { return f.Section != flow.Body }) {
@@ -62,7 +65,7 @@ func (w *pastWork) unfinishedBeforePlace(host string) (tasks []*node) {
 	return tasks
 }
 
-func (w *pastWork) whyNeeded(n *node, host string) string {
+func (w placeChooser) whyNeeded(n *node, host string) string {
 	switch {
 	case !n.isUserTask() || n.isSupportingTask() || n.isSafetyGate():
 		return "it is a drain, a gate, a hook or part of a built-in runbook"
@@ -80,9 +83,9 @@ func (w *pastWork) whyNeeded(n *node, host string) string {
 }
 
 // skipsByChoice reports whether --from has skipped a task, and the user has not gone back to it since.
-func (w *pastWork) skipsByChoice(n *node, host string) bool {
-	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
-		return c.Decision == chosenSkip && c.Step == n.task.Path && (c.Host == host || n.once()) && !w.startsOver(n, host, c.Position)
+func (w resumeDecider) skipsByChoice(n *node, host string) bool {
+	return slices.ContainsFunc(w.choices.listChoices(), func(c progress.Choice) bool {
+		return c.Decision == chosenSkip && c.Step == n.task.Path && (c.Host == host || n.once()) && !w.choices.startsOver(n, host, c.Position)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/plan/resume"
@@ -34,8 +35,14 @@ const (
 	laterWorkInDoubt
 )
 
+// repeatReview finds the finished commands that would run again without a certain cause.
+type repeatReview struct {
+	*pastWork
+	causes sync.Map // the causeOfWork of each progress.Key with a planned change
+}
+
 // recordCauseOfWork notes why a call makes changes. decision is what the resume does with the call, and hp is its new plan.
-func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
+func (w *repeatReview) recordCauseOfWork(n *node, decision resume.Decision, hp *HostPlan) {
 	if !n.affectsLaterTasks() || decision.Reason == resume.FollowsChange || decision.Action == resume.Ask {
 		return // The call is a check or a drain, merely follows another cause, or is still undecided.
 	}
@@ -59,7 +66,7 @@ func (w *pastWork) recordCauseOfWork(n *node, decision resume.Decision, hp *Host
 }
 
 // wasAddedByEdit takes a task of an edited runbook as new if the journal has no record of it.
-func (w *pastWork) wasAddedByEdit(n *node, decision resume.Decision, host string) bool {
+func (w *repeatReview) wasAddedByEdit(n *node, decision resume.Decision, host string) bool {
 	_, recorded := w.hostAndProgressOf(n, host)
 	recordWasDropped := decision.Reason == resume.CleanedUp // The task's block has failed, and starts over.
 	return w.runbookEdited && !recorded.HasRecord() && !recordWasDropped
@@ -67,7 +74,7 @@ func (w *pastWork) wasAddedByEdit(n *node, decision resume.Decision, host string
 
 // wasLeftInEffect reports whether a call's work was in place when the run stopped. If the call has changes now, something has
 // altered that work since, and the call restores it.
-func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPlan) bool {
+func (w *repeatReview) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPlan) bool {
 	host, recorded := w.hostAndProgressOf(n, hp.Host) // A run_once task may have run on another host.
 	switch decision.Reason {
 	case resume.Finished:
@@ -85,7 +92,7 @@ func (w *pastWork) wasLeftInEffect(n *node, decision resume.Decision, hp *HostPl
 
 // isRepeatInDoubt reports whether a finished command would run again only because it stands after added or restored work.
 // fresh has the tasks that make changes in this process.
-func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
+func (w *repeatReview) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bool) {
 	n := pc.node
 	if !pc.call.runs() || !isUnguardedCommand(pc.footprint()) { // creates or unless would decide
 		return false
@@ -110,9 +117,9 @@ func (w *pastWork) isRepeatInDoubt(pc pastCall, fresh *freshChanges) (inDoubt bo
 
 // preventUnwantedRepeat precedes the ordinary rules of a resume. It asks about a command that may have been renamed, and skips
 // one that the user has declined to repeat after an added task. If applies is false, the ordinary rules decide.
-func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ resume.Decision, applies bool) {
+func (w resumeDecider) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ resume.Decision, applies bool) {
 	// A repeat is wanted if a block's cleanup may have reverted the command, or if the user has chosen to start over.
-	if facts.CleanedUp || w.callStartsOver(pc) {
+	if facts.CleanedUp || w.choices.callStartsOver(pc) {
 		return resume.Decision{}, false
 	}
 	if w.mayBeRenamed(pc) {
@@ -127,13 +134,13 @@ func (w *pastWork) preventUnwantedRepeat(pc pastCall, facts resume.History) (_ r
 
 // decideOnRenamedCommand asks whether to run a command that may have run under another name. The choice holds until the
 // command's arguments change. If the command also follows an earlier task's change, the choice holds only for this resume.
-func (w *pastWork) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
+func (w resumeDecider) decideOnRenamedCommand(pc pastCall, facts resume.History) resume.Decision {
 	doubtID := w.doubtIDOfThisResume()
 	if !facts.FollowsChange {
 		doubtID = w.argumentsDigest(pc)
 	}
 	doubt := resume.History{Finished: true, EditUnknown: true}
-	return w.decideWithChoice(pc, doubt, doubtID)
+	return w.choices.decideWithChoice(pc, doubt, doubtID)
 }
 
 // doubtIDOfThisResume returns the doubt ID for a choice that holds only for this resume: how often the run has stopped so far.
@@ -144,7 +151,7 @@ func (w *pastWork) doubtIDOfThisResume() string {
 // userDeclinedRepeat reports whether the user has chosen to continue when asked about task n for the given reason. It considers
 // only one resume, the one to which the given position in the journal belongs.
 func (w *pastWork) userDeclinedRepeat(n *node, host string, reason resume.Reason, position int) bool {
-	return slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
+	return slices.ContainsFunc(w.choices.listChoices(), func(c progress.Choice) bool {
 		isAboutTask := c.Step == n.task.Path && c.Host == host && c.Reason == reason
 		inSameResume := w.StopsBefore(c.Position) == w.StopsBefore(position)
 		return isAboutTask && c.Action == resume.Skip && inSameResume
@@ -152,7 +159,7 @@ func (w *pastWork) userDeclinedRepeat(n *node, host string, reason resume.Reason
 }
 
 // mayBeRenamed checks these conditions for pc, which is a task (node) evaluated for one host and item.
-func (w *pastWork) mayBeRenamed(pc pastCall) bool {
+func (w resumeDecider) mayBeRenamed(pc pastCall) bool {
 	if !w.runbookEdited || !pc.call.runs() || !pc.node.isUserTask() || !isUnguardedCommand(pc.footprint()) {
 		return false
 	}
@@ -171,7 +178,7 @@ func (w *pastWork) mayBeRenamed(pc pastCall) bool {
 
 // mayStillHaveCommand reports whether the runbook may still have the command in its old task, so that the new task is a copy.
 // A call that is skipped or cannot be evaluated may have any command.
-func (w *pastWork) mayStillHaveCommand(step, host, commandIdentity string) bool {
+func (w resumeDecider) mayStillHaveCommand(step, host, commandIdentity string) bool {
 	n := w.book.byPath(step)
 	return n != nil && slices.ContainsFunc(w.callsOf(n, host, nil), func(pc pastCall) bool {
 		return !pc.call.runs() || w.book.identities.Compare(commandIdentity, pc.call.args) == identity.Same
@@ -204,4 +211,14 @@ func hasSucceeded(entries []progress.Entry, task progress.Key, changeID string) 
 		isSuccess := e.Kind == progress.Made || e.Kind == progress.Unchanged
 		return isSuccess && e.Step == task.Step && e.Host == task.Host && e.Change == changeID
 	})
+}
+
+// repeatOnlyIfChosen returns repeat if the user has chosen to start over. Otherwise the command does not run again.
+func (w *repeatReview) repeatOnlyIfChosen(pc pastCall, repeat resumption) resumption {
+	decision := w.choices.decideWithChoice(pc, resume.History{Finished: true, MayFollow: true}, w.doubtIDOfThisResume())
+	if decision.Action != resume.StartOver {
+		return resumeDecider{w.pastWork}.skipCall(pc, decision)
+	}
+	repeat.decision = decision
+	return repeat
 }

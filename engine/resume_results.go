@@ -106,7 +106,7 @@ func (w *pastWork) hasRepairedFailure(block *Rolling, host string) bool {
 }
 
 // reuseResult resumes an ordinary call. It first deals with the calls that have no result to reuse.
-func (w *pastWork) reuseResult(pc pastCall) resumption {
+func (w resumeDecider) reuseResult(pc pastCall) resumption {
 	n := pc.node
 	if failure := w.failureToReplay(n, pc.call); failure != nil { // The call fails as before, without another try.
 		return resumption{replayedFailure: failure}
@@ -126,7 +126,7 @@ func (w *pastWork) reuseResult(pc pastCall) resumption {
 }
 
 // reuseOutputs gives a call its recorded result, and decides whether the call is planned again.
-func (w *pastWork) reuseOutputs(pc pastCall) resumption {
+func (w resumeDecider) reuseOutputs(pc pastCall) resumption {
 	r := w.loadRecordedResult(pc)
 	r.ranUnchanged = pc.recorded.UnchangedItems[pc.call.item] // A command has run, but changed_when was false.
 
@@ -160,7 +160,7 @@ func (pc pastCall) hasLostOutputs(r resumption) bool {
 }
 
 // resumeWithLostOutputs takes the least intrusive of three ways to continue.
-func (w *pastWork) resumeWithLostOutputs(pc pastCall, r resumption, laterWork supersession) resumption {
+func (w resumeDecider) resumeWithLostOutputs(pc pastCall, r resumption, laterWork supersession) resumption {
 	n, c := pc.node, pc.call
 	// 1. Plan the call again, if that gives the same outputs and repeats no change.
 	if !laterWork.supersedes && !r.hasActed() {
@@ -183,7 +183,7 @@ func (w *pastWork) resumeWithLostOutputs(pc pastCall, r resumption, laterWork su
 }
 
 // isChangeAlreadyMade reports whether the journal shows a change of the call, such as its command, that must not be repeated.
-func (w *pastWork) isChangeAlreadyMade(pc pastCall, changeID string) bool {
+func (w resumeDecider) isChangeAlreadyMade(pc pastCall, changeID string) bool {
 	// An ID begins with the name of its host, and a run_once task may have run on another host than it would now.
 	hostNow, hostThen := pc.call.host, pc.host
 	if rest, found := strings.CutPrefix(changeID, pc.node.machineOf(hostNow)+"/"); found {

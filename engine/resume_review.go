@@ -8,7 +8,6 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
-	"github.com/zclconf/go-cty/cty"
 )
 
 // Suppose that a run writes app.conf and then fails, and that somebody repairs the file by hand. The journal cannot show that
@@ -28,6 +27,13 @@ import (
 // The plan cannot check a file whose path comes from a command that has to run again, so the run checks it just before the task
 // acts. A run cannot ask this question. It refuses the task, and records a "late doubt", about which the next resume asks.
 
+// hostReview compares finished calls with their hosts. It leaves files, answers and repeats to fileReview, answerReview and repeatReview.
+type hostReview struct {
+	*pastWork
+	reviewed         syncSet[progress.Work] // the calls that have been compared, by the plan or else by the run
+	overwrittenReads syncSet[progress.Work] // the reads that cannot be repeated, as of a password that the run has since replaced
+}
+
 // resumeCall decides how the plan resumes the call c of task n. Built-in tasks and hooks are not reviewed.
 func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) resumption {
 	if !p.b.resumesByJournal() {
@@ -37,7 +43,7 @@ func (p *planner) resumeCall(ctx context.Context, n *node, c *call, s Scope) res
 	if isNewRun := w == nil; isNewRun {
 		return resumption{}
 	}
-	fromJournal := w.decideResumption(n, c, s, &p.fresh)
+	fromJournal := resumeDecider{w}.decideResumption(n, c, s, &p.fresh)
 	isSkipped := c.skip != "" // The runbook itself excludes the call, for example with a false "when".
 	if p.onlyLooksForWork() || !n.isUserTask() || isSkipped {
 		return fromJournal
@@ -52,22 +58,22 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 	personMayHaveActed := w.mayAsk(pc.node) // false if the resume only replays an unedited run after a crash
 
 	// 1. The file. This is the only check that can work without the call's arguments.
-	file := w.inspectFile(ctx, pc, fromJournal, &p.fresh)
+	file := fileReview{w}.inspectFile(ctx, pc, fromJournal, &p.fresh)
 	if canReviewNow := hasArguments || file != fileUnknown; canReviewNow {
-		w.reviewed.add(pc.work()) // The run reviews the other calls when it reaches them.
+		w.review.reviewed.add(pc.work()) // The run reviews the other calls when it reaches them.
 	}
 	if file == fileChanged || (file == fileMissing && personMayHaveActed) {
-		return w.decideOnFile(pc)
+		return fileReview{w}.decideOnFile(pc)
 	}
 	if !hasArguments {
 		return fromJournal
 	}
 
 	// 2. The lost output.
-	lost := w.recheckLostAnswer(ctx, pc, fromJournal)
+	lost := w.review.recheckLostAnswer(ctx, pc, fromJournal)
 	if lost.overwritten {
-		w.overwrittenReads.add(pc.work())
-		fromJournal.refusal = w.refuseIfOverwritten(pc.node, pc.call)
+		w.review.overwrittenReads.add(pc.work())
+		fromJournal.refusal = w.review.refuseIfOverwritten(pc.node, pc.call)
 		return fromJournal
 	}
 	if lost.AnswerChanged {
@@ -79,22 +85,12 @@ func (p *planner) reviewAgainstHost(ctx context.Context, pc pastCall, fromJourna
 
 	// 3. The doubtful repeat.
 	reason := fromJournal.decision.Reason
-	if (reason == resume.FollowsChange || (reason == resume.Edited && w.isSucceededCommand(pc))) && w.isRepeatInDoubt(pc, &p.fresh) {
-		return w.repeatOnlyIfChosen(pc, fromJournal)
+	if (reason == resume.FollowsChange || (reason == resume.Edited && w.isSucceededCommand(pc))) && w.repeats.isRepeatInDoubt(pc, &p.fresh) {
+		return w.repeats.repeatOnlyIfChosen(pc, fromJournal)
 	}
 
 	// 4. The effect.
 	return p.reviewEffectOfCall(ctx, pc, fromJournal)
-}
-
-// repeatOnlyIfChosen returns repeat if the user has chosen to start over. Otherwise the command does not run again.
-func (w *pastWork) repeatOnlyIfChosen(pc pastCall, repeat resumption) resumption {
-	decision := w.decideWithChoice(pc, resume.History{Finished: true, MayFollow: true}, w.doubtIDOfThisResume())
-	if decision.Action != resume.StartOver {
-		return w.skipCall(pc, decision)
-	}
-	repeat.decision = decision
-	return repeat
 }
 
 // reviewEffectOfCall compares a finished call with the host, and asks the user if there is a difference.
@@ -104,7 +100,7 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, fromJourn
 		return fromJournal // This host cannot show whether the work is in effect.
 	}
 	if fromJournal.decision.Reason == resume.OutputLost { // At most a digest of the old output is left to compare with.
-		return p.askAboutExternalChange(pc, fromJournal, w.findExternalChangeByDigest(ctx, pc))
+		return p.askAboutExternalChange(pc, fromJournal, w.review.findExternalChangeByDigest(ctx, pc))
 	}
 	// The status is from before the resume. A call whose "when" was false then is finished too, but has no effect to check.
 	hasRun := fromJournal.decision.Reason == resume.Finished && fromJournal.result.Status != event.Skipped
@@ -113,17 +109,17 @@ func (p *planner) reviewEffectOfCall(ctx context.Context, pc pastCall, fromJourn
 	if !hasRun || getsNewPlan {
 		return fromJournal
 	}
-	return p.askAboutExternalChange(pc, fromJournal, w.findExternalChange(ctx, pc, fromJournal))
+	return p.askAboutExternalChange(pc, fromJournal, w.review.findExternalChange(ctx, pc, fromJournal))
 }
 
 // findExternalChange checks a finished call again. r is the decision that the journal alone has led to. The zero result means
 // that nothing has changed.
-func (w *pastWork) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
+func (w *hostReview) findExternalChange(ctx context.Context, pc pastCall, r resumption) externalChange {
 	stateAtStop := w.stateAtStop(pc.node, pc.work())
 	now := w.checkNow(ctx, pc)
 	if now.state == progress.Intact {
 		if pc.isRead() { // It still passes, but may print something else.
-			return w.compareAnswers(ctx, pc, r.result.Outputs, now)
+			return w.answers.compareAnswers(ctx, pc, r.result.Outputs, now)
 		}
 		return externalChange{}
 	}
@@ -151,7 +147,7 @@ func judgeFailingCheck(stateAtStop string) externalChange {
 
 // judgeMissingWork handles a finished change that is no longer in effect, or cannot be checked.
 // r.assumedCause, if set, is a later change of the same run, such as a shell command, that may have reverted the work.
-func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stateNow string) (found externalChange) {
+func (w *hostReview) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stateNow string) (found externalChange) {
 	if stateAtStop == progress.Intact { // The run left the work in effect, so somebody else has reverted it.
 		found.WorkReverted = true
 		return found
@@ -160,32 +156,8 @@ func (w *pastWork) judgeMissingWork(pc pastCall, r resumption, stateAtStop, stat
 		// Without a state from the stop, nothing shows whether it was that task or somebody else. So ask.
 		found.WorkReverted = stateAtStop == stateUndetermined && stateNow == progress.Altered
 		// For example, the work has started a service, and a failed block's cleanup has stopped it. The block's retry may need it.
-		found.MayHavePrepared = w.failedBlockAfter(pc) != ""
+		found.MayHavePrepared = preparationFinder{w.pastWork}.failedBlockAfter(pc) != ""
 	}
-	return found
-}
-
-// findExternalChangeByDigest replaces findExternalChange for a read whose original answer is not stored, for example because it may be
-// secret. At most a digest is left to compare with. An answer that differs every time, such as a new token, is not a change.
-func (w *pastWork) findExternalChangeByDigest(ctx context.Context, pc pastCall) (found externalChange) {
-	originalDigest := w.originalAnswerDigest(pc)
-	if !pc.isRead() || pc.footprint().Volatile {
-		return found
-	}
-	now := w.checkNow(ctx, pc)
-	if now.state != progress.Intact {
-		return found
-	}
-	present := w.book.answerDigest(pc.node, now.outputs)
-	if originalDigest == "" { // Nothing can be compared, so assume a change if later work may rely on the answer.
-		found.AnswerChanged = w.hasChangeAfter(pc, (*node).affectsLaterTasks)
-	} else {
-		found.AnswerChanged = present != originalDigest && w.isStableAnswer(ctx, pc, present)
-	}
-	found.repeatsRead = found.AnswerChanged
-	found.oldLost = true
-	found.oldValue = w.showAnswer(pc, cty.NilVal)
-	found.newValue = w.showAnswer(pc, now.outputs)
 	return found
 }
 
@@ -212,8 +184,8 @@ type externalChange struct {
 func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, change externalChange) resumption {
 	w := p.b.past
 	change.Finished = true // Only finished calls get here.
-	doubtID := w.doubtIDOfExternalChange(pc, change)
-	decision := w.decideWithChoice(pc, change.History, doubtID) // This also records a new choice.
+	doubtID := w.review.doubtIDOfExternalChange(pc, change)
+	decision := w.choices.decideWithChoice(pc, change.History, doubtID) // This also records a new choice.
 	// The reason Finished means that nothing speaks against skipping the call.
 	if changeMatters := decision.Reason != resume.Finished; changeMatters {
 		return p.resumptionAfterChange(pc, decision, change)
@@ -221,7 +193,7 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 	if userHasChosen := w.engine.cfg.OnDoubt != resume.NoChoice; userHasChosen && change.repeatsRead {
 		// If a task runs on "installed && enabled", the user may have been asked about only one read, but the run needs both.
 		// Skip is how the choice to continue is stored. The read is still repeated, because of its doubt ID.
-		accepted := w.choose(pc, resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}, doubtID)
+		accepted := w.choices.choose(pc, resume.Decision{Action: resume.Skip, Reason: resume.AnswerChanged}, doubtID)
 		return p.resumptionAfterChange(pc, accepted, change)
 	}
 	return fromJournal
@@ -232,7 +204,7 @@ func (p *planner) askAboutExternalChange(pc pastCall, fromJournal resumption, ch
 //
 // A read gets a new doubt ID each time it runs. Any other call gets one each time the run stops and checks that finished
 // call.
-func (w *pastWork) doubtIDOfExternalChange(pc pastCall, change externalChange) string {
+func (w *hostReview) doubtIDOfExternalChange(pc pastCall, change externalChange) string {
 	if change.repeatsRead {
 		positionInJournal := pc.recorded.End
 		return repeatedReadPrefix + strconv.Itoa(positionInJournal)
@@ -244,7 +216,7 @@ func (w *pastWork) doubtIDOfExternalChange(pc pastCall, change externalChange) s
 // resumptionAfterChange computes the resumption anew, because a choice may just have been recorded. It then adds what the plan
 // shows to the user.
 func (p *planner) resumptionAfterChange(pc pastCall, decision resume.Decision, change externalChange) resumption {
-	r := p.b.past.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
+	r := resumeDecider{p.b.past}.decideResumption(pc.node, pc.call, pc.scope, &p.fresh)
 	r.decision = decision
 	r.external = change
 	r.assumedCause = nil // What the host has shown replaces the journal's guess at a cause.
@@ -262,22 +234,22 @@ func (a *attempt) checkResumedCall(ctx context.Context, s Scope, resumed resumpt
 		return lateDoubtError(pc, "the task has finished earlier in this run, but may have to run again")
 	}
 	// Each call is reviewed once: by the plan, or else here at its first attempt.
-	needsReview := w.reviewed.add(pc.work())
+	needsReview := w.review.reviewed.add(pc.work())
 	if needsReview && a.n.isUserTask() && a.call.runs() {
 		if err := a.r.reviewCallLate(ctx, pc, resumed); err != nil {
 			return err
 		}
 	}
-	return w.refuseIfOverwritten(a.n, a.call) // The plan or reviewCallLate may have added the call to w.overwrittenReads.
+	return w.review.refuseIfOverwritten(a.n, a.call) // The plan or reviewCallLate may have added the call to w.review.overwrittenReads.
 }
 
 // reviewCallLate reads the host to look for three dangers, and acts on the first that it finds.
 func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumption) error {
 	w := r.b.past
-	switch lost := w.recheckLostAnswer(ctx, pc, resumed); {
+	switch lost := w.review.recheckLostAnswer(ctx, pc, resumed); {
 	// The call writes a file that has changed since the call ran.
-	case w.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
-		r.recordLateDoubt(ctx, pc, resume.WorkReverted, w.doubtIDOfChangedFile(pc))
+	case fileReview{w}.inspectFile(ctx, pc, resumed, &r.fresh) == fileChanged:
+		r.recordLateDoubt(ctx, pc, resume.WorkReverted, fileReview{w}.doubtIDOfChangedFile(pc))
 		return lateDoubtError(pc, "the task would overwrite a file that has changed since the task ran")
 
 	// The call reads another value than it did at first, and this controller does not have the first value.
@@ -290,7 +262,7 @@ func (r *run) reviewCallLate(ctx context.Context, pc pastCall, resumed resumptio
 	// The call reads a secret, such as an old password, that the run has since replaced. The secret was not stored, so no choice
 	// is safe and there is nothing to ask. checkResumedCall refuses every attempt of such a call.
 	case lost.overwritten:
-		w.overwrittenReads.add(pc.work())
+		w.review.overwrittenReads.add(pc.work())
 	}
 	return nil
 }
@@ -308,34 +280,4 @@ func lateDoubtError(pc pastCall, saw string) error {
 		"a choice between continuing and starting over",
 		"resume the run again, and answer the question",
 	)}
-}
-
-// The next resume finds the recorded doubts in w.LateDoubts, and calls the two functions below.
-
-// applyChoiceToLateDoubts settles all recorded doubts, if the user has made a choice.
-func (w *pastWork) applyChoiceToLateDoubts() {
-	for _, doubt := range w.LateDoubts {
-		doubt.Action = w.engine.cfg.OnDoubt.Action()
-		if userHasChosen := doubt.Action != resume.Ask; userHasChosen {
-			w.addChoice(doubt)
-		}
-	}
-}
-
-// addLateDoubts lists the recorded doubts in the plan, even if this plan cannot evaluate their calls either.
-func (w *pastWork) addLateDoubts() {
-	for _, doubt := range w.LateDoubts {
-		n := w.book.byPath(doubt.Step)
-		if n == nil { // An edit has removed the task.
-			continue
-		}
-		item := resume.Item{Decision: doubt.Decision, Host: doubt.Host}
-		item.Action = w.engine.cfg.OnDoubt.Action()
-		if doubt.Reason == resume.AnswerChanged {
-			item.Old = "(not recorded)"
-			item.New = "(read during the run)"
-			item.OldLost = true
-		}
-		w.listItem(n, doubt.Item, item)
-	}
 }

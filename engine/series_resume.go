@@ -38,13 +38,13 @@ func (w *pastWork) startHostOver(host string, reason resume.Reason) {
 	for _, n := range w.book.nodes {
 		work, begun := progress.Work{Step: n.task.Path, Host: host}, w.progressOf(n, host).BegunItems
 		for work.Item = range begun {
-			w.addChoice(progress.Choice{Work: work, Decision: resume.Decision{Action: resume.StartOver, Reason: reason}})
+			w.choices.addChoice(progress.Choice{Work: work, Decision: resume.Decision{Action: resume.StartOver, Reason: reason}})
 		}
 		if len(begun) > 0 {
 			return
 		}
 		if w.checkCount(work) > 0 {
-			w.addChoice(progress.Choice{Work: work, Decision: resume.Decision{Action: resume.StartOver, Reason: resume.FollowsChange}})
+			w.choices.addChoice(progress.Choice{Work: work, Decision: resume.Decision{Action: resume.StartOver, Reason: resume.FollowsChange}})
 		}
 	}
 }

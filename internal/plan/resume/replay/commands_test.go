@@ -35,7 +35,7 @@ func TestStoredCommands(t *testing.T) {
 	} {
 		r := newReviewer(Config{Past: journalWithCommand(t, c.later), SiteEdited: c.edited}, nil)
 		r.predictedResume = &dryRun{reached: map[address]*dryRunCall{{key: "a"}: {}}}
-		r.reviewCommands()
+		commandReview{r}.reviewCommands()
 		var action resume.Action
 		for _, item := range r.recordedCalls[0].commandItems {
 			action = item.Action
@@ -74,8 +74,8 @@ func TestACleanupAfterAFinishedCommand(t *testing.T) {
 		r := newReviewer(Config{Past: past}, nil)
 		r.predictedResume = &dryRun{reached: map[address]*dryRunCall{{step, "a"}: {}}}
 		failure := r.recordedCalls[0]
-		r.reviewCleanups(failure, r.predictedResume)
-		r.reviewCommands()
+		cleanupReview{r}.reviewCleanups(failure, r.predictedResume)
+		commandReview{r}.reviewCommands()
 		assert.Equal(t, want, failure.commandItems[0].Action, step)
 	}
 }
@@ -86,7 +86,7 @@ func TestRepeatedEarlierWorkPutsACommandOnItsHostInDoubt(t *testing.T) {
 		r := newReviewer(Config{Past: past}, nil)
 		r.predictedResume = &dryRun{reached: map[address]*dryRunCall{{key: "a"}: {}}}
 		r.recordedCalls[0].startOverArranged = true
-		r.reviewCommands()
+		commandReview{r}.reviewCommands()
 		assert.Equal(t, want, r.recordedCalls[1].commandItems[0].Action, host)
 	}
 }

@@ -36,7 +36,7 @@ func (c *Call) SetFile(hostsAndPath []string) {
 
 // keepFile is called before the resume, when the user chooses to keep a file. It marks all finished writes of that file, and
 // queues an amendment for each: a journal entry that adds the decision to the recorded call.
-func (r *reviewer) keepFile(fileID string) {
+func (r fileReview) keepFile(fileID string) {
 	for _, write := range r.recordedCalls {
 		if d := r.describe(write); d.fileID() == fileID && write.facts.Finished {
 			write.keepsFile = true
@@ -62,7 +62,7 @@ func (c *Call) replayKeptFile(original *pastCall) (string, error) {
 }
 
 // stopKeepingEditedFiles applies the rules. dry is an execution of the present script that has changed nothing.
-func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
+func (r fileReview) stopKeepingEditedFiles(dry *dryRun) {
 	for _, c := range r.recordedCalls {
 		addressInLastResume := address{c.Scope, c.skippedKey}
 		description, isAsInLastResume := r.descriptions[addressInLastResume]
@@ -81,7 +81,7 @@ func (r *reviewer) stopKeepingEditedFiles(dry *dryRun) {
 
 // reviewKeptWrite applies rule 3 to a write with new arguments. dry.calls lists the calls of the present script in order,
 // each with the recorded call that has supplied its result.
-func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
+func (r fileReview) reviewKeptWrite(c *pastCall, dry *dryRun) {
 	i := slices.IndexFunc(dry.calls, func(v *dryRunCall) bool { return v.record != nil && v.record.address() == c.address() })
 	if i < 0 {
 		return // the dry run has not reached the write, but the real run may, so the file stays kept
@@ -96,7 +96,7 @@ func (r *reviewer) reviewKeptWrite(c *pastCall, dry *dryRun) {
 }
 
 // stopKeepingFile lets the resume overwrite a file that was kept.
-func (r *reviewer) stopKeepingFile(c *pastCall) {
+func (r fileReview) stopKeepingFile(c *pastCall) {
 	c.keepsFile = false
 	r.decideRetry(c)
 	r.updatePrediction()

@@ -33,24 +33,27 @@ func RecordAnswers(ctx context.Context, cfg Config, run DryRunFunc) error {
 	if len(r.needsPresentAnswer) == 0 {
 		return nil
 	}
-	r.fetchMissingAnswers()
-	r.repeatCachedReads(ctx)
+	stopRecorder{r}.fetchMissingAnswers()
+	stopRecorder{r}.repeatCachedReads(ctx)
 	for _, c := range r.recordedCalls {
 		// The digest of a task's source files, such as templates, lets a resume see that they were edited.
 		if sources := r.sourceDigests[c.address().digest()]; sources != "" {
 			r.addDecisions(c.amendment(SourcesAtStop, sources))
 		}
 		if now := r.presentAnswer(c); now.Value != "" && !now.DoNotRecord {
-			r.decisions = append(r.decisions, r.entryAtStop(c, now))
+			r.decisions = append(r.decisions, stopRecorder{r}.entryAtStop(c, now))
 		}
 	}
 	r.log.cfg.Review.entries = r.decisions
 	return r.log.RecordReview(ctx)
 }
 
+// stopRecorder repeats the reads of a run that has stopped.
+type stopRecorder struct{ *reviewer }
+
 // fetchMissingAnswers replays the script up to its stop. On the way, it asks the hosts for each needed answer that
 // r.hostAnswers lacks.
-func (r *reviewer) fetchMissingAnswers() {
+func (r stopRecorder) fetchMissingAnswers() {
 	r.executeDryRun(&dryRun{replaysAll: true, stopsAtNewCall: true}, nil)
 }
 
@@ -58,7 +61,7 @@ func (r *reviewer) fetchMissingAnswers() {
 const cacheAge = 12 * time.Second
 
 // repeatCachedReads waits for the cache of Proxmox VE, and fetches again the answers that the run's changes may alter.
-func (r *reviewer) repeatCachedReads(ctx context.Context) {
+func (r stopRecorder) repeatCachedReads(ctx context.Context) {
 	cached := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return r.describe(c).Cached && r.past.runMayHaveOverwritten(c) })
 	if len(cached) == 0 || r.cfg.Sleep == nil {
 		return
@@ -73,7 +76,7 @@ func (r *reviewer) repeatCachedReads(ctx context.Context) {
 }
 
 // entryAtStop builds the record of the answer that a call gave when the run stopped.
-func (r *reviewer) entryAtStop(c *pastCall, answer Answer) pendingEntry {
+func (r stopRecorder) entryAtStop(c *pastCall, answer Answer) pendingEntry {
 	// The fixed answers InEffect and NotInEffect contain no data from a host, so only they may enter the journal.
 	belongsInPrivateFile := !isStateVerdict(answer.Value)
 	e := pendingEntry{Entry: c.amendment(AnswerAtStop, answer.Value), private: belongsInPrivateFile}
@@ -95,7 +98,7 @@ func (r *reviewer) entryAtStop(c *pastCall, answer Answer) pendingEntry {
 }
 
 // answerChangedBeforeStop compares the answer at the stop with the first answer: by checksum if possible, and otherwise by value.
-func (r *reviewer) answerChangedBeforeStop(c *pastCall, checksumAtStop string) bool {
+func (r stopRecorder) answerChangedBeforeStop(c *pastCall, checksumAtStop string) bool {
 	if first := r.log.recordedChecksum(c.Entry); first != "" {
 		return first != checksumAtStop
 	}

@@ -44,11 +44,11 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 
 	// 2. Let the user's edits take effect where calls would be skipped: in completed steps, and in the writes of files that an
 	// earlier resume was told to keep.
-	r.stopKeepingEditedFiles(fullReplay)
+	fileReview{r}.stopKeepingEditedFiles(fullReplay)
 	r.updatePrediction()
-	r.reopenEditedSteps()
-	r.stopKeepingEditedFiles(r.predictedResume) // again, for the writes in the steps that were just reopened
-	skips, err := r.continueAtStep()
+	editReview{r}.reopenEditedSteps()
+	fileReview{r}.stopKeepingEditedFiles(r.predictedResume) // again, for the writes in the steps that were just reopened
+	skips, err := placeReview{r}.continueAtStep()
 	if err != nil {
 		return Review{Refusal: err}
 	}
@@ -57,21 +57,21 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	beforeRetries := r.predictedResume // A retry may lead the script to new calls, which must not be mistaken for edits.
 	hasNewFailure := r.past.hasUnreviewedFailure()
 	if hasNewFailure {
-		r.reviewFailures()
+		failureReview{r}.reviewFailures()
 	}
-	r.reviewAlwaysUndos()
-	r.reviewUnfinishedUndos()
-	r.reviewAdditions(beforeRetries)
-	r.reviewEdits(beforeRetries)
+	undoReview{r}.reviewAlwaysUndos()
+	undoReview{r}.reviewUnfinishedUndos()
+	editReview{r}.reviewAdditions(beforeRetries)
+	editReview{r}.reviewEdits(beforeRetries)
 	r.arrangeStartOvers()
 
 	// 4. Knowing that work, judge what other people have changed on the hosts. More work may start over.
-	r.reviewAnswers()
-	r.reviewFiles()
+	answerReview{r}.reviewAnswers()
+	fileReview{r}.reviewFiles()
 	r.reviewBoots()
 	r.arrangeStartOvers()
 	before := len(r.decisions)
-	abandoned := r.reviewCommands()
+	abandoned := commandReview{r}.reviewCommands()
 	if len(r.decisions) > before {
 		r.updatePrediction()
 	}
@@ -79,11 +79,12 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	if hasNewFailure {
 		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again
 	}
-	r.markUnpredictedRepeats()
-	return Review{Items: append(skips, r.items()...), Refusal: r.refusal, entries: r.decisions, skipped: r.skippedCalls(), abandoned: abandoned}
+	listing := reviewListing{r}
+	listing.markUnpredictedRepeats()
+	return Review{Items: append(skips, listing.items()...), Refusal: r.refusal, entries: r.decisions, skipped: listing.skippedCalls(), abandoned: abandoned}
 }
 
-// reviewer is the state of ReviewPast.
+// reviewer is the state of ReviewPast. Each job of the review is a type that embeds it, such as failureReview.
 type reviewer struct {
 	*findings // what all dry runs have learnt: the description and the present result of each call
 	cfg       Config

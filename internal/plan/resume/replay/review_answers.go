@@ -33,8 +33,11 @@ import (
 //
 // After the user has chosen between continuing and starting over, the review is made again, with that choice in r.choice.
 
+// answerReview judges the present answers of finished calls.
+type answerReview struct{ *reviewer }
+
 // reviewAnswers reviews each call. Unexplained answers are judged together, because they may only matter in combination.
-func (r *reviewer) reviewAnswers() {
+func (r answerReview) reviewAnswers() {
 	var unexplained []*pastCall
 	for _, c := range r.recordedCalls {
 		if !r.isWorthComparing(c) {
@@ -43,10 +46,10 @@ func (r *reviewer) reviewAnswers() {
 		first, present := r.firstAnswer(c), r.presentAnswer(c).Value
 		switch {
 		case r.isFirstAnswerLost(c): // It was secret, or is stored on another controller.
-			r.reviewLostAnswer(c)
+			lostReview{r.reviewer}.reviewLostAnswer(c)
 		case r.predictedResume.executesAgain(c): // The script will not see the first answer anyway.
 		case isStateVerdict(present): // The call declares a state, such as a file's content, which is InEffect or NotInEffect.
-			r.reviewDeclaredState(c)
+			revertReview{r.reviewer}.reviewDeclaredState(c)
 		case r.hasAdjustedAnswer(c):
 			// The call lists guests, and its present answer already leaves out the run's own changes. It must not be made again,
 			// because only its replay checks that the guests are still the same ones.
@@ -54,7 +57,7 @@ func (r *reviewer) reviewAnswers() {
 				unexplained = append(unexplained, c)
 			}
 		case present == first: // This can hide a change: a directory was missing, the run created it, and it is missing again.
-			r.reviewUnchangedAnswer(c)
+			revertReview{r.reviewer}.reviewUnchangedAnswer(c)
 
 		// From here on the answers differ, and each case is a harmless explanation.
 		case r.isInCompletedStep(c) && r.stepMadeChanges(c): // The read was for its step's changes, which are finished.
@@ -64,7 +67,7 @@ func (r *reviewer) reviewAnswers() {
 		case r.untouchedSinceCrash || r.isOwnChange(c): // The run has caused the difference, so the first answer stays.
 		case r.isOnlyVolatile(c): // The answer differs every time, like a date, so the first answer stays.
 		case !c.isMarkedForRepeat() && r.actsLikeFirstAnswer(c): // The script ignores the details that differ.
-			r.reviewUnchangedAnswer(c)
+			revertReview{r.reviewer}.reviewUnchangedAnswer(c)
 
 		default: // Somebody else seems to have changed the data.
 			r.removeOwnChanges(c)
@@ -74,7 +77,7 @@ func (r *reviewer) reviewAnswers() {
 	r.reviewNewAnswers(unexplained)
 }
 
-func (r *reviewer) isWorthComparing(c *pastCall) bool {
+func (r answerReview) isWorthComparing(c *pastCall) bool {
 	hasPresentAnswer := r.presentAnswer(c).Value != ""
 	userAcceptedDifference := c.keepsFile
 	isNoLongerMade := c.invalidated && !r.predictedResume.reaches(c)
@@ -82,7 +85,7 @@ func (r *reviewer) isWorthComparing(c *pastCall) bool {
 }
 
 // stepMadeChanges reports whether the step around a read has changed anything. If not, the read was made for later work.
-func (r *reviewer) stepMadeChanges(read *pastCall) bool {
+func (r answerReview) stepMadeChanges(read *pastCall) bool {
 	step := r.past.stepAround(read.Scope)
 	return slices.ContainsFunc(r.recordedCalls, func(other *pastCall) bool {
 		return other.Kind == ChangeDone && !other.isNotification() && r.past.isInside(other.Scope, step)
@@ -91,12 +94,12 @@ func (r *reviewer) stepMadeChanges(read *pastCall) bool {
 
 // isOwnChange reports whether the run's own changes explain the present answer of a read. A run that stops in an orderly way
 // checks its reads a last time. If it got the present answer then, nothing has happened since.
-func (r *reviewer) isOwnChange(read *pastCall) bool {
+func (r answerReview) isOwnChange(read *pastCall) bool {
 	return r.presentAnswer(read).Value == r.answerAtStop(read) || r.showsLaterWrite(read)
 }
 
 // showsLaterWrite reports whether the run has written the same file or guest after a read, and that write is still in effect.
-func (r *reviewer) showsLaterWrite(read *pastCall) bool {
+func (r answerReview) showsLaterWrite(read *pastCall) bool {
 	if read.On == Anything { // it is not known which file or guest was read
 		return false
 	}
@@ -112,7 +115,7 @@ func (r *reviewer) showsLaterWrite(read *pastCall) bool {
 }
 
 // reviewNewAnswers decides about the reads whose answers have changed.
-func (r *reviewer) reviewNewAnswers(changed []*pastCall) {
+func (r answerReview) reviewNewAnswers(changed []*pastCall) {
 	if len(changed) == 0 {
 		return
 	}
@@ -163,7 +166,7 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 
 // updateRetryDescriptions keeps the plan from announcing the retry of a failed "install 1.0" that the script no longer calls.
 // It compares the changes that the script would make with the first answers and with the present ones.
-func (r *reviewer) updateRetryDescriptions() {
+func (r answerReview) updateRetryDescriptions() {
 	// A new dry run sees the answers that usePresentAnswer has just recorded. r.predictedResume was made before that.
 	withPresentAnswers := r.dryRunWith()
 	withFirstAnswers := r.predictedResume
@@ -185,7 +188,7 @@ func (r *reviewer) updateRetryDescriptions() {
 }
 
 // classifyNewAnswers applies the rules above to the reads whose answers have changed.
-func (r *reviewer) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*pastCall) {
+func (r answerReview) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*pastCall) {
 	for _, c := range changed {
 		dry := r.dryRunWithPresentAnswers(c)
 		mayBeOwnChange := r.mayHaveChangedDuringRun(c)
@@ -210,12 +213,12 @@ func (r *reviewer) classifyNewAnswers(changed []*pastCall) (harmless, doubts []*
 }
 
 // unblocksResume reports whether a dry run gets past a check that would stop the resume before its first change.
-func (r *reviewer) unblocksResume(dry *dryRun) bool {
+func (r answerReview) unblocksResume(dry *dryRun) bool {
 	return dry.getsFurther(r.predictedResume) && len(r.predictedResume.plannedChanges()) == 0
 }
 
 // altersUnfinishedWork reports whether only one of the two dry runs fails, or their unfinished changes differ.
-func (r *reviewer) altersUnfinishedWork(dry *dryRun) bool {
+func (r answerReview) altersUnfinishedWork(dry *dryRun) bool {
 	if r.unblocksResume(dry) {
 		return false
 	}
@@ -225,7 +228,7 @@ func (r *reviewer) altersUnfinishedWork(dry *dryRun) bool {
 }
 
 // describeOmitted names the remaining work that a dry run with a new answer leaves out, or returns "".
-func (r *reviewer) describeOmitted(dry *dryRun) string {
+func (r answerReview) describeOmitted(dry *dryRun) string {
 	omitted := lists.Filter(r.predictedResume.plannedChanges(), func(at address) bool { return dry.reached[at] == nil })
 	if dry.failed() || len(dry.plannedChanges()) >= len(r.predictedResume.plannedChanges()) {
 		return "" // the missing calls come after the error, or merely have other arguments
@@ -236,7 +239,7 @@ func (r *reviewer) describeOmitted(dry *dryRun) string {
 
 // mayNeedFirstAnswer reports whether one of the cases applies. withPresentAnswer is a dry run of the script in which the
 // read has returned its present answer.
-func (r *reviewer) mayNeedFirstAnswer(read *pastCall, withPresentAnswer *dryRun) bool {
+func (r answerReview) mayNeedFirstAnswer(read *pastCall, withPresentAnswer *dryRun) bool {
 	switch {
 	case withPresentAnswer.failed(): // The script rejects the present answer, and keeping the first one would hide that.
 		return false
@@ -250,7 +253,7 @@ func (r *reviewer) mayNeedFirstAnswer(read *pastCall, withPresentAnswer *dryRun)
 }
 
 // finishedCommandUsedAnswer reports whether a new command, such as "backup v3", would take the place of a finished one.
-func (r *reviewer) finishedCommandUsedAnswer(withPresentAnswer *dryRun) bool {
+func (r answerReview) finishedCommandUsedAnswer(withPresentAnswer *dryRun) bool {
 	for newCall := range r.findReplacements(withPresentAnswer) {
 		if r.descriptions[newCall].IsCommand {
 			return true

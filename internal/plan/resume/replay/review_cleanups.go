@@ -12,9 +12,12 @@ import (
 //     commands in the code around the step, because the mount may be there.
 //  2. Otherwise nothing shows which calls belong together. The user is asked about both the mount and the unmount.
 
+// cleanupReview finds the work that the script may have reverted after a failure.
+type cleanupReview struct{ *reviewer }
+
 // reviewCleanups notes the facts for resume.Decide that follow from one failed call. withoutFailures is a dry run, an execution of
 // the script that changes nothing, in which that call succeeds.
-func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
+func (r cleanupReview) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 	earlier := lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.position < failure.position && r.isSuccessfulChange(c) })
 	cleanups := r.findCleanups(failure, earlier, withoutFailures)
 	if len(cleanups) == 0 {
@@ -47,7 +50,7 @@ func (r *reviewer) reviewCleanups(failure *pastCall, withoutFailures *dryRun) {
 // findCleanups returns the successful changes after a failure that show either of two signs:
 //   - continuesFailedWork: it is near the failure, on the machine of the failed call or of an earlier change that is near too;
 //   - isInErrorHandler: the script makes it only because of the failure. It may then be on the machine of any earlier change.
-func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, withoutFailures *dryRun) (cleanups []*pastCall) {
+func (r cleanupReview) findCleanups(failure *pastCall, earlier []*pastCall, withoutFailures *dryRun) (cleanups []*pastCall) {
 	failedWork := append(lists.Filter(earlier, func(c *pastCall) bool { return r.isNearFailure(c, failure) }), failure)
 	for _, c := range lists.Filter(r.callsAfter(failure), r.isSuccessfulChange) {
 		continuesFailedWork := r.isNearFailure(c, failure) && r.sharesMachineWithAny(c, failedWork)
@@ -63,11 +66,11 @@ func (r *reviewer) findCleanups(failure *pastCall, earlier []*pastCall, withoutF
 
 // isNearFailure is false only if the two calls are in separate Lua steps, neither of which contains the other. With such
 // steps, the script has declared their work as independent.
-func (r *reviewer) isNearFailure(c, failure *pastCall) bool {
+func (r cleanupReview) isNearFailure(c, failure *pastCall) bool {
 	return r.past.isInStepOf(c.Scope, failure.Scope) || r.past.isInStepOf(failure.Scope, c.Scope)
 }
 
 // isSuccessfulChange reports whether the journal shows a change as finished, and the review has not blamed it for an error.
-func (r *reviewer) isSuccessfulChange(c *pastCall) bool {
+func (r cleanupReview) isSuccessfulChange(c *pastCall) bool {
 	return r.isFinishedChange(c) && c.facts.Finished
 }

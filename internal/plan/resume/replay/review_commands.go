@@ -16,10 +16,13 @@ import (
 //
 // r.predictedResume is a dry run of the present script. It shows which recorded calls the resume will reach or repeat.
 
+// commandReview decides about the successful commands within unfinished calls.
+type commandReview struct{ *reviewer }
+
 // reviewCommands decides about each successful command, and drops the records of those that start over. It returns the "abandoned"
 // calls, which the script no longer makes. If the user removes pve2 from the call above, the recorded call is abandoned and the
 // edited one looks new. The run therefore searches the abandoned calls too (Call.ClaimCommand), and still skips pve1.
-func (r *reviewer) reviewCommands() (abandoned []address) {
+func (r commandReview) reviewCommands() (abandoned []address) {
 	var heirs []*dryRunCall
 	for _, call := range r.recordedCalls {
 		commands := r.past.commands[call.address()]
@@ -43,7 +46,7 @@ func (r *reviewer) reviewCommands() (abandoned []address) {
 }
 
 // findHeir returns the new call that an edit has made of an unfinished one, or nil. It has the same arguments, or else the same scope.
-func (r *reviewer) findHeir(old *pastCall, taken []*dryRunCall) *dryRunCall {
+func (r commandReview) findHeir(old *pastCall, taken []*dryRunCall) *dryRunCall {
 	if !r.cfg.Edited || r.predictedResume.reaches(old) || slices.ContainsFunc(r.past.commands[old.address()], r.isStillCalled) {
 		return nil
 	}
@@ -60,13 +63,13 @@ func (r *reviewer) findHeir(old *pastCall, taken []*dryRunCall) *dryRunCall {
 }
 
 // isStillCalled reports whether a new call has the same command, and so will claim its record.
-func (r *reviewer) isStillCalled(c *pastCommand) bool {
+func (r commandReview) isStillCalled(c *pastCommand) bool {
 	isSame := func(digest string) bool { return identity.Equal(c.Command.Arguments, digest) }
 	return !c.Command.InRunbook && slices.ContainsFunc(slices.Collect(maps.Values(r.sourceDigests)), isSame)
 }
 
 // reviewCommand decides about one command of a call that now has the address at.
-func (r *reviewer) reviewCommand(call *pastCall, c *pastCommand, at address) {
+func (r commandReview) reviewCommand(call *pastCall, c *pastCommand, at address) {
 	facts, outputs := r.commandFacts(call, c), r.log.valueOf(c.Entry)
 	wasEdited := at.digest() != call.address().digest()
 	engineDecides := c.Command.InRunbook && r.log.pathOf(call) != ""
@@ -99,7 +102,7 @@ func (r *reviewer) reviewCommand(call *pastCall, c *pastCommand, at address) {
 }
 
 // commandFacts returns the input of resume.Decide for c, a command that has succeeded within the task() call.
-func (r *reviewer) commandFacts(call *pastCall, c *pastCommand) resume.History {
+func (r commandReview) commandFacts(call *pastCall, c *pastCommand) resume.History {
 	facts := resume.History{
 		Finished:            true,
 		FromPlace:           call.facts.FromPlace && !r.log.Postpones(c.Command.Host),

@@ -15,7 +15,7 @@ import (
 
 // isConditionOfRepeatedWork reports whether c is a read that decides whether repeated work is needed, or that checks
 // afterwards whether the work has succeeded.
-func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
+func (r answerReview) isConditionOfRepeatedWork(c *pastCall) bool {
 	repeatsWork := slices.ContainsFunc(r.predictedResume.plannedChanges(), r.wasMadeBefore)
 	if c.Kind != Read || !repeatsWork {
 		return false
@@ -31,7 +31,7 @@ func (r *reviewer) isConditionOfRepeatedWork(c *pastCall) bool {
 func (r *reviewer) wasMadeBefore(at address) bool { return r.past.calls[at] != nil }
 
 // failsUnlikePrediction reports whether dry has ended with an error that r.predictedResume does not have.
-func (r *reviewer) failsUnlikePrediction(dry *dryRun) bool {
+func (r answerReview) failsUnlikePrediction(dry *dryRun) bool {
 	if !dry.failed() {
 		return false
 	}
@@ -40,7 +40,7 @@ func (r *reviewer) failsUnlikePrediction(dry *dryRun) bool {
 
 // checksRepeatedChange recognises the read in "start the service, then assert that it runs". If the service is stopped now,
 // the assertion fails in a dry run, because a dry run does not really start the service.
-func (r *reviewer) checksRepeatedChange(read *pastCall, failed *dryRun) bool {
+func (r answerReview) checksRepeatedChange(read *pastCall, failed *dryRun) bool {
 	changesBeforeError := failed.plannedChanges()
 	failedOnPurpose := !failed.hitScriptBug // as by assert
 	belongsToRepeatedWork := read.isMarkedForRepeat()
@@ -54,14 +54,14 @@ func (r *reviewer) checksRepeatedChange(read *pastCall, failed *dryRun) bool {
 
 // leavesWorkHalfDone reports whether dry skips several changes, of which one is unfinished. Take "if the user is missing, add
 // it and set its password", where only the password has failed. If the read were repeated, the password would never be set.
-func (r *reviewer) leavesWorkHalfDone(dry *dryRun) bool {
+func (r answerReview) leavesWorkHalfDone(dry *dryRun) bool {
 	skipped := lists.Filter(r.callsMissedBy(dry), func(c *pastCall) bool { return c.Kind != Read })
 	isUnfinished := func(c *pastCall) bool { return !c.facts.Finished }
 	return len(skipped) > 1 && slices.ContainsFunc(skipped, isUnfinished)
 }
 
 // skipsOnlyRepeatedWork reports whether dry has fewer changes than r.predictedResume, but exactly the same new ones.
-func (r *reviewer) skipsOnlyRepeatedWork(dry *dryRun) bool {
+func (r answerReview) skipsOnlyRepeatedWork(dry *dryRun) bool {
 	isNew := func(at address) bool { return !r.wasMadeBefore(at) }
 	predicted, reduced := r.predictedResume.plannedChanges(), dry.plannedChanges()
 	return len(reduced) < len(predicted) && slices.Equal(lists.Filter(predicted, isNew), lists.Filter(reduced, isNew))

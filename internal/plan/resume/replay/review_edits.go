@@ -27,8 +27,11 @@ import (
 //  2. If there are such changes, a new command may also need earlier commands again. A copy that is inserted into
 //     "mount, unmount" needs the mount.
 
+// editReview finds the edited and the inserted calls.
+type editReview struct{ *reviewer }
+
 // reviewEdits applies the rules to all edited calls. dry is an execution of the edited script that has changed nothing.
-func (r *reviewer) reviewEdits(dry *dryRun) {
+func (r editReview) reviewEdits(dry *dryRun) {
 	editedOrRemoved := lists.Filter(r.recordedCalls, r.wasEditedOrRemoved)
 	addressAfterEdit := r.findEdits(dry) // has no entry for a removed call
 	for _, c := range r.recordedCalls {
@@ -60,7 +63,7 @@ func (r *reviewer) hasEditedSources(c *pastCall) bool {
 }
 
 // noteEdit notes the facts about an edited call.
-func (r *reviewer) noteEdit(c *pastCall) {
+func (r editReview) noteEdit(c *pastCall) {
 	c.facts.Edited = true
 	c.facts.Command = r.describe(c).IsCommand
 	if userDecides := resume.Decide(c.facts, resume.NoChoice).Action == resume.Ask; userDecides {
@@ -70,7 +73,7 @@ func (r *reviewer) noteEdit(c *pastCall) {
 
 // markPreparations extends the question to the commands that the edited call may need. In "mount, copy, unmount", an
 // edited copy needs the mount again. Any earlier command in the same step and on the same machine may be such a mount.
-func (r *reviewer) markPreparations(edited *pastCall) {
+func (r editReview) markPreparations(edited *pastCall) {
 	laterChanges := lists.Filter(r.callsAfter(edited), r.isFinishedChange)
 	if !r.sharesMachineWithAny(edited, laterChanges) {
 		return // nothing like the unmount has run
@@ -84,7 +87,7 @@ func (r *reviewer) markPreparations(edited *pastCall) {
 }
 
 // findEdits maps each edited change (B) to the address of its replacement (X).
-func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
+func (r editReview) findEdits(dry *dryRun) map[*pastCall]address {
 	edits := map[*pastCall]address{}
 	matchedUpTo := map[string]int{} // for each scope, the position in the journal that the walk has reached
 	for _, call := range dry.calls {
@@ -102,7 +105,7 @@ func (r *reviewer) findEdits(dry *dryRun) map[*pastCall]address {
 
 // changeBeforeEdit returns the recorded change that a new call replaces, or nil if the call was merely inserted. The only
 // candidate is the next change in the journal. It must be gone from the script, and be on a machine that the new call may change.
-func (r *reviewer) changeBeforeEdit(newCall *dryRunCall, matchedUpTo int) *pastCall {
+func (r editReview) changeBeforeEdit(newCall *dryRunCall, matchedUpTo int) *pastCall {
 	if !newCall.wouldChange {
 		return nil
 	}
@@ -118,7 +121,7 @@ func (r *reviewer) changeBeforeEdit(newCall *dryRunCall, matchedUpTo int) *pastC
 }
 
 // nextRecordedChange returns a scope's first finished or removed change after a position, or nil.
-func (r *reviewer) nextRecordedChange(scope string, after int) *pastCall {
+func (r editReview) nextRecordedChange(scope string, after int) *pastCall {
 	return lists.First(r.recordedCalls, func(c *pastCall) bool {
 		return c.Scope == scope && c.position > after && (r.isFinishedChange(c) || r.wasEditedOrRemoved(c))
 	})
@@ -135,7 +138,7 @@ func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 }
 
 // reopenEditedSteps reopens the diverged steps of an edited script, until the prediction finds no more of them.
-func (r *reviewer) reopenEditedSteps() {
+func (r editReview) reopenEditedSteps() {
 	if !r.cfg.Edited {
 		return
 	}
@@ -157,7 +160,7 @@ func (r *reviewer) reopenEditedSteps() {
 }
 
 // reviewAdditions finds the inserted changes, and puts the work around them in doubt.
-func (r *reviewer) reviewAdditions(dry *dryRun) {
+func (r editReview) reviewAdditions(dry *dryRun) {
 	if !r.cfg.Edited {
 		return
 	}
@@ -179,7 +182,7 @@ func (r *reviewer) reviewAdditions(dry *dryRun) {
 }
 
 // markWorkAround applies the two rules to one inserted change.
-func (r *reviewer) markWorkAround(added *dryRunCall, earlier, later []*dryRunCall) {
+func (r editReview) markWorkAround(added *dryRunCall, earlier, later []*dryRunCall) {
 	description := r.descriptions[added.address]
 	followers := r.replayedChangesOn(description.Machine, later)
 	for _, c := range followers {
@@ -196,7 +199,7 @@ func (r *reviewer) markWorkAround(added *dryRunCall, earlier, later []*dryRunCal
 }
 
 // replayedChangesOn returns the finished changes of a machine among calls, if the resume would not make them again.
-func (r *reviewer) replayedChangesOn(machine Subject, calls []*dryRunCall) (changes []*pastCall) {
+func (r editReview) replayedChangesOn(machine Subject, calls []*dryRunCall) (changes []*pastCall) {
 	for _, v := range calls {
 		c := r.past.calls[v.address] // nil for a new call, or new content for a file that the user chose to keep
 		if c != nil && v.replayed && r.isFinishedChange(c) && machine.mayAlter(r.machineOf(c)) {

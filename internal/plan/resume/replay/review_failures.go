@@ -19,9 +19,12 @@ import (
 // The rejected command, called the check, can also be guessed from the calls in the error's scope, which is the step or parallel
 // item that has raised it.
 
+// failureReview finds the calls to retry.
+type failureReview struct{ *reviewer }
+
 // reviewFailures marks the failed calls for a retry. If the script has cleaned up after a failure, for example by unmounting a
 // disk, it also marks the work that the cleanup may have reverted.
-func (r *reviewer) reviewFailures() {
+func (r failureReview) reviewFailures() {
 	failed, substitutes := r.findFailedCalls()
 
 	// This dry run comes first, because it needs the recorded results that decideRetry discards.
@@ -32,7 +35,7 @@ func (r *reviewer) reviewFailures() {
 	}
 	// All failed calls are marked by now, so none of them can be mistaken for a cleanup.
 	for _, c := range failed {
-		r.reviewCleanups(c, withoutFailures)
+		cleanupReview{r.reviewer}.reviewCleanups(c, withoutFailures)
 	}
 	for _, position := range r.past.errorPositions {
 		r.reviewFailedCheck(r.past.entries[position])
@@ -41,7 +44,7 @@ func (r *reviewer) reviewFailures() {
 }
 
 // reviewFailedCheck repeats the changes of the step that has raised an error, if the user has chosen to start over.
-func (r *reviewer) reviewFailedCheck(raised Entry) {
+func (r failureReview) reviewFailedCheck(raised Entry) {
 	step := r.past.stepAround(raised.Scope)
 	if r.choice != resume.ChoiceStartOver || step == "" || raised.Value == scriptBug {
 		return
@@ -54,7 +57,7 @@ func (r *reviewer) reviewFailedCheck(raised Entry) {
 }
 
 // findFailedCalls returns three kinds of calls, and the substitutes for those of the second kind.
-func (r *reviewer) findFailedCalls() (failed []*pastCall, substitutes []Entry) {
+func (r failureReview) findFailedCalls() (failed []*pastCall, substitutes []Entry) {
 	// 1. The call's task has failed, and no earlier resume has dealt with that failure.
 	failed = lists.Filter(r.recordedCalls, func(c *pastCall) bool { return c.Kind == TaskFailed && r.past.isSinceLastReview(c) })
 
@@ -73,7 +76,7 @@ func (r *reviewer) findFailedCalls() (failed []*pastCall, substitutes []Entry) {
 }
 
 // findPassingSubstitutes returns the results with which the script gets past an error that it has raised itself.
-func (r *reviewer) findPassingSubstitutes() []Entry {
+func (r failureReview) findPassingSubstitutes() []Entry {
 	raisedError, wouldFailAgain := len(r.past.errorPositions) > 0, r.predictedResume.failed()
 	if !raisedError || !wouldFailAgain {
 		return nil
@@ -88,7 +91,7 @@ func (r *reviewer) findPassingSubstitutes() []Entry {
 // of the error.
 //
 // It substitutes all suspects at once, and then leaves out one at a time to see whether that one makes a difference.
-func (r *reviewer) findCorrectedResults() (needed []Entry) {
+func (r failureReview) findCorrectedResults() (needed []Entry) {
 	suspects := r.candidateSubstitutes()
 	withAll := r.dryRunWithSubstitutes(suspects)
 	for i, e := range suspects {
@@ -105,7 +108,7 @@ func (r *reviewer) findCorrectedResults() (needed []Entry) {
 
 // candidateSubstitutes returns a substitute for each result that may have caused the error. A bad exit status becomes 0, and a
 // read gets its present answer. The recorded timeout and failed attempts of a wait() are discarded, so that it starts again.
-func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
+func (r failureReview) candidateSubstitutes() (suspects []Entry) {
 	for _, c := range r.recordedCalls {
 		withStatusZero := r.describe(c).ResultIfSuccess
 		hadBadStatus := c.Kind == ChangeDone && withStatusZero != ""
@@ -131,7 +134,7 @@ func (r *reviewer) candidateSubstitutes() (suspects []Entry) {
 
 // breaksScript reports whether a substitute for the result of c makes the script fail at a point that the real run got
 // past. For example, the script expects a command to fail, and raises an error if it succeeds.
-func (r *reviewer) breaksScript(c *pastCall, substitute Entry) bool {
+func (r failureReview) breaksScript(c *pastCall, substitute Entry) bool {
 	dry := r.dryRunWithSubstitutes([]Entry{substitute})
 	if !dry.failed() || dry.getsFurther(r.predictedResume) {
 		return false // the substitute helps
@@ -146,7 +149,7 @@ func (r *reviewer) breaksScript(c *pastCall, substitute Entry) bool {
 }
 
 // borrowGoodOutputs returns a substitute for each output that the script has rejected, or nil if no guess helps.
-func (r *reviewer) borrowGoodOutputs() []Entry {
+func (r failureReview) borrowGoodOutputs() []Entry {
 	type candidate struct{ command, result string }
 	tried := map[candidate]bool{}
 	for _, c := range r.recordedCalls {
@@ -170,7 +173,7 @@ func (r *reviewer) borrowGoodOutputs() []Entry {
 }
 
 // neededSubstitutes returns the substitutes without which the script does not get as far as with all of them.
-func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Entry {
+func (r failureReview) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Entry {
 	return lists.Filter(substitutes, func(e Entry) bool {
 		others := lists.Filter(substitutes, func(o Entry) bool { return o.address() != e.address() })
 		return withAll.getsFurther(r.dryRunWithSubstitutes(others))
@@ -178,7 +181,7 @@ func (r *reviewer) neededSubstitutes(substitutes []Entry, withAll *dryRun) []Ent
 }
 
 // sameCommandElsewhere lists the runs of the same command on other machines, if the script has used their output.
-func (r *reviewer) sameCommandElsewhere(c *pastCall) []*pastCall {
+func (r failureReview) sameCommandElsewhere(c *pastCall) []*pastCall {
 	d := r.describe(c)
 	return lists.Filter(r.recordedCalls, func(peer *pastCall) bool {
 		other := r.describe(peer)
@@ -189,7 +192,7 @@ func (r *reviewer) sameCommandElsewhere(c *pastCall) []*pastCall {
 
 // findLastCheck returns the calls that probably caused an error. position is the error's index in the journal's entries,
 // and knownFailures are the calls that are retried anyway.
-func (r *reviewer) findLastCheck(position int, knownFailures []*pastCall) []*pastCall {
+func (r failureReview) findLastCheck(position int, knownFailures []*pastCall) []*pastCall {
 	raised := r.past.entries[position]
 	inScope := func(c *pastCall) bool { return r.past.isInside(c.Scope, raised.Scope) }
 	calls := lists.Filter(r.recordedCalls, inScope)
@@ -212,7 +215,7 @@ func readsJustBeforeError(position int, calls []*pastCall) []*pastCall {
 }
 
 // recordExplainsError reports whether the error at a position needs no guess. calls are those of its scope.
-func (r *reviewer) recordExplainsError(position int, calls []*pastCall) bool {
+func (r failureReview) recordExplainsError(position int, calls []*pastCall) bool {
 	raised := r.past.entries[position]
 	followsReadOrFailure := raised.Kind == ExplainedError
 	followsInnerError := slices.ContainsFunc(r.past.errorPositions, func(other int) bool {
@@ -224,7 +227,7 @@ func (r *reviewer) recordExplainsError(position int, calls []*pastCall) bool {
 
 // guessCauseOfScriptBug handles an error that the script did not intend, such as indexing nil. Such an error ends the script
 // at once, so only the last call is a candidate.
-func (r *reviewer) guessCauseOfScriptBug(calls []*pastCall) []*pastCall {
+func (r failureReview) guessCauseOfScriptBug(calls []*pastCall) []*pastCall {
 	if fixedByEdit := r.cfg.Edited && !r.predictedResume.hitScriptBug; fixedByEdit {
 		return nil
 	}
@@ -233,7 +236,7 @@ func (r *reviewer) guessCauseOfScriptBug(calls []*pastCall) []*pastCall {
 
 // guessCheck picks the last likely check, or else the last possible one. That need not be the last call, because a script
 // may clean up before it raises its error.
-func (r *reviewer) guessCheck(calls []*pastCall) []*pastCall {
+func (r failureReview) guessCheck(calls []*pastCall) []*pastCall {
 	for _, isCheck := range []func(*pastCall) bool{r.isLikelyCheck, r.isPossibleCheck} {
 		for i, c := range slices.Backward(calls) {
 			if isCheck(c) {
@@ -245,7 +248,7 @@ func (r *reviewer) guessCheck(calls []*pastCall) []*pastCall {
 }
 
 // isLikelyCheck reports whether a call has told the script something about the effect of its work.
-func (r *reviewer) isLikelyCheck(c *pastCall) bool {
+func (r failureReview) isLikelyCheck(c *pastCall) bool {
 	d := r.describe(c)
 	if c.Kind == Read {
 		return c.Value == TimedOut || r.past.followsChange(c)
@@ -258,12 +261,12 @@ func (r *reviewer) isLikelyCheck(c *pastCall) bool {
 
 // isPossibleCheck reports whether the script has looked at a command's output, even an empty one, or has run the command
 // with check = false, presumably to judge the result itself.
-func (r *reviewer) isPossibleCheck(c *pastCall) bool {
+func (r failureReview) isPossibleCheck(c *pastCall) bool {
 	return c.Kind == ChangeDone && (r.outputUsed[c.address()] || r.describe(c).Unchecked)
 }
 
 // callsToRetryFor returns check, and the earlier calls whose results the script has probably judged together with it.
-func (r *reviewer) callsToRetryFor(check *pastCall, earlier []*pastCall) []*pastCall {
+func (r failureReview) callsToRetryFor(check *pastCall, earlier []*pastCall) []*pastCall {
 	if r.wasEditedOrRemoved(check) && slices.ContainsFunc(earlier, r.wasEditedOrRemoved) {
 		return nil // several calls were edited, and any of them may be the cause, so reviewEdits asks the user
 	}
@@ -274,7 +277,7 @@ func (r *reviewer) callsToRetryFor(check *pastCall, earlier []*pastCall) []*past
 }
 
 // sameResultElsewhere returns the earlier calls that ran the same command on other machines, with the same result.
-func (r *reviewer) sameResultElsewhere(command *pastCall, earlier []*pastCall) []*pastCall {
+func (r failureReview) sameResultElsewhere(command *pastCall, earlier []*pastCall) []*pastCall {
 	result := r.describe(command).FirstAnswer.Value
 	return lists.Filter(r.sameCommandElsewhere(command), func(c *pastCall) bool {
 		return slices.Contains(earlier, c) && r.describe(c).FirstAnswer.Value == result

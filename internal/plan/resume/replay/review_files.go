@@ -14,8 +14,11 @@ import (
 // A write is checked against the host when the run stops, and again at the resume. The result of a check is called an answer.
 // It is NotInEffect if the file differs from what the call writes.
 
+// fileReview protects the files that somebody has changed.
+type fileReview struct{ *reviewer }
+
 // reviewFiles puts the changed files in doubt. If the user has chosen to continue, they are kept as they are.
-func (r *reviewer) reviewFiles() {
+func (r fileReview) reviewFiles() {
 	for _, c := range lists.Filter(r.recordedCalls, r.isFileInDoubt) {
 		c.putFileInDoubt()
 		if r.choice == resume.ChoiceContinue {
@@ -31,7 +34,7 @@ func (c *pastCall) putFileInDoubt() {
 }
 
 // isFileInDoubt reports whether c has written a file that somebody else seems to have changed.
-func (r *reviewer) isFileInDoubt(c *pastCall) bool {
+func (r fileReview) isFileInDoubt(c *pastCall) bool {
 	if !r.describe(c).writesFile() || r.presentAnswer(c).Value != NotInEffect {
 		return false
 	}
@@ -46,7 +49,7 @@ func (r *reviewer) isFileInDoubt(c *pastCall) bool {
 }
 
 // shouldBeInEffect reports whether the run itself has left the file as c wrote it, and so cannot explain a difference.
-func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
+func (r fileReview) shouldBeInEffect(c *pastCall) bool {
 	if r.answerAtStop(c) == NotInEffect {
 		return false
 	}
@@ -56,7 +59,7 @@ func (r *reviewer) shouldBeInEffect(c *pastCall) bool {
 
 // mayAffectFile reports whether a journal entry stands for something that may have changed the file which c wrote.
 // An entry's subject (On) is what its call acts on: one file, a whole machine, or Anything if that is not known.
-func (r *reviewer) mayAffectFile(e Entry, c *pastCall) bool {
+func (r fileReview) mayAffectFile(e Entry, c *pastCall) bool {
 	if e.Kind == UndoRan {
 		return true // an undo may change anything
 	}

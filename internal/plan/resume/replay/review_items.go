@@ -13,9 +13,12 @@ import (
 // This file builds the list. The review has already collected facts about each call, from which resume.Decide derives an
 // action and a reason. It has also made r.predictedResume, an execution of the resumed script that changes nothing.
 
+// reviewListing describes the decisions for the plan.
+type reviewListing struct{ *reviewer }
+
 // items returns the list, in the order of the calls. It also has items for parts of a call: the successful commands of an
 // unfinished call (commandItems) and, at the end, the tasks within a call (reviewTasks).
-func (r *reviewer) items() (items []resume.Item) {
+func (r reviewListing) items() (items []resume.Item) {
 	for _, c := range r.recordedCalls {
 		items = append(items, c.commandItems...)
 		if item, isListed := r.itemFor(c); isListed {
@@ -30,7 +33,7 @@ func (r *reviewer) items() (items []resume.Item) {
 	return items
 }
 
-func (r *reviewer) itemFor(c *pastCall) (item resume.Item, isListed bool) {
+func (r reviewListing) itemFor(c *pastCall) (item resume.Item, isListed bool) {
 	changedOnHost := c.facts.AnswerChanged || c.facts.WorkReverted // what the call has read or written is different now
 	if c.onlyReads() && c.facts.Finished && !changedOnHost {
 		return resume.Item{}, false // there is nothing to say about a read that still holds
@@ -56,7 +59,7 @@ func (r *reviewer) itemFor(c *pastCall) (item resume.Item, isListed bool) {
 func (c *pastCall) mattersIfReached() bool { return c.repeatsIfReached || c.keepsFile }
 
 // itemLabel names a call and its step.
-func (r *reviewer) itemLabel(c *pastCall) string {
+func (r reviewListing) itemLabel(c *pastCall) string {
 	label := "a call that the script no longer makes"
 	if r.isStillMade(c) {
 		label = r.describe(c).Label
@@ -70,7 +73,7 @@ func (r *reviewer) itemLabel(c *pastCall) string {
 }
 
 // shownDecision returns the action and the reason that the plan shows for a call.
-func (r *reviewer) shownDecision(c *pastCall) resume.Decision {
+func (r reviewListing) shownDecision(c *pastCall) resume.Decision {
 	switch {
 	case c.fileInDoubt: // somebody has changed the file that the call wrote, so only the user's choice counts
 		return resume.Decision{Action: r.choice.Action(), Reason: resume.WorkReverted}
@@ -82,7 +85,7 @@ func (r *reviewer) shownDecision(c *pastCall) resume.Decision {
 
 // withOtherCausesOfRepeat keeps the plan from saying "skip" about a change that runs again. The review's facts miss three
 // causes of that. For each, the returned copy has the fact that explains it best to the user.
-func (r *reviewer) withOtherCausesOfRepeat(c *pastCall) resume.History {
+func (r reviewListing) withOtherCausesOfRepeat(c *pastCall) resume.History {
 	facts := c.facts
 	// An undo or an earlier resume has noted in the journal that the change must run again.
 	if c.Kind == ChangeDone && c.invalidated && !r.predictedResume.reusesResultOf(c) {
@@ -102,7 +105,7 @@ func (r *reviewer) withOtherCausesOfRepeat(c *pastCall) resume.History {
 }
 
 // differenceOf returns the first and the present result of a call, as a question to the user shows them.
-func (r *reviewer) differenceOf(c *pastCall) (before, now string) {
+func (r reviewListing) differenceOf(c *pastCall) (before, now string) {
 	answer, first := r.presentAnswer(c), r.describe(c).FirstAnswer
 	switch {
 	case isStateVerdict(answer.Value): // the call declares a state, such as a file's content, and reads no data

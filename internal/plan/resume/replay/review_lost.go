@@ -15,10 +15,13 @@ import (
 // the script gets an altered answer in a dry run, which changes nothing. That dry run "misses" a call in the journal if the script
 // makes the call with the present answer (r.predictedResume), but not with the altered one. Such a call depends on the answer.
 
+// lostReview decides about the reads whose first answer is lost.
+type lostReview struct{ *reviewer }
+
 // reviewLostAnswer decides about the read c, before the script is resumed. A refusal or a question reaches the user only when all
 // calls have been reviewed. r.untouchedSinceCrash means that the run has crashed, and that nobody seems to have changed the hosts
 // or the script since.
-func (r *reviewer) reviewLostAnswer(c *pastCall) {
+func (r lostReview) reviewLostAnswer(c *pastCall) {
 	if !r.needsOriginalData(c) {
 		return
 	}
@@ -38,7 +41,7 @@ func (r *reviewer) reviewLostAnswer(c *pastCall) {
 
 // needsOriginalData reports whether the resumed script will ask for the answer of c, and the run may have overwritten that
 // data.
-func (r *reviewer) needsOriginalData(c *pastCall) bool {
+func (r lostReview) needsOriginalData(c *pastCall) bool {
 	scriptReachesRead := r.predictedResume.reaches(c) && !r.isInCompletedStep(c)
 	if !scriptReachesRead || !r.past.runMayHaveOverwritten(c) {
 		return false
@@ -50,7 +53,7 @@ func (r *reviewer) needsOriginalData(c *pastCall) bool {
 }
 
 // replaceLostAnswer adds the journal entry through which the resumed script gets the present answer.
-func (r *reviewer) replaceLostAnswer(c *pastCall, present Answer, confirmed bool) {
+func (r lostReview) replaceLostAnswer(c *pastCall, present Answer, confirmed bool) {
 	switch {
 	case r.followsPollInDoubt(c):
 		r.decideRetry(c) // Store no answer, so that the script reads the host itself.
@@ -70,7 +73,7 @@ func (r *reviewer) replaceLostAnswer(c *pastCall, present Answer, confirmed bool
 //	         first read of the status   second read of the status
 //	run      "starting": poll again     c, in the loop
 //	resume   "ready": leave the loop    a read after the loop, which would get the answer of c
-func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
+func (r lostReview) followsPollInDoubt(c *pastCall) bool {
 	return slices.ContainsFunc(r.recordedCalls, func(earlier *pastCall) bool {
 		isSameRead := earlier.Scope == c.Scope && earlier.address().digest() == c.address().digest()
 		return isSameRead && earlier.position < c.position && earlier.facts.AnswerChanged && r.past.isPolledAgain(earlier)
@@ -78,7 +81,7 @@ func (r *reviewer) followsPollInDoubt(c *pastCall) bool {
 }
 
 // refuseIfOverwritten sets r.refusal for the first read that the run has overwritten.
-func (r *reviewer) refuseIfOverwritten(c *pastCall) {
+func (r lostReview) refuseIfOverwritten(c *pastCall) {
 	d := r.describe(c)
 	read := resume.LostRead{
 		First: r.log.recordedChecksum(c.Entry), AtStop: r.log.recordedChecksum(c.atStop), Present: r.log.checksumOf(r.presentAnswer(c).ChecksumText),
@@ -96,7 +99,7 @@ func (r *reviewer) refuseIfOverwritten(c *pastCall) {
 
 // passesAnswerOn tries two variants of the answer whose strings are altered. If the text becomes an
 // argument, "set password A" turns into "set password B": the number of changes stays, but one of them differs.
-func (r *reviewer) passesAnswerOn(c *pastCall) bool {
+func (r lostReview) passesAnswerOn(c *pastCall) bool {
 	now := r.presentAnswer(c)
 	work := r.dryRunWithAnswer(c, now.Value).plannedChanges()
 	return slices.ContainsFunc([]string{now.WithLongerText, now.WithOtherText}, func(variant string) bool {
@@ -106,7 +109,7 @@ func (r *reviewer) passesAnswerOn(c *pastCall) bool {
 }
 
 // answerVaries asks the host a second time. The cache of present answers, r.hostAnswers, keeps the earlier answer.
-func (r *reviewer) answerVaries(c *pastCall) bool {
+func (r lostReview) answerVaries(c *pastCall) bool {
 	digest := c.address().digest()
 	cached := r.hostAnswers[digest]
 	delete(r.hostAnswers, digest) // a dry run fetches the answers that are missing
@@ -128,7 +131,7 @@ func (e *OverwrittenError) Error() string {
 }
 
 // isConfirmed reports whether the present answer to a read can stand in for its first answer.
-func (r *reviewer) isConfirmed(read *pastCall) bool {
+func (r lostReview) isConfirmed(read *pastCall) bool {
 	firstChecksum := r.log.recordedChecksum(read.Entry)
 	if firstChecksum == "" {
 		return r.wasPassedToRecordedCall(read)
@@ -151,7 +154,7 @@ func (r *reviewer) isConfirmed(read *pastCall) bool {
 //	read a setting, overwrite it, restore it  false: the text is saved for work that is still to come
 //
 // In the second case the user must be asked, because the resume would skip a write that may have been reverted.
-func (r *reviewer) isInputOfRecordedWork(read *pastCall) bool {
+func (r lostReview) isInputOfRecordedWork(read *pastCall) bool {
 	present := r.presentAnswer(read)
 
 	// A wholly different text affects any use of the answer, including a test such as "contains X".
@@ -168,7 +171,7 @@ func (r *reviewer) isInputOfRecordedWork(read *pastCall) bool {
 
 // wasPassedToRecordedCall confirms an answer that has no checksum. The journal has a digest of each call's arguments. If the
 // script passes the whole present answer to a call, and that call still has its recorded digest, the answer is unchanged.
-func (r *reviewer) wasPassedToRecordedCall(read *pastCall) bool {
+func (r lostReview) wasPassedToRecordedCall(read *pastCall) bool {
 	present := r.presentAnswer(read)
 	text := strings.TrimSpace(present.SingleString)
 	// The answer must be a single string, because one field of a table proves nothing about the rest. It must not be a known
@@ -194,7 +197,7 @@ func (r *reviewer) wasPassedToRecordedCall(read *pastCall) bool {
 
 // omitsFinishedChangeAfter reports whether the script no longer reaches a change that it made to the data after reading it.
 // That suggests that the present answer has led the script another way.
-func (r *reviewer) omitsFinishedChangeAfter(read *pastCall) bool {
+func (r lostReview) omitsFinishedChangeAfter(read *pastCall) bool {
 	return slices.ContainsFunc(r.laterChangesAffecting(read), func(change *pastCall) bool {
 		return change.Scope == read.Scope && r.isFinishedChange(change) && !r.predictedResume.reaches(change)
 	})

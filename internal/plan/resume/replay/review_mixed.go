@@ -22,7 +22,7 @@ import (
 const maxMixedAnswer = 2 << 20
 
 // removeOwnChanges takes the run's own changes out of a present answer. In the example, that gives "running, 4 cores".
-func (r *reviewer) removeOwnChanges(c *pastCall) {
+func (r answerReview) removeOwnChanges(c *pastCall) {
 	present := r.presentAnswer(c)
 	if !r.hasChangedDuringRun(c) || present.Failed || len(present.Value) > maxMixedAnswer {
 		return
@@ -39,7 +39,7 @@ func (r *reviewer) removeOwnChanges(c *pastCall) {
 
 // isSafeConstruction reports whether an answer that no host has given may be used. It must not make the script fail, and
 // each change that follows from it must also follow from a real answer: the first or the present one.
-func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) bool {
+func (r answerReview) isSafeConstruction(c *pastCall, constructed, present string) bool {
 	dry := r.dryRunWithAnswer(c, constructed)
 	if r.introducesError(dry) {
 		return false
@@ -57,7 +57,7 @@ func (r *reviewer) isSafeConstruction(c *pastCall, constructed, present string) 
 // actsLikeFirstAnswer reports whether the script behaves with the present answer as it did with the first answer, and
 // differently with the answer at the stop. In the example, that would be so if somebody had started the guest again, and
 // the script ignored the number of cores. The caller then treats the present answer as equal to the first.
-func (r *reviewer) actsLikeFirstAnswer(c *pastCall) bool {
+func (r answerReview) actsLikeFirstAnswer(c *pastCall) bool {
 	if !r.hasChangedDuringRun(c) {
 		return false
 	}

@@ -33,8 +33,11 @@ func (p *past) isSkipped(c *pastCall) bool {
 	return slices.ContainsFunc(p.outerScopes(c.Scope), func(scope string) bool { return p.skipped[scope] })
 }
 
+// placeReview applies --from.
+type placeReview struct{ *reviewer }
+
 // continueAtStep applies --from: unfinished steps before the place are skipped, and later calls start over.
-func (r *reviewer) continueAtStep() (skips []resume.Item, err error) {
+func (r placeReview) continueAtStep() (skips []resume.Item, err error) {
 	if r.cfg.From == "" {
 		return nil, nil
 	}
@@ -79,7 +82,7 @@ func (r *reviewer) continueAtStep() (skips []resume.Item, err error) {
 }
 
 // findPlace returns the index of the step in the prediction. Each change before that step must be skippable.
-func (r *reviewer) findPlace(skippable func(Description) bool) (int, error) {
+func (r placeReview) findPlace(skippable func(Description) bool) (int, error) {
 	dry := r.predictedResume
 	names := lists.Map(dry.steps, func(s dryRunStep) string { return s.name })
 	place := slices.Index(names, r.cfg.From)

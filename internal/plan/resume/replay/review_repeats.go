@@ -20,7 +20,7 @@ import (
 //  2. Its record has been invalidated, for example by the decision to start over.
 
 // markUnpredictedRepeats sets repeatsIfReached on those of these changes that the dry run has not repeated itself.
-func (r *reviewer) markUnpredictedRepeats() {
+func (r reviewListing) markUnpredictedRepeats() {
 	// r.past is the journal as it is now. This is the journal as it will be, once the decisions of this resume are added.
 	afterDecisions := readPast(slices.Concat(r.cfg.Past, entriesIn(r.decisions)))
 
@@ -55,7 +55,7 @@ func (p *past) staysInCompletedStep(scope string) bool {
 
 // skippedCalls says for each recorded call whether the plan shows it as skipped. The real run uses this to recognize a repeat
 // that the plan has not announced.
-func (r *reviewer) skippedCalls() map[address]bool {
+func (r reviewListing) skippedCalls() map[address]bool {
 	skipped := map[address]bool{}
 	for _, c := range r.recordedCalls {
 		skipped[c.address()] = r.shownDecision(c).Action == resume.Skip

@@ -12,7 +12,7 @@ import "cmp"
 //	withNewReads, with the present results:        read 1.1, install 1.1 (would run)
 
 // findReplacements maps the address of each replacement to the finished change that it replaces.
-func (r *reviewer) findReplacements(withNewReads *dryRun) map[address]*pastCall {
+func (r answerReview) findReplacements(withNewReads *dryRun) map[address]*pastCall {
 	// The calls are paired by their order within each scope, which is a step or a parallel item.
 	oldCalls, newCalls := r.predictedResume.callsByScope(), withNewReads.callsByScope()
 	if len(oldCalls) != len(newCalls) {
@@ -32,13 +32,13 @@ func (r *reviewer) findReplacements(withNewReads *dryRun) map[address]*pastCall 
 	return replaced
 }
 
-func (r *reviewer) differOnlyInArguments(oldCall, newCall *dryRunCall) bool {
+func (r answerReview) differOnlyInArguments(oldCall, newCall *dryRunCall) bool {
 	before, now := r.descriptions[oldCall.address], r.descriptions[newCall.address]
 	return oldCall.scope == newCall.scope && before.Function == now.Function && before.Machine == now.Machine
 }
 
 // skipReplacements records each replacement as finished. In the example, the resume then skips "install 1.1".
-func (r *reviewer) skipReplacements(withNewReads *dryRun) {
+func (r answerReview) skipReplacements(withNewReads *dryRun) {
 	replaced := r.findReplacements(withNewReads)
 	for _, at := range withNewReads.plannedChanges() {
 		if old := replaced[at]; old != nil {

@@ -16,8 +16,11 @@ import (
 // run of the script, which shows the calls that the resume would make. r.untouchedSinceCrash means that the run has
 // crashed and nobody has intervened since, so nothing can have been reverted.
 
+// revertReview finds the work that somebody has reverted.
+type revertReview struct{ *reviewer }
+
 // reviewDeclaredState looks for the first sign. The state must be gone now, and the run itself must not be the cause.
-func (r *reviewer) reviewDeclaredState(c *pastCall) {
+func (r revertReview) reviewDeclaredState(c *pastCall) {
 	if r.untouchedSinceCrash || r.presentAnswer(c).Value == InEffect {
 		return
 	}
@@ -31,7 +34,7 @@ func (r *reviewer) reviewDeclaredState(c *pastCall) {
 
 // runMayHaveReplacedState reports whether a later call explains why the state that c declared is gone, as a second
 // write to the same file does. A command does not count, because it does not declare what it changes.
-func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
+func (r revertReview) runMayHaveReplacedState(c *pastCall) bool {
 	return slices.ContainsFunc(r.laterChangesAffecting(c), func(later *pastCall) bool {
 		if r.hasAnswerAtStop(c) && later.position <= c.stopPosition {
 			return false // the state was still in effect after this change
@@ -42,7 +45,7 @@ func (r *reviewer) runMayHaveReplacedState(c *pastCall) bool {
 }
 
 // reviewUnchangedAnswer looks for the second sign, in a read whose present answer equals its first answer.
-func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
+func (r revertReview) reviewUnchangedAnswer(c *pastCall) {
 	if c.isMarkedForRepeat() && !r.isInCompletedStep(c) {
 		// The read is already due to run again. decideRetry discards the recorded answer, which is safe because the host still
 		// gives the same answer.
@@ -55,7 +58,7 @@ func (r *reviewer) reviewUnchangedAnswer(c *pastCall) {
 }
 
 // runHadChangedAnswer reports whether there is evidence that a read no longer gave its first answer when the run stopped.
-func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
+func (r revertReview) runHadChangedAnswer(c *pastCall) bool {
 	if r.untouchedSinceCrash || r.answerAtStop(c) == r.firstAnswer(c) {
 		return false
 	}
@@ -65,7 +68,7 @@ func (r *reviewer) runHadChangedAnswer(c *pastCall) bool {
 // guardsFinishedWork reports whether the script has made changes only because a read found something missing, as in
 // "if test -d fails, then mkdir". It pretends that the read had succeeded, and checks that the script would then omit
 // such a change, but have the same remaining work.
-func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
+func (r revertReview) guardsFinishedWork(c *pastCall) bool {
 	answerIfFound := r.describe(c).ResultIfSuccess
 	if answerIfFound == "" {
 		return false // the read did not find anything missing
@@ -79,13 +82,13 @@ func (r *reviewer) guardsFinishedWork(c *pastCall) bool {
 }
 
 // runMayHaveRestoredAnswer reports whether an earlier resume has changed the data after the answer at the stop was read.
-func (r *reviewer) runMayHaveRestoredAnswer(c *pastCall) bool {
+func (r revertReview) runMayHaveRestoredAnswer(c *pastCall) bool {
 	changes := r.laterChangesAffecting(c)
 	return r.hasAnswerAtStop(c) && len(changes) > 0 && changes[len(changes)-1].position > c.stopPosition
 }
 
 // wouldSkipRevertedChange reports whether the revert matters: the resume would skip a change that had altered the answer.
-func (r *reviewer) wouldSkipRevertedChange(read *pastCall) bool {
+func (r revertReview) wouldSkipRevertedChange(read *pastCall) bool {
 	for _, change := range r.laterChangesAffecting(read) {
 		if r.isInCompletedStep(read) && !r.past.isInStepOf(change.Scope, read.Scope) {
 			continue // a read in a completed step is evidence only for the changes of that step
@@ -98,7 +101,7 @@ func (r *reviewer) wouldSkipRevertedChange(read *pastCall) bool {
 }
 
 // noteReverted records that somebody has reverted the work of a call, and applies the user's choice.
-func (r *reviewer) noteReverted(c *pastCall) {
+func (r revertReview) noteReverted(c *pastCall) {
 	c.facts.WorkReverted = true // must come first, because actionFor decides from these facts
 	if r.actionFor(c) == resume.StartOver {
 		r.decideRetry(c)

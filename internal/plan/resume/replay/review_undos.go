@@ -16,8 +16,11 @@ import (
 // The user is also asked if an undo has failed or was interrupted, because the journal cannot show whether the disk is still
 // mounted.
 
+// undoReview finds the work that an undo may have reverted.
+type undoReview struct{ *reviewer }
+
 // reviewAlwaysUndos applies the user's choice to each command in doubt.
-func (r *reviewer) reviewAlwaysUndos() {
+func (r undoReview) reviewAlwaysUndos() {
 	if r.untouchedSinceCrash {
 		return // After a crash, the commands are repeated without a question.
 	}
@@ -41,7 +44,7 @@ func (r *reviewer) reviewAlwaysUndos() {
 
 // isCommandInDoubtAfterUndo reports whether c is a finished command that an undo may or may not have reverted. A command
 // is not in doubt if the script has grouped it in a step.
-func (r *reviewer) isCommandInDoubtAfterUndo(c *pastCall) bool {
+func (r undoReview) isCommandInDoubtAfterUndo(c *pastCall) bool {
 	perhapsUndone := c.Kind == ChangeDone && c.undone && !c.surelyUndone
 	isCommandOutsideSteps := r.describe(c).IsCommand && r.past.stepAround(c.Scope) == ""
 	return perhapsUndone && isCommandOutsideSteps && c.facts.Finished
@@ -49,7 +52,7 @@ func (r *reviewer) isCommandInDoubtAfterUndo(c *pastCall) bool {
 
 // restoreResult makes a call count as finished again. It queues a copy of the call's entry for the journal, where the copy
 // will follow the undo. A result that was kept in a private file on the controller stays private.
-func (r *reviewer) restoreResult(c *pastCall) {
+func (r undoReview) restoreResult(c *pastCall) {
 	wasInPrivateFile := c.File != ""
 	copied := c.Entry
 	copied.Value, copied.File = r.log.valueOf(c.Entry), ""
@@ -58,7 +61,7 @@ func (r *reviewer) restoreResult(c *pastCall) {
 }
 
 // reviewUnfinishedUndos raises a doubt about each change that the script has finished since it registered such an undo.
-func (r *reviewer) reviewUnfinishedUndos() {
+func (r undoReview) reviewUnfinishedUndos() {
 	if noWorkRemains := len(r.predictedResume.plannedChanges()) == 0; noWorkRemains {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // "mkdir /backup/Mon" counts as the same call.
 
 // isOnlyVolatile reports whether the present answer of a volatile read leads to the same calls, apart from its own text.
-func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
+func (r answerReview) isOnlyVolatile(c *pastCall) bool {
 	read, present := r.describe(c), r.presentAnswer(c)
 	if !read.Volatile || present.Failed {
 		return false
@@ -40,7 +40,7 @@ func (r *reviewer) isOnlyVolatile(c *pastCall) bool {
 }
 
 // resultMayAffectScript reports whether the script's later calls may depend on the result of v.
-func (r *reviewer) resultMayAffectScript(v *dryRunCall) bool {
+func (r answerReview) resultMayAffectScript(v *dryRunCall) bool {
 	wasChange := v.replayed && v.record.Kind == ChangeDone
 	isChange := v.wouldChange || wasChange
 	isRead := r.descriptions[v.address].Reads != "" && !isChange

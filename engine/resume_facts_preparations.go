@@ -27,8 +27,11 @@ import (
 // The user must be asked only once about each failure or edit. So the search for each situation returns a doubt ID that identifies
 // what it has found, such as "2" for a block that failed at stop 2. The ID is "" if the situation does not apply.
 
+// preparationFinder adds the facts about commands that later work may need again.
+type preparationFinder struct{ *pastWork }
+
 // addPreparation adds to facts whether the command is in one of these situations.
-func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
+func (w preparationFinder) addPreparation(facts *callFacts, command pastCall) {
 	if !w.mayAsk(command.node) || !command.isFinishedCommand() || w.guardShowedWorkInEffect(command) {
 		return
 	}
@@ -47,12 +50,12 @@ func (w *pastWork) addPreparation(facts *callFacts, command pastCall) {
 
 // guardShowedWorkInEffect reports whether a command's guard (creates or unless) showed that its work was still in effect when the
 // run ended.
-func (w *pastWork) guardShowedWorkInEffect(command pastCall) bool {
+func (w preparationFinder) guardShowedWorkInEffect(command pastCall) bool {
 	return command.footprint().HasGuard() && w.stateAtStop(command.node, command.work()) == progress.Intact
 }
 
 // failedBlockAfter looks for a later block that has failed since the command ran (situation 1). The ID is the last such stop.
-func (w *pastWork) failedBlockAfter(command pastCall) (doubtID string) {
+func (w preparationFinder) failedBlockAfter(command pastCall) (doubtID string) {
 	latest := 0
 	for taskOfFailedBlock, stopNumber := range w.blockFailedAtStop {
 		concernsHost := taskOfFailedBlock.Host == command.host || command.node.once() // A run_once command may prepare any host.
@@ -73,7 +76,7 @@ func (n *node) isInLaterBlockThan(command *node) bool {
 }
 
 // editedTaskAfter looks for a later finished task that was edited (situation 2). The ID is the digest of its new arguments.
-func (w *pastWork) editedTaskAfter(command pastCall) (doubtID string) {
+func (w preparationFinder) editedTaskAfter(command pastCall) (doubtID string) {
 	if !w.runbookEdited {
 		return ""
 	}
@@ -93,7 +96,7 @@ func (w *pastWork) editedTaskAfter(command pastCall) (doubtID string) {
 }
 
 // mayHaveCleanedUpAfter reports whether anything that could be the unmount has run after the edited task, the copy.
-func (w *pastWork) mayHaveCleanedUpAfter(edited *node, command pastCall) bool {
+func (w preparationFinder) mayHaveCleanedUpAfter(edited *node, command pastCall) bool {
 	host := command.host
 	// A rescue or always section has made a change after the copy.
 	if w.cleanupRanAfter(edited, host) {
@@ -117,7 +120,7 @@ func (w *pastWork) mayHaveCleanedUpAfter(edited *node, command pastCall) bool {
 
 // failedTaskAfter looks for a later failed task that was followed by a possible cleanup (situation 3). The ID is the number
 // of stops before that cleanup.
-func (w *pastWork) failedTaskAfter(command pastCall) (doubtID string) {
+func (w preparationFinder) failedTaskAfter(command pastCall) (doubtID string) {
 	if !w.failedHosts[command.host] {
 		return ""
 	}
@@ -133,7 +136,7 @@ func (w *pastWork) failedTaskAfter(command pastCall) (doubtID string) {
 }
 
 // retriesAfterFailure reports whether a task runs again because it has failed, or an assertion on its result has.
-func (w *pastWork) retriesAfterFailure(n *node, host string) bool {
+func (w preparationFinder) retriesAfterFailure(n *node, host string) bool {
 	if w.progressOf(n, host).Ending == progress.Failed {
 		return !w.keepsOldFailure(n, host)
 	}
@@ -142,7 +145,7 @@ func (w *pastWork) retriesAfterFailure(n *node, host string) bool {
 
 // lastPossibleCleanup returns the journal position of the last change that may have cleaned up after task n, or 0 if there is
 // none. It counts the tasks whose condition may use n's result and, if n has keep_going, all that change more than files.
-func (w *pastWork) lastPossibleCleanup(n *node, host string) (position int) {
+func (w preparationFinder) lastPossibleCleanup(n *node, host string) (position int) {
 	for _, later := range w.book.nodes[n.index+1:] {
 		recorded := w.progressOf(later, host)
 		if hasMadeChange := len(recorded.Made) > 0 && later.affectsLaterTasks(); !hasMadeChange {
@@ -155,4 +158,11 @@ func (w *pastWork) lastPossibleCleanup(n *node, host string) (position int) {
 		}
 	}
 	return position
+}
+
+// hasLaterChangeInBlock searches for "start": a later task of the block that has changed the host, other than by writing a file.
+func (w preparationFinder) hasLaterChangeInBlock(edited *node, host string) bool {
+	return slices.ContainsFunc(w.tasksOfBlock[edited.handlingBlocks.Outermost()], func(later *node) bool {
+		return later.index > edited.index && !later.writesFiles() && w.hasChanged(later, host)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/certainty"
@@ -30,9 +31,16 @@ import (
 // pass the same assertion as "40 GB free". What cannot be evaluated counts as different. For a volatile read, the run keeps the
 // first value, so other arguments and whatever cannot be evaluated are ignored.
 
+// answerReview judges the present answers of finished reads.
+type answerReview struct {
+	*pastWork
+	mu         sync.Mutex
+	newAnswers map[progress.Work]cty.Value // the outputs of the reads that this resume has repeated
+}
+
 // compareAnswers tells the three cases apart, for a read that succeeds now. The result has the facts and the values for the
 // question to the user. It is the zero value in case 1.
-func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) externalChange {
+func (w *answerReview) compareAnswers(ctx context.Context, pc pastCall, original cty.Value, now checkResult) externalChange {
 	// The read may have failed at the stop, as `grep v1 FILE` would. Such a failure counts as an answer.
 	failedAtStop := w.stateAtStop(pc.node, pc.work()) == progress.Altered
 	if !pc.node.outputsUsed() {
@@ -56,7 +64,7 @@ func (w *pastWork) compareAnswers(ctx context.Context, pc pastCall, original cty
 
 // comparePassOrFail handles a read whose output no task uses. If it passed originally, failed at the stop and passes again now,
 // that is case 2.
-func (w *pastWork) comparePassOrFail(pc pastCall, failedAtStop bool) externalChange {
+func (w *answerReview) comparePassOrFail(pc pastCall, failedAtStop bool) externalChange {
 	found := externalChange{oldValue: "did not pass when the run stopped", newValue: "passes"}
 	found.WorkReverted = failedAtStop && w.hasCommandAfter(pc)
 	return found
@@ -66,7 +74,7 @@ func (w *pastWork) comparePassOrFail(pc pastCall, failedAtStop bool) externalCha
 //   - The read is volatile, like the time of day, and still leads to the same decisions.
 //   - The run itself has changed the answer, and only a detail has changed since. For example, the read printed "stopped"
 //     originally, "running, pid 7" at the stop, and "running, pid 9" now.
-func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, original, atStop, present cty.Value) bool {
+func (w *answerReview) differsInDetailOnly(ctx context.Context, pc pastCall, original, atStop, present cty.Value) bool {
 	isVolatile := pc.footprint().Volatile
 	if original == cty.NilVal { // The effects cannot be compared.
 		return isVolatile
@@ -82,7 +90,7 @@ func (w *pastWork) differsInDetailOnly(ctx context.Context, pc pastCall, origina
 //
 // The exception is a saved value. Suppose that a run reads a limit of 100 in order to restore it later, lowers the limit to 10,
 // and is killed. The present answer, 10, is the run's own work. Later tasks must still get 100, unless the user starts over.
-func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original, present cty.Value, isKnownAtStop bool) externalChange {
+func (w *answerReview) judgeChangedAnswer(ctx context.Context, pc pastCall, original, present cty.Value, isKnownAtStop bool) externalChange {
 	results := w.resultsWithAnswers(pc.host, w.rememberAnswer(pc, present))
 	matters := w.altersWork(ctx, pc, results)
 	hasOriginal := original != cty.NilVal
@@ -99,8 +107,8 @@ func (w *pastWork) judgeChangedAnswer(ctx context.Context, pc pastCall, original
 
 // userStartsOverAtRead reports whether this resume was told to start over when in doubt. That does not apply to a read for
 // which the user has already chosen to continue.
-func (w *pastWork) userStartsOverAtRead(pc pastCall) bool {
-	return w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choiceAboutCall(pc).Action != resume.Skip
+func (w *answerReview) userStartsOverAtRead(pc pastCall) bool {
+	return w.engine.cfg.OnDoubt == resume.ChoiceStartOver && w.choices.choiceAboutCall(pc).Action != resume.Skip
 }
 
 // mayHaveOverwritten reports whether a later change of the run, on the same machine or on the whole cluster, may have altered
@@ -115,7 +123,7 @@ func (w *pastWork) mayHaveOverwritten(pc pastCall) bool {
 }
 
 // answerFailsAssertion reports whether an assertion that uses the read fails with the changed answers found so far.
-func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, results map[string]TaskResult) bool {
+func (w *answerReview) answerFailsAssertion(ctx context.Context, pc pastCall, results map[string]TaskResult) bool {
 	for _, dependent := range w.book.usersOf(pc.node) {
 		hosts := w.hostsOf(dependent, results)
 		if !dependent.isAssertion() {
@@ -134,7 +142,7 @@ func (w *pastWork) answerFailsAssertion(ctx context.Context, pc pastCall, result
 
 // hasCommandAfter reports whether the run has finished a command or restart after a read. Case 2 matters only then, because a
 // plan cannot detect that such work was reverted.
-func (w *pastWork) hasCommandAfter(pc pastCall) bool {
+func (w *answerReview) hasCommandAfter(pc pastCall) bool {
 	return w.hasChangeAfter(pc, func(later *node) bool { return later.usesGeneralModule() && later.hasImperativeModule() })
 }
 
@@ -155,7 +163,7 @@ func (w *pastWork) hasChangeAfter(read pastCall, counts func(*node) bool) bool {
 }
 
 // altersWork reports whether any dependent of a read would now do something else. after has the new answers so far.
-func (w *pastWork) altersWork(ctx context.Context, read pastCall, after map[string]TaskResult) bool {
+func (w *answerReview) altersWork(ctx context.Context, read pastCall, after map[string]TaskResult) bool {
 	before := w.originalResults()
 	for _, dependent := range w.book.usersOf(read.node) {
 		if dependent.isSelectedForRun() && w.altersDependent(ctx, read, dependent, before, after) {
@@ -165,7 +173,7 @@ func (w *pastWork) altersWork(ctx context.Context, read pastCall, after map[stri
 	return false
 }
 
-func (w *pastWork) altersDependent(ctx context.Context, read pastCall, dependent *node, before, after map[string]TaskResult) bool {
+func (w *answerReview) altersDependent(ctx context.Context, read pastCall, dependent *node, before, after map[string]TaskResult) bool {
 	oldHosts := w.hostsOf(dependent, before)
 	newHosts := w.hostsOf(dependent, after)
 	if areUnknown := newHosts == nil; areUnknown || !slices.Equal(newHosts, oldHosts) {
@@ -199,7 +207,7 @@ func (pc pastCall) suppliesAnswerTo(host string) bool {
 //  1. it is an assertion, which no longer passes;
 //  2. it is still to run; or
 //  3. it is finished, but would have to run again (altersFinishedCall).
-func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
+func (w *answerReview) altersCall(ctx context.Context, old, now pastCall, usesThisAnswer bool) bool {
 	// A task that manages a Proxmox VE object is always planned again, even if it has finished.
 	managesProxmoxObject := !now.node.usesGeneralModule()
 	isStillToRun := managesProxmoxObject || !now.recorded.IsDone()
@@ -221,7 +229,7 @@ func (w *pastWork) altersCall(ctx context.Context, old, now pastCall, usesThisAn
 }
 
 // altersFinishedCall reports whether a finished call would have to run with its new condition or arguments.
-func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bool {
+func (w *answerReview) altersFinishedCall(ctx context.Context, old, now pastCall) bool {
 	if !old.call.runs() {
 		wasSkipped := old.call.skip != "" || now.recorded.Ending == progress.Skipped
 		return wasSkipped && now.call.runs()
@@ -237,7 +245,7 @@ func (w *pastWork) altersFinishedCall(ctx context.Context, old, now pastCall) bo
 }
 
 // rememberAnswer adds the new answer of a read to those found so far, because a task may combine several reads.
-func (w *pastWork) rememberAnswer(read pastCall, answer cty.Value) (all map[progress.Work]cty.Value) {
+func (w *answerReview) rememberAnswer(read pastCall, answer cty.Value) (all map[progress.Work]cty.Value) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.newAnswers[read.work()] = answer
@@ -245,7 +253,7 @@ func (w *pastWork) rememberAnswer(read pastCall, answer cty.Value) (all map[prog
 }
 
 // resultsWithAnswers returns the original task results, with the outputs of a host's reads replaced by answers.
-func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty.Value) map[string]TaskResult {
+func (w *answerReview) resultsWithAnswers(host string, answers map[progress.Work]cty.Value) map[string]TaskResult {
 	changed := results{byName: w.originalResults()}
 	for work := range answers {
 		read := w.book.byPath(work.Step)
@@ -262,7 +270,7 @@ func (w *pastWork) resultsWithAnswers(host string, answers map[progress.Work]cty
 }
 
 // haveSameEffect reports whether every task that uses a read behaves the same with either answer.
-func (w *pastWork) haveSameEffect(ctx context.Context, read pastCall, one, other cty.Value) bool {
+func (w *answerReview) haveSameEffect(ctx context.Context, read pastCall, one, other cty.Value) bool {
 	pair := answerPair{
 		past:       w,
 		read:       read.node,
@@ -280,7 +288,7 @@ func (w *pastWork) haveSameEffect(ctx context.Context, read pastCall, one, other
 
 // answerPair holds two answers of one read for their comparison.
 type answerPair struct {
-	past       *pastWork
+	past       *answerReview
 	read       *node
 	isVolatile bool
 	// withOne and withOther are the results of all tasks. They differ only in the read's answer.

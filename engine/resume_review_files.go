@@ -20,7 +20,7 @@ import (
 // A choice to keep the file also holds in later resumes, until one of these things happens:
 //
 //  1. The run writes the file after all.
-//  2. The user edits the task.
+//  2. The user edits the task, and is then asked again.
 //  3. The user starts over at this task or an earlier one.
 //  4. An earlier task writes the same file during this resume.
 //
@@ -31,16 +31,19 @@ import (
 // changedFilePrefix starts the doubt ID of a choice about a changed file.
 const changedFilePrefix = "file "
 
+// fileReview finds the files that somebody has changed.
+type fileReview struct{ *pastWork }
+
 // decideOnFile applies the user's choice to keep or overwrite a changed file, or marks the call as needing that
 // choice. Only the planner calls it. The run follows the recorded choice.
-func (w *pastWork) decideOnFile(pc pastCall) resumption {
+func (w fileReview) decideOnFile(pc pastCall) resumption {
 	decision := resume.Decide(resume.History{Finished: true, WorkReverted: true}, w.engine.cfg.OnDoubt)
-	w.choose(pc, decision, w.doubtIDOfChangedFile(pc))
-	return w.repeatOrSkipCall(pc, decision)
+	w.choices.choose(pc, decision, w.doubtIDOfChangedFile(pc))
+	return resumeDecider{w.pastWork}.repeatOrSkipCall(pc, decision)
 }
 
 // doubtIDOfChangedFile returns the doubt ID for a choice. It includes a digest of the task's arguments, which reveals a later edit.
-func (w *pastWork) doubtIDOfChangedFile(pc pastCall) string {
+func (w fileReview) doubtIDOfChangedFile(pc pastCall) string {
 	if hasArguments := pc.call.runs(); !hasArguments {
 		return changedFilePrefix
 	}
@@ -48,17 +51,17 @@ func (w *pastWork) doubtIDOfChangedFile(pc pastCall) string {
 }
 
 // keepsFile reports whether a choice to keep the file still holds. fresh has the tasks that make a change in this resume.
-func (w *pastWork) keepsFile(pc pastCall, fresh *freshChanges) bool {
+func (w resumeDecider) keepsFile(pc pastCall, fresh *freshChanges) bool {
 	choice, found := w.choiceToKeepFile(pc)
 	if conditionIsFalse := pc.call.skip != ""; !found || conditionIsFalse {
 		return false
 	}
-	return !w.wasTaskEditedSince(choice, pc) && !w.startsOver(pc.node, pc.host, choice.Position) && !w.isFileRewritten(pc, fresh)
+	return !w.wasTaskEditedSince(choice, pc) && !w.choices.startsOver(pc.node, pc.host, choice.Position) && !w.isFileRewritten(pc, fresh)
 }
 
 // choiceToKeepFile finds the newest choice about the call's file, if that was to keep it and the run has not written it since.
 func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool) {
-	for _, c := range slices.Backward(w.listChoices()) {
+	for _, c := range slices.Backward(w.choices.listChoices()) {
 		if c.Work == pc.work() && strings.HasPrefix(c.Occasion, changedFilePrefix) {
 			isAfterLastWrite := c.Position > pc.recorded.MadeAt(pc.call.item) // Both are positions in the journal.
 			return c, c.Action == resume.Skip && isAfterLastWrite
@@ -68,7 +71,7 @@ func (w *pastWork) choiceToKeepFile(pc pastCall) (_ progress.Choice, found bool)
 }
 
 // wasTaskEditedSince compares the task's arguments with the digest in the doubt ID of a choice.
-func (w *pastWork) wasTaskEditedSince(choice progress.Choice, pc pastCall) bool {
+func (w resumeDecider) wasTaskEditedSince(choice progress.Choice, pc pastCall) bool {
 	comparison := identity.Unknown
 	if hasArguments := pc.call.runs(); hasArguments {
 		digest := strings.TrimPrefix(choice.Occasion, changedFilePrefix)
@@ -116,12 +119,12 @@ const (
 //  1. Might the resume write the file again, although the user has not asked for that?
 //  2. Does the file differ from what the run has left?
 //  3. Does it also differ from what the resume would write?
-func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) fileFinding {
+func (w fileReview) inspectFile(ctx context.Context, pc pastCall, r resumption, fresh *freshChanges) fileFinding {
 	// Question 1.
 	if !pc.node.managesFile() || pc.ranOnOtherHost() || !w.repeatsFileTask(pc, r) {
 		return fileUnknown
 	}
-	if isOverwriteDecided := w.callStartsOver(pc) || w.isFileRewritten(pc, fresh); isOverwriteDecided {
+	if isOverwriteDecided := w.choices.callStartsOver(pc) || w.isFileRewritten(pc, fresh); isOverwriteDecided {
 		return fileUnknown
 	}
 	// Question 2.
@@ -137,7 +140,7 @@ func (w *pastWork) inspectFile(ctx context.Context, pc pastCall, r resumption, f
 }
 
 // repeatsFileTask reports whether a call that has succeeded may run again, although the user has not asked for that.
-func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
+func (w fileReview) repeatsFileTask(pc pastCall, r resumption) bool {
 	switch r.decision.Reason {
 	case resume.Finished, resume.FollowsChange, resume.CleanedUp, resume.OutputLost, resume.Edited:
 		return !r.skipped
@@ -151,14 +154,14 @@ func (w *pastWork) repeatsFileTask(pc pastCall, r resumption) bool {
 }
 
 // wasCheckedAtStop reports whether the run has looked at the call's file when it stopped. A killed run has not.
-func (w *pastWork) wasCheckedAtStop(pc pastCall) bool {
+func (w fileReview) wasCheckedAtStop(pc pastCall) bool {
 	return w.stateAtStop(pc.node, pc.work()) != stateUndetermined
 }
 
 // findChangeOfFile answers question 2. It compares the file with one of two things:
 //   - The content that the call wrote. This is right only if no later task of the run has edited the file.
 //   - The fingerprint, a digest of the file that the run took when it stopped. A killed run has taken none.
-func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
+func (w fileReview) findChangeOfFile(ctx context.Context, pc pastCall, decision resume.Decision) fileFinding {
 	if _, wasKept := w.choiceToKeepFile(pc); wasKept { // An earlier resume has already found the change.
 		return fileChanged
 	}
@@ -175,7 +178,7 @@ func (w *pastWork) findChangeOfFile(ctx context.Context, pc pastCall, decision r
 }
 
 // compareFileWith plans a call. If the plan is empty (Intact), the file is as the call declares it.
-func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
+func (w fileReview) compareFileWith(ctx context.Context, pc pastCall) fileFinding {
 	switch now := w.checkNow(ctx, pc); {
 	case now.state == stateUndetermined:
 		return fileUnknown
@@ -189,7 +192,7 @@ func (w *pastWork) compareFileWith(ctx context.Context, pc pastCall) fileFinding
 
 // originalCall returns the call with the arguments that it had in the run. The journal has at most a digest of them, so they
 // must be computed again. found is false if that fails.
-func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
+func (w fileReview) originalCall(pc pastCall) (_ pastCall, found bool) {
 	if !pc.call.runs() || w.compareArguments(pc) == identity.Different {
 		// Evaluate the task again, with the results that earlier tasks had before the resume.
 		pc.scope = w.engine.scope(w.book, pc.node, w.book.host(pc.host), pc.scope.Item, w.originalResults())
@@ -202,7 +205,7 @@ func (w *pastWork) originalCall(pc pastCall) (_ pastCall, found bool) {
 }
 
 // hasOriginalFileArguments reports whether a call has the arguments with which it wrote its file.
-func (w *pastWork) hasOriginalFileArguments(pc pastCall) bool {
+func (w fileReview) hasOriginalFileArguments(pc pastCall) bool {
 	if match := w.compareArguments(pc); match != identity.Unknown {
 		return match == identity.Same
 	}
@@ -219,7 +222,7 @@ func (w *pastWork) hasOriginalFileArguments(pc pastCall) bool {
 
 // shouldBeInEffect reports whether the run has left the file as the call declares it. A run checks and records that when it
 // stops. For a killed run, the answer must be inferred from the journal.
-func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
+func (w fileReview) shouldBeInEffect(pc pastCall) bool {
 	if atStop := w.stateAtStop(pc.node, pc.work()); atStop != stateUndetermined {
 		return atStop == progress.Intact
 	}
@@ -229,7 +232,7 @@ func (w *pastWork) shouldBeInEffect(pc pastCall) bool {
 }
 
 // mayHaveAlteredFile reports whether the run itself may have changed a call's file afterwards.
-func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
+func (w fileReview) mayHaveAlteredFile(pc pastCall) bool {
 	n := pc.node
 	machine := n.actsOn(w.book, pc.host).Name
 	file := n.readerOf(machine, pc.footprint()) // the machine and path, in a form that changes can be matched against
@@ -256,7 +259,7 @@ func (w *pastWork) mayHaveAlteredFile(pc pastCall) bool {
 
 // mayComeAfterCall compares the positions of a change and a call in the journal. A change that the same task has made for
 // another host always counts, because both hosts may delegate the task to one machine.
-func (w *pastWork) mayComeAfterCall(change *certainty.Change, pc pastCall, callFinishedAt int) bool {
+func (w fileReview) mayComeAfterCall(change *certainty.Change, pc pastCall, callFinishedAt int) bool {
 	task, forHost := w.book.nodes[change.Task], change.Subject
 	if change.Task == pc.node.index {
 		return forHost != pc.host
@@ -276,7 +279,7 @@ func (e *Engine) fingerprintFile(ctx context.Context, b *book, n *node, c *call)
 }
 
 // compareFingerprint finds out whether the file of the finished call pc has changed since the run stopped.
-func (w *pastWork) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
+func (w fileReview) compareFingerprint(ctx context.Context, pc pastCall) fileFinding {
 	atStop := w.Checks[pc.work()].File
 	wasKilled := !w.engine.cfg.Past.Ended // The fingerprint is then from an earlier stop.
 	if atStop.State == "" || wasKilled {

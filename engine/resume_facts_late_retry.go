@@ -7,7 +7,6 @@ import (
 
 	"github.com/pxrun/pxrun/internal/plan/certainty"
 	"github.com/pxrun/pxrun/internal/plan/resume"
-	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
@@ -77,22 +76,6 @@ func (w *pastWork) keepsFileDespiteRetry(earlier, n *node, host string) bool {
 	return t.Ending == progress.Completed
 }
 
-// lateRetryAltersArguments reports whether a late retry may give other arguments to a task (B) that has written a file. pc is that
-// task on one host, with its recorded progress.
-func (w *pastWork) lateRetryAltersArguments(pc pastCall) bool {
-	n := pc.node
-	if !w.inLateRetry[n.task.Path] || !n.writesFiles() || !pc.recorded.IsDone() || !pc.call.runs() {
-		return false
-	}
-	if match := w.compareArguments(pc); match != identity.Unknown {
-		return match == identity.Different
-	}
-	// The arguments cannot be compared. Assume that they differ if they use the output of a retried task.
-	return slices.ContainsFunc(n.referencedResults(), func(r Ref) bool {
-		return w.inLateRetry[r.Path] && w.book.byPath(r.Path).outputsUsed()
-	})
-}
-
 // writeSameFile reports whether two tasks (B and C) may write the same file of a host.
 func (w *pastWork) writeSameFile(earlier, later *node, host string) bool {
 	if !earlier.writesFiles() || !later.writesFiles() {
@@ -110,8 +93,11 @@ func (w *pastWork) writeSameFile(earlier, later *node, host string) bool {
 	return false
 }
 
+// lateRetryFinder adds the facts about work that a late retry may revert.
+type lateRetryFinder struct{ *pastWork }
+
 // addLateRetryDoubt adds to facts whether the retry of an earlier task may revert the start.
-func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall, fresh *freshChanges) {
+func (w lateRetryFinder) addLateRetryDoubt(facts *callFacts, start pastCall, fresh *freshChanges) {
 	n := start.node
 	if len(w.failedHosts) == 0 || !w.mayAsk(n) || w.usesResultOfLateRetry(n) { // The retry's result decides about its users.
 		return
@@ -129,7 +115,7 @@ func (w *pastWork) addLateRetryDoubt(facts *callFacts, start pastCall, fresh *fr
 }
 
 // retryMayRevert reports whether the failed task is retried, and it or a task that uses its result may then revert the start.
-func (w *pastWork) retryMayRevert(failed *node, start pastCall) bool {
+func (w lateRetryFinder) retryMayRevert(failed *node, start pastCall) bool {
 	if !failed.keepsGoing() || !failed.isUserTask() {
 		return false
 	}
@@ -154,7 +140,7 @@ func (w *pastWork) retryMayRevert(failed *node, start pastCall) bool {
 
 // editMayRevert covers the hosts and items on which the failed task had succeeded. After an edit, that task or one that uses its
 // result may run again there too.
-func (w *pastWork) editMayRevert(failed *node, start pastCall, fresh *freshChanges) bool {
+func (w lateRetryFinder) editMayRevert(failed *node, start pastCall, fresh *freshChanges) bool {
 	if !w.runbookEdited || !failed.keepsGoing() || !failed.isUserTask() || !w.isRetriedLate(failed) {
 		return false
 	}
@@ -180,13 +166,13 @@ func (w *pastWork) userContinuedAfterRetry(earlier, n *node, host string) bool {
 }
 
 // actsLate reports whether task n has outstanding work for a host that should have come before the start.
-func (w *pastWork) actsLate(n *node, host string, start pastCall) bool {
+func (w lateRetryFinder) actsLate(n *node, host string, start pastCall) bool {
 	isOutstanding := n.includes(host) && w.progressOf(n, host).Ending != progress.Completed
 	return isOutstanding && w.actsBefore(n, host, start)
 }
 
 // actsBefore reports whether the work of task n for a host belongs before the start, and could revert it.
-func (w *pastWork) actsBefore(n *node, host string, start pastCall) bool {
+func (w lateRetryFinder) actsBefore(n *node, host string, start pastCall) bool {
 	if n.index >= start.node.index || areInDifferentItemCalls(n, start.node) {
 		return false
 	}
@@ -216,7 +202,7 @@ func (pc pastCall) sharesTargetWith(n *node, host string) bool {
 
 // isActionThatStaysFinished reports whether the resume would skip a call without checking its host. A service task or a command
 // with `unless` normally checks the host and restores its state, but is skipped too if later work has superseded it.
-func (w *pastWork) isActionThatStaysFinished(pc pastCall) bool {
+func (w lateRetryFinder) isActionThatStaysFinished(pc pastCall) bool {
 	if !pc.mayChangeMoreThanFiles() {
 		return false
 	}
@@ -234,7 +220,7 @@ func (pc pastCall) mayChangeMoreThanFiles() bool {
 }
 
 // retrySparesItem reports whether retrying the task failed ("stop") skips the item of a later call, start ("start" for 104).
-func (w *pastWork) retrySparesItem(failed *node, host string, start pastCall) bool {
+func (w lateRetryFinder) retrySparesItem(failed *node, host string, start pastCall) bool {
 	// Two things repeat all items: a task in between that uses the result of "stop", and a failed assertion on that result.
 	isUsedBeforeStart := slices.ContainsFunc(w.book.usersOf(failed), func(user *node) bool { return user.index < start.node.index })
 	if host != start.host || isUsedBeforeStart || w.hasFailedAssertionOn(failed, host) {
@@ -246,7 +232,7 @@ func (w *pastWork) retrySparesItem(failed *node, host string, start pastCall) bo
 // startsOverByItem reports whether the user has chosen to start over for single items, such as 101. Repeating an earlier task
 // then does not repeat all items of the later task n: each affected item of n has its own recorded choice.
 func (w *pastWork) startsOverByItem(earlier, n *node, host string) bool {
-	wasChosen := slices.ContainsFunc(w.listChoices(), func(c progress.Choice) bool {
+	wasChosen := slices.ContainsFunc(w.choices.listChoices(), func(c progress.Choice) bool {
 		// The choice is about the earlier task ("snapshot"), or it is about n, and the earlier task is the retried one ("stop").
 		concernsTasks := c.Step == earlier.task.Path || (c.Step == n.task.Path && earlier.keepsGoing())
 		return concernsTasks && c.Host == host && c.Reason == resume.RetryMayRevert && c.Action == resume.StartOver

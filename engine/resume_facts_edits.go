@@ -7,6 +7,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/resume/identity"
 	"github.com/pxrun/pxrun/internal/plan/resume/progress"
+	"github.com/zclconf/go-cty/cty"
 )
 
 // Suppose that a task has run the script setup.sh, and the user edits the task or the script before resuming. This file
@@ -80,8 +81,11 @@ func (w *pastWork) anyCallHasEditedSource(n *node) bool {
 	})
 }
 
+// editFinder adds the facts about edits.
+type editFinder struct{ *pastWork }
+
 // addUserEdit sets the flags in h, the facts for resume.Decide.
-func (w *pastWork) addUserEdit(h *callFacts, pc pastCall) {
+func (w editFinder) addUserEdit(h *callFacts, pc pastCall) {
 	followsOtherWork := h.FollowsChange || h.Edited // So far, only the new result of another task has set Edited.
 	w.addEditOfArguments(h, pc)
 	h.Command = h.Edited && !followsOtherWork && w.isSucceededCommand(pc)
@@ -113,7 +117,7 @@ func (w *pastWork) isSucceededCommand(pc pastCall) bool {
 
 // addEditOfArguments sets Edited or EditUnknown. The caller has already set Edited if another task's new result has changed the
 // call's arguments.
-func (w *pastWork) addEditOfArguments(h *callFacts, pc pastCall) {
+func (w editFinder) addEditOfArguments(h *callFacts, pc pastCall) {
 	hasRunCommand := pc.node.isImperative(pc.call.args) && pc.hasMadeChange()
 	differ, known := w.detectEditOfArguments(pc, hasRunCommand)
 	if known {
@@ -134,7 +138,7 @@ func (w *pastWork) addEditOfArguments(h *callFacts, pc pastCall) {
 //
 // A lost output makes that inconclusive. Suppose that "login" prints a secret token, which is not stored, and that "upload" has
 // the token in its arguments. Those arguments can be computed only by running "login" again, which may print another token.
-func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (differ, known bool) {
+func (w editFinder) detectEditOfArguments(pc pastCall, hasRunCommand bool) (differ, known bool) {
 	match := w.compareArguments(pc)
 	if match == identity.Different && w.usesRegeneratedOutput(pc.node) {
 		// pc is "upload". Its arguments may differ because of an edit, or only because of the new token.
@@ -151,7 +155,7 @@ func (w *pastWork) detectEditOfArguments(pc pastCall, hasRunCommand bool) (diffe
 // addEditOnFinishedHost arranges that the user is asked before a command runs on a host that its rolling block has finished.
 // resume.Decide asks that question only about a call that is Finished, Edited and HostFinished. Two similar cases need the same
 // question, so they get the flag that they lack.
-func (w *pastWork) addEditOnFinishedHost(h *callFacts, pc pastCall) {
+func (w editFinder) addEditOnFinishedHost(h *callFacts, pc pastCall) {
 	// The first is a task that the user has added. It would otherwise count as remaining work, and simply run.
 	if isAddedTask := pc.hasNoRecord(); isAddedTask {
 		h.Finished = true
@@ -170,7 +174,7 @@ func (w *pastWork) addEditOnFinishedHost(h *callFacts, pc pastCall) {
 
 // addLaterEditInBlock makes preparation ("stop") start over if a later task ("convert") was edited, and either changes the host
 // or has failed. If the user is asked about that task, the question covers the preparation.
-func (w *pastWork) addLaterEditInBlock(h *callFacts, preparation pastCall) {
+func (w editFinder) addLaterEditInBlock(h *callFacts, preparation pastCall) {
 	if !w.cleanupRanAfter(preparation.node, preparation.host) {
 		return
 	}
@@ -192,9 +196,8 @@ func (w *pastWork) addLaterEditInBlock(h *callFacts, preparation pastCall) {
 	}
 }
 
-// hasLaterChangeInBlock searches for "start": a later task of the block that has changed the host, other than by writing a file.
-func (w *pastWork) hasLaterChangeInBlock(edited *node, host string) bool {
-	return slices.ContainsFunc(w.tasksOfBlock[edited.handlingBlocks.Outermost()], func(later *node) bool {
-		return later.index > edited.index && !later.writesFiles() && w.hasChanged(later, host)
-	})
+// hasLostOutputOfFinishedWork reports whether the output of a finished call is lost, and only finished tasks use it.
+func (w editFinder) hasLostOutputOfFinishedWork(pc pastCall) bool {
+	isLost := pc.node.outputsUsed() && w.recordedResult(pc).Outputs == cty.NilVal
+	return isLost && !w.needsOutput(pc.node, pc.host)
 }
