@@ -1,10 +1,14 @@
 package pve
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // The limits for clocks answer two questions: how far a clock is from NTP time, which chrony reports (Tracking), and how far the
@@ -24,7 +28,7 @@ const (
 
 // ClockReading bounds a node's time at the moment when pxrun began to read all nodes. The bounds are wide if the answer was slow.
 type ClockReading struct {
-	Node     string
+	Node     string // its name in the inventory
 	From, To time.Time
 }
 
@@ -50,6 +54,48 @@ func Skews(clocks []ClockReading) (skews []Skew) {
 		skews = append(skews, Skew{Node: c.Node, Reference: median.Node, Ahead: ahead - behind})
 	}
 	return skews
+}
+
+// SkewFindings has a finding for each clock that is further than the limit from the median one.
+func SkewFindings(clocks []ClockReading, limit time.Duration) (found []Finding) {
+	for _, skew := range Skews(clocks) {
+		if skew.Ahead.Abs() <= limit {
+			continue
+		}
+		side := "ahead of"
+		if skew.Ahead < 0 {
+			side = "behind"
+		}
+		shown := skew.Ahead.Abs().Round(max(limit/20, time.Millisecond)) // further digits differ in each reading
+		f := Finding{
+			Severity: Critical, Node: skew.Node, Check: "time", Fault: TimeProblem(skew.Node, skew.Ahead),
+			Saw:  fmt.Sprintf("the clock of %s is %s %s the clock of %s", skew.Node, humanize.Span(shown), side, skew.Reference),
+			Look: "date; chronyc tracking; chronyc sources, on these nodes", Remedy: clockRemedy,
+		}
+		if len(clocks) == 2 { // either may be the wrong one
+			f.Fault.Causes = []checks.Problem{TimeProblem(skew.Reference, skew.Ahead)}
+		}
+		found = append(found, f)
+	}
+	return found
+}
+
+const clockRemedy = "check that chrony runs and reaches its servers (see the time_sync module), then run chronyc makestep"
+
+// ClockFindings has a finding if chrony says that the node's clock is not synchronised, or is further than the limit from NTP time.
+func (s NodeState) ClockFindings(limit time.Duration) []Finding {
+	t := s.Tracking
+	if t == nil || t.Synced && t.Offset.Abs() <= limit {
+		return nil
+	}
+	saw := "the clock is not synchronised"
+	if t.Synced {
+		saw = "the clock is off by " + humanize.Span(t.Offset.Round(time.Millisecond))
+	}
+	return []Finding{{
+		Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset),
+		Saw: saw, Look: "chronyc tracking", Remedy: clockRemedy,
+	}}
 }
 
 // ParseUnixTime reads the output of date +%s or date +%s.%N. If only the fraction is invalid, the whole seconds come with the error.

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/stretchr/testify/require"
 )
@@ -43,4 +45,47 @@ func TestParseUnixTime(t *testing.T) {
 		require.Equal(t, c.want, got, text)
 		require.Equal(t, c.valid, err == nil, text)
 	}
+}
+
+func TestSkewFindings(t *testing.T) {
+	read := func(node string, offset, took time.Duration) pve.ClockReading {
+		return pve.NewClockReading(node, time.Unix(1000, 0).Add(offset+took/2), 0, took)
+	}
+	right := []pve.ClockReading{read("pve1", 0, 0), read("pve2", 0, 0)}
+	for name, test := range map[string]struct {
+		third pve.ClockReading
+		want  []string
+	}{
+		"at the limit":                 {read("pve3", 2*time.Second, 0), nil},
+		"just beyond the limit":        {read("pve3", 2*time.Second+time.Millisecond, 0), []string{"time:pve3+apart"}},
+		"behind":                       {read("pve3", -time.Minute, 0), []string{"time:pve3+apart"}},
+		"a slow answer proves nothing": {read("pve3", 5*time.Second, 10*time.Second), nil},
+	} {
+		require.Equal(t, test.want, problemNames(pve.SkewFindings(append(right[:2:2], test.third), 2*time.Second)), name)
+	}
+
+	pair := []pve.ClockReading{right[0], read("pve2", time.Minute, 0)}
+	other := checks.Acceptance{Name: "time:pve1+apart"}
+	require.True(t, other.Covers(pve.SkewFindings(pair, time.Second)[0].Problem()), "of two clocks, either may be wrong")
+	require.False(t, other.Covers(pve.SkewFindings(append(pair, read("pve3", 0, 0)), time.Second)[0].Problem()))
+}
+
+func TestClockFindings(t *testing.T) {
+	for name, test := range map[string]struct {
+		tracking *pve.Tracking
+		want     []string
+	}{
+		"no chrony":        {nil, nil},
+		"at the limit":     {&pve.Tracking{Synced: true, Offset: pve.MaxClockOffset}, nil},
+		"behind":           {&pve.Tracking{Synced: true, Offset: -time.Second}, []string{"time:pve1"}},
+		"far ahead":        {&pve.Tracking{Synced: true, Offset: time.Minute}, []string{"time:pve1+apart"}},
+		"not synchronised": {&pve.Tracking{}, []string{"time:pve1"}},
+	} {
+		s := pve.NodeState{Host: "pve1", Tracking: test.tracking}
+		require.Equal(t, test.want, problemNames(s.ClockFindings(pve.MaxClockOffset)), name)
+	}
+}
+
+func problemNames(found []pve.Finding) []string {
+	return lists.Map(found, func(f pve.Finding) string { return f.Problem().Name() })
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -144,7 +143,7 @@ func Status(states []NodeState, w Wanted) Report {
 	for i, s := range states {
 		r.services(s, r.Nodes[i])
 		r.staleLinks(s)
-		r.clock(s)
+		r.add(s.ClockFindings(MaxClockOffset)...)
 	}
 	r.links(states, conf)
 	r.sort()
@@ -195,7 +194,7 @@ func nameOf(s NodeState) string {
 	return s.Hostname
 }
 
-func (r *Report) add(f Finding) { r.Findings = append(r.Findings, f) }
+func (r *Report) add(found ...Finding) { r.Findings = append(r.Findings, found...) }
 
 // Unknown reports whether nobody can tell if the cluster exists: no node that answered is in it, and some did not answer.
 func (r Report) Unknown() bool {
@@ -219,7 +218,7 @@ func (r *Report) standalone(s NodeState) {
 	n := &r.Nodes[0]
 	r.Standalone, r.Quorate, r.Votes.Bearable, n.Online, n.Quorate = true, s.Writable, 0, true, s.Writable
 	r.services(s, *n)
-	r.clock(s)
+	r.add(s.ClockFindings(MaxClockOffset)...)
 	r.sort()
 }
 
@@ -304,7 +303,7 @@ func largestPartitionVotes(members []NodeState, conf *CorosyncConf) (most int) {
 
 func (r *Report) membership(states, members, witnesses []NodeState, conf *CorosyncConf) {
 	for _, l := range r.Lost {
-		r.Findings = append(r.Findings, l.findings(states)...)
+		r.add(l.findings(states)...)
 	}
 	blind := map[string][]string{}
 	for _, name := range conf.Names() {
@@ -513,22 +512,6 @@ func (r *Report) linkCause(node, peer string) (cause, brief string) {
 		}
 	}
 	return r.withoutQuorum(), fmt.Sprintf("the corosync links between %s and %s are down", min(node, peer), max(node, peer))
-}
-
-func (r *Report) clock(s NodeState) {
-	switch t := s.Tracking; {
-	case t == nil:
-	case !t.Synced:
-		r.add(Finding{
-			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset), Saw: "the clock is not synchronised",
-			Look: "chronyc tracking", Remedy: "check the time servers in /etc/chrony/chrony.conf",
-		})
-	case t.Offset.Abs() > MaxClockOffset:
-		r.add(Finding{
-			Severity: Warning, Node: s.Host, Check: "time", Fault: TimeProblem(s.Host, t.Offset),
-			Saw: "the clock is off by " + humanize.Span(t.Offset), Look: "chronyc tracking", Remedy: "wait for chrony, or run chronyc makestep",
-		})
-	}
 }
 
 var severityRank = map[Severity]int{Critical: 0, Warning: 1, Info: 2}

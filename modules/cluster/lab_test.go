@@ -142,7 +142,7 @@ func TestLabFaultsAreRefusedBeforeAnythingIsTouched(t *testing.T) {
 			{"link down", lab.Fault{Kind: "link-down", Target: "pve3"}, "link 1"},
 			{"far away", lab.Fault{Kind: "rtt", Target: "pve3", Value: "8ms"}, "the round-trip time to"},
 			{"small packets", lab.Fault{Kind: "mtu", Target: "pve3", Value: "1400"}, "packets of 1500 bytes"},
-			{"wrong clock", lab.Fault{Kind: "skew", Target: "pve3", Value: "5m"}, "the node's clock differs by"},
+			{"wrong clock", lab.Fault{Kind: "skew", Target: "pve3", Value: "5m"}, "the clock of pve3 is"},
 			{"old release", lab.Fault{Kind: "version", Target: "pve3", Value: "8.4.1"}, "different major releases"},
 			{"pmxcfs hangs", lab.Fault{Kind: "pmxcfs-hang", Target: "pve3"}, "cannot read"},
 		}

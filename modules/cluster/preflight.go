@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -127,6 +129,16 @@ type problem struct {
 	onlyJoins bool
 }
 
+// problemsOf takes the findings that preflight shares with status and the gates. Only critical ones refuse.
+func problemsOf(check, want string, found ...pve.Finding) []problem {
+	return lists.Map(found, func(f pve.Finding) problem {
+		return problem{
+			check: check, host: f.Node, is: f.Problem(), warn: f.Severity != pve.Critical,
+			saw: f.Saw, want: want, look: f.Look, cure: f.Remedy,
+		}
+	})
+}
+
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {
 	if t.Cluster() == nil {
 		return errNoCluster
@@ -171,7 +183,8 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	if err != nil {
 		return err
 	}
-	found = append(found, compareClocks(clocks, args.MaxTimeOffset)...)
+	apart := pve.SkewFindings(clocks, args.MaxTimeOffset)
+	found = append(found, problemsOf(checkTime, "at most "+humanize.Span(args.MaxTimeOffset), apart...)...)
 	if args.For == "running" {
 		found = append(found, site.ready(ctx, t, args)...)
 		excuseStoppedServers(ctx, t, names, found)

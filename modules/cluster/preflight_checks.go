@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -93,13 +94,8 @@ func (v siteView) node(s pve.NodeState, address string) []problem {
 		})
 	}
 	v.resolve(s, address, add)
-	if t := s.Tracking; t != nil && !t.Synced {
-		add(problem{
-			is:    pve.TimeProblem(s.Host, t.Offset),
-			check: checkTime, saw: "chrony is not synchronised", look: "chronyc sources", warn: true,
-		})
-	}
-	return found
+	unsynchronised := s.ClockFindings(math.MaxInt64) // offsets are judged by comparing the nodes
+	return append(found, problemsOf(checkTime, "a synchronised clock", unsynchronised...)...)
 }
 
 // resolve checks what the node's own name stands for: pmxcfs takes the address from there.

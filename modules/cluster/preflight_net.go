@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -171,20 +170,4 @@ func readClocks(ctx context.Context, t module.Target, hosts []string, now func()
 	}
 	p.Wait()
 	return clocks, cmp.Or(errs...)
-}
-
-// compareClocks finds clocks that are further from the middle one than is allowed, beyond what asking may have cost.
-func compareClocks(clocks []pve.ClockReading, most time.Duration) (found []problem) {
-	for _, skew := range pve.Skews(clocks) {
-		if skew.Ahead.Abs() <= most {
-			continue
-		}
-		found = append(found, problem{
-			is: pve.TimeProblem(skew.Node, skew.Ahead), check: checkTime, host: skew.Node,
-			saw:  fmt.Sprintf("the node's clock differs by %s from the clock of %s", humanize.Span(skew.Ahead.Round(time.Millisecond)), skew.Reference),
-			want: "at most " + humanize.Span(most), look: "chronyc tracking; date",
-			cure: "set the clock: chronyc makestep",
-		})
-	}
-	return found
 }

@@ -87,7 +87,7 @@ func TestPreflightRefuses(t *testing.T) {
 			w.pings = "5 packets transmitted, 0 received, 100% packet loss, time 4100ms"
 		}, checkLinks, "no response to ping or TCP", false},
 		{"closed port", ``, func(w *world) { w.ports["192.0.2.12:8006"] = true }, checkPorts, "TCP port 8006 of pve2 (192.0.2.12)", false},
-		{"clock off", ``, func(w *world) { w.nodes["pve2"].skew = time.Minute }, checkTime, "differs by 1m from", false},
+		{"clock off", ``, func(w *world) { w.nodes["pve2"].skew = time.Minute }, checkTime, "pve2 is 1m ahead of", false},
 		{"no pmxcfs", ``, func(w *world) { w.nodes["pve2"].mounted = false }, checkPmxcfs, "/etc/pve is not mounted", false},
 		{"guests on a joiner", ``, func(w *world) { w.nodes["pve2"].guests = []string{"100"} }, checkGuests, "guest 100", false},
 		{"left-over key", ``, func(w *world) { w.nodes["pve2"].authkey = true }, checkHalf, "/etc/corosync/authkey", false},
@@ -152,20 +152,4 @@ func TestMembersAreNotMeasuredAgain(t *testing.T) {
 			require.True(t, from == "pve3" || q.peerHost == "pve3", "%s measures %s", from, q.peerHost)
 		}
 	}
-}
-
-func TestClocksAreComparedWithinWhatIsKnown(t *testing.T) {
-	read := func(node string, offset, took time.Duration) pve.ClockReading {
-		return pve.NewClockReading(node, time.Unix(1000, 0).Add(offset+took/2), 0, took)
-	}
-	clocks := []pve.ClockReading{
-		read("pve1", 100*time.Millisecond, 2*time.Millisecond),
-		read("pve2", 130*time.Millisecond, 2*time.Millisecond),
-		read("pve3", 900*time.Millisecond, 2*time.Millisecond),
-		read("pve4", -700*time.Millisecond, 2*time.Second), // a slow answer proves nothing
-	}
-	found := compareClocks(clocks, 500*time.Millisecond)
-	require.Len(t, found, 1)
-	require.Equal(t, "pve3", found[0].host)
-	require.Empty(t, compareClocks(clocks[:1], 0))
 }

@@ -212,7 +212,7 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 	r.said[host] = answers
 	state := pve.NodeOf(host, answers)
 	if !state.Time.IsZero() {
-		r.f.Spans[host] = pve.NewClockReading(nameOf(state), state.Time, asked, answered)
+		r.f.Spans[host] = pve.NewClockReading(host, state.Time, asked, answered)
 	}
 	return state
 }
@@ -292,7 +292,7 @@ func ReadStates(
 		mu.Lock()
 		defer mu.Unlock()
 		if !s.Time.IsZero() {
-			f.Spans[host] = pve.NewClockReading(nameOf(s), s.Time, asked, time.Since(began))
+			f.Spans[host] = pve.NewClockReading(host, s.Time, asked, time.Since(began))
 			f.Clocks[nameOf(s)] = s.Time
 		}
 		return s

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/accept"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // fault is one problem that closes a gate.
@@ -25,6 +26,19 @@ type faults []fault
 func (all *faults) add(p checks.Problem, saw string) *fault {
 	*all = append(*all, fault{problem: p, saw: saw})
 	return &(*all)[len(*all)-1]
+}
+
+// faultsOf takes the findings that the gates share with status and preflight. Each closes its gate, whatever its severity.
+func faultsOf(found []pve.Finding) faults {
+	return lists.Map(found, func(f pve.Finding) fault { return fault{problem: f.Problem(), saw: f.Saw, look: f.Look, fix: f.Remedy} })
+}
+
+// verdict is open if there are no faults, and then says fine. look and fix are for the faults that have none.
+func (all faults) verdict(gate, fine, want, look, fix string) Verdict {
+	if len(all) == 0 {
+		return open(gate, fine, want)
+	}
+	return all.closing(gate, want, look, fix)
 }
 
 // closing is the verdict of a gate that has these faults.

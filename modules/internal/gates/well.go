@@ -149,7 +149,7 @@ func wellVerdicts(f Facts, o WellOptions) []Verdict {
 	if f.Proxmox {
 		out = append(out, w.services(), w.storages())
 	}
-	out = append(out, w.network(), w.clock().about(w.timeProblem()), w.units(), w.packages())
+	out = append(out, w.network(), w.clock(), w.units(), w.packages())
 	if f.Ceph != nil {
 		out = append(out, w.ceph()...)
 	}
@@ -358,15 +358,7 @@ func (w well) storages() Verdict {
 	return open(WellStorages, fmt.Sprintf("%d storages are active", active), want)
 }
 
-func (w well) timeProblem() checks.Problem {
-	if tracking := w.self().Tracking; tracking != nil {
-		return pve.TimeProblem(w.f.Node, tracking.Offset)
-	}
-	return pve.ForeseenIfOff(pve.TimeProblem(w.f.Node, 0), w.self(), "chrony")
-}
-
 func (w well) clock() Verdict {
-	const look = "chronyc tracking"
 	want := "a clock in sync, no more than " + humanize.Span(w.o.MaxOffset) + " off"
 	s := w.self()
 	switch {
@@ -377,13 +369,11 @@ func (w well) clock() Verdict {
 	case s.Tracking == nil && w.o.Before.chronyOff(), s.Tracking != nil && !s.Tracking.Synced && w.o.Before.unsynced():
 		return open(WellClock, "the clock is not synchronised", want)
 	case s.Tracking == nil:
-		return closed(WellClock, "chrony is not responding", want, look, "")
-	case !s.Tracking.Synced:
-		return closed(WellClock, "the clock is not synchronised", want, look, "synchronise the clock with the time_sync module")
-	case s.Tracking.Offset.Abs() > w.o.Before.offsetLimit(w.o.MaxOffset):
-		return closed(WellClock, "the clock is off by "+humanize.Span(s.Tracking.Offset.Round(time.Millisecond)), want, look, "synchronise the clock with the time_sync module")
+		silent := pve.ForeseenIfOff(pve.TimeProblem(s.Host, 0), s, "chrony")
+		return closed(WellClock, "chrony is not responding", want, "chronyc tracking", "").about(silent)
 	}
-	return open(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want)
+	bad := faultsOf(s.ClockFindings(w.o.Before.offsetLimit(w.o.MaxOffset)))
+	return bad.verdict(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want, "", "")
 }
 
 func (w well) units() Verdict {
