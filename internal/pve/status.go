@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -141,7 +142,7 @@ func Status(states []NodeState, w Wanted) Report {
 	r.membership(states, members, witnesses, conf)
 	r.versions(states, members)
 	for i, s := range states {
-		r.services(s, r.Nodes[i])
+		r.services(s, r.Nodes[i], conf)
 		r.staleLinks(s)
 		r.add(s.ClockFindings(MaxClockOffset)...)
 	}
@@ -217,7 +218,7 @@ func Single(states []NodeState) bool {
 func (r *Report) standalone(s NodeState) {
 	n := &r.Nodes[0]
 	r.Standalone, r.Quorate, r.Votes.Bearable, n.Online, n.Quorate = true, s.Writable, 0, true, s.Writable
-	r.services(s, *n)
+	r.services(s, *n, nil)
 	r.add(s.ClockFindings(MaxClockOffset)...)
 	r.sort()
 }
@@ -441,52 +442,16 @@ func (r *Report) versions(states, members []NodeState) {
 	}
 }
 
-func (r *Report) services(s NodeState, n NodeReport) {
+func (r *Report) services(s NodeState, n NodeReport, conf *CorosyncConf) {
 	if s.Err != nil || n.Phase == PhaseFresh && !r.Standalone || n.Phase == PhaseRunning { // pvecm restarts services
 		return
 	}
-	var down []string
-	for unit, running := range n.Services {
-		if !running {
-			down = append(down, unit)
+	for _, f := range s.ServiceFindings(lists.SortedSet(ExpectedServices(conf))) {
+		if _, read := s.Units[f.Subject]; read {
+			f.Follows = CauseOf(r.Lost, nameOf(s))
+			r.add(f)
 		}
 	}
-	if s.Conf != nil && s.Conf.Device != nil && !s.Units["corosync-qdevice"].Running() {
-		down = append(down, "corosync-qdevice")
-	}
-	slices.Sort(down)
-	for _, unit := range down {
-		severity := Critical
-		if s.haSwitchedOff(unit) {
-			severity = Warning // with guests under HA, the check of HA is critical
-		}
-		r.add(Finding{
-			Severity: severity, Node: s.Host, Check: "services", Saw: unit + " is not running",
-			Fault: ForeseenIfOff(UnitProblem(s.Host, unit), s, unit),
-			Look:  "systemctl status " + unit, Remedy: s.startCommands(unit),
-			Follows: CauseOf(r.Lost, nameOf(s)), Brief: unit + " not running on " + s.Host,
-		})
-	}
-}
-
-// startCommands starts a unit, and undoes what keeps it from starting now or at the next boot.
-func (s NodeState) startCommands(unit string) string {
-	switch s.Units[unit].Enabled {
-	case "masked":
-		return "systemctl unmask " + unit + "; systemctl enable --now " + unit
-	case "disabled":
-		return "systemctl enable --now " + unit
-	}
-	return "systemctl start " + unit
-}
-
-// haSwitchedOff reports whether a unit belongs to HA and was disabled on purpose. watchdog-mux is started by the other two.
-func (s NodeState) haSwitchedOff(unit string) bool {
-	if unit == "watchdog-mux" {
-		unit = "pve-ha-lrm"
-	}
-	state := s.Units[unit].Enabled
-	return strings.HasPrefix(unit, "pve-ha-") && (state == "disabled" || state == "masked")
 }
 
 func (r *Report) staleLinks(s NodeState) {

@@ -124,9 +124,9 @@ func TestBaselineExcusesOnlyWhatWasWrongBeforeTheDrain(t *testing.T) {
 
 		tgt.Must("pve2", "systemctl stop pveproxy")
 		require.NoError(t, writeLedger(t.Context(), tgt, drained))
-		require.Equal(t, "[services: pveproxy is inactive]", problems(), "a resumed drain keeps the first baseline")
+		require.Equal(t, "[services: pveproxy is not running]", problems(), "a resumed drain keeps the first baseline")
 
 		require.NoError(t, dropLedger(t.Context(), tgt, "pve2"))
-		require.Contains(t, problems(), "pve-ha-lrm is inactive")
+		require.Contains(t, problems(), "pve-ha-lrm is not running")
 	})
 }

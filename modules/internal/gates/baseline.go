@@ -175,12 +175,10 @@ func (b Baseline) Names(node string) (names []string) {
 
 // StoppedServices are those that Well will hold against a node, although they were stopped before its drain.
 func (b Baseline) StoppedServices(node string, policy checks.Policy) []Verdict {
-	var verdicts []Verdict
-	for _, name := range []string{"pvedaemon", "pvestatd"} {
-		if stopped(b.state.Units[name]) {
-			v := closed(WellServices, name+" is not running", "a running service", "systemctl status "+name, "systemctl start "+name)
-			verdicts = append(verdicts, v.about(pve.UnitProblem(node, name)))
-		}
+	b.state.Host = node
+	down := lists.Filter([]string{"pvedaemon", "pvestatd"}, func(unit string) bool { return stopped(b.state.Units[unit]) })
+	if len(down) == 0 {
+		return nil
 	}
-	return Decide(node, policy, verdicts...)
+	return Decide(node, policy, faultsOf(b.state.ServiceFindings(down)).closing(WellServices, "a running service", "", ""))
 }

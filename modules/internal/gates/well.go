@@ -229,34 +229,13 @@ func (w well) membership() Verdict {
 }
 
 func (w well) services() Verdict {
-	const want = "all services of Proxmox VE active"
 	s := w.self()
-	services := slices.Clone(pve.Services)
-	if !w.f.clustered() {
-		services = slices.DeleteFunc(services, func(u string) bool { return u == "corosync" })
-	}
-	if c := w.f.conf(); c != nil && c.Device != nil {
-		services = append(services, "corosync-qdevice")
-	}
+	services := pve.ExpectedServices(w.f.conf())
 	if stopped(s.Units["pve-ha-lrm"]) && stopped(s.Units["pve-ha-crm"]) { // only they start it, and need it
-		services = slices.DeleteFunc(services, func(u string) bool { return u == "watchdog-mux" })
+		services = lists.Without(services, "watchdog-mux")
 	}
-	var bad faults
-	var names []string
-	for _, unit := range services {
-		if u := s.Units[unit]; !u.Running() && !w.o.Before.had(WellServices, unit) {
-			state := u.Active
-			if !u.Installed() {
-				state = "not installed"
-			}
-			bad.add(pve.ForeseenIfOff(pve.UnitProblem(w.f.Node, unit), s, unit), unit+" is "+state)
-			names = append(names, unit)
-		}
-	}
-	if len(bad) > 0 {
-		return bad.closing(WellServices, want, "systemctl status "+strings.Join(names, " "), "")
-	}
-	return open(WellServices, strings.Join(services, ", "), want)
+	bad := faultsOf(s.ServiceFindings(lists.Without(services, w.o.Before.items[WellServices]...)))
+	return bad.verdict(WellServices, strings.Join(services, ", "), "all services of Proxmox VE active", "", "")
 }
 
 // lrmLimit is the age from which an LRM counts as dead: it writes every ten seconds (reference §5.4).
