@@ -120,6 +120,30 @@ type Drift struct {
 	Differences []Difference `json:"differences,omitempty"`
 }
 
+// DifferenceFix is the advice for a member whose settings differ from the inventory.
+const DifferenceFix = "a corosync_link task changes links and their priorities. To change votes or a node ID, edit /etc/pve/corosync.conf"
+
+// Findings are the foreign members and the differences. A missing node is judged by ClassifyJoin.
+func (d Drift) Findings() (found []Finding) {
+	for _, name := range d.Foreign {
+		found = append(found, Finding{
+			Severity: Warning, Node: name, Check: "inventory", Saw: name + " is a cluster member but is not in the inventory",
+			Look: "pvecm nodes", Remedy: "add the node to the inventory, or remove it from the cluster",
+		})
+	}
+	for _, difference := range d.Differences {
+		severity := Warning
+		if difference.Note != "" {
+			severity = Info
+		}
+		found = append(found, Finding{
+			Severity: severity, Node: difference.Node, Check: "inventory", Subject: difference.What, Saw: difference.String(),
+			Look: "cat /etc/pve/corosync.conf", Remedy: "correct the site's files, or the cluster: " + DifferenceFix,
+		})
+	}
+	return found
+}
+
 // CompareMembership compares a cluster's corosync.conf with what is wanted. Links that are still names after Resolved are not compared.
 func CompareMembership(w Wanted, conf *CorosyncConf) Drift {
 	var d Drift

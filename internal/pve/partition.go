@@ -1,6 +1,11 @@
 package pve
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pxrun/pxrun/internal/plan/checks"
+)
 
 // Witnesses are the members whose view of the others counts: those that are quorate, since a node that is cut off sees
 // neither the others nor the QDevice. Without quorum it is all of them.
@@ -11,11 +16,62 @@ func Witnesses(members []NodeState) []NodeState {
 	return slices.DeleteFunc(slices.Clone(members), func(m NodeState) bool { return !m.Mounted || !m.Writable })
 }
 
-// Unseen lists the nodes of a configuration that a member does not see online. It is empty for a member that is not a
+// Peers lists the nodes of a configuration that a member should see online. It is empty for a member that is not a
 // witness: that member is the problem, and the witnesses report it.
-func (s NodeState) Unseen(members []NodeState, conf *CorosyncConf) []string {
+func (s NodeState) Peers(members []NodeState, conf *CorosyncConf) []string {
 	if !s.Writable && anyWritable(members) {
 		return nil
 	}
-	return slices.DeleteFunc(conf.Names(), s.Members.Online)
+	return conf.Names()
 }
+
+// The checks of MembershipFindings.
+const (
+	CheckQuorum        = "quorum"
+	CheckConfiguration = "configuration"
+	CheckMembership    = "membership"
+)
+
+// MembershipFindings says what a member lacks in its own view: quorum, the newest corosync.conf, an equal local copy of that
+// file, and each of the peers that it does not see online. The Subject of such a finding is the peer.
+func (s NodeState) MembershipFindings(conf *CorosyncConf, peers []string) (found []Finding) {
+	add := func(f Finding) {
+		f.Severity, f.Node = Critical, s.Host
+		found = append(found, f)
+	}
+	if !s.Writable {
+		add(Finding{
+			Check: CheckQuorum, Fault: MembershipProblem(s.Host), Saw: "the cluster is not quorate on this node",
+			Look: "pvecm status", Remedy: "bring the offline nodes back online; pxrun never lowers the expected votes",
+		})
+	}
+	if s.Conf != nil && s.Conf.Version != conf.Version {
+		add(Finding{
+			Check: CheckConfiguration, Fault: checks.Problem{Check: CheckConfiguration},
+			Saw:  fmt.Sprintf("corosync.conf has version %d on %s, but %d on another node", s.Conf.Version, s.Host, conf.Version),
+			Look: "grep config_version /etc/pve/corosync.conf", Remedy: "restore the connection between the nodes",
+		})
+	}
+	if s.Mounted && !s.ConfsEqual {
+		add(Finding{
+			Check: CheckConfiguration, Subject: localCopy, Fault: checks.Problem{Check: CheckConfiguration, Node: s.Host},
+			Saw:  "/etc/corosync/corosync.conf is not the same as /etc/pve/corosync.conf",
+			Look: "diff /etc/pve/corosync.conf /etc/corosync/corosync.conf", Remedy: "restart pve-cluster on this node, which copies the file from /etc/pve",
+		})
+	}
+	for _, name := range peers {
+		if !s.Members.Online(name) {
+			add(Finding{
+				Check: CheckMembership, Subject: name, Fault: MembershipProblem(s.Host), Saw: s.Host + " does not see " + name + " online",
+				Look: "cat /etc/pve/.members", Remedy: "bring " + name + " back online, or remove it from the cluster",
+			})
+		}
+	}
+	return found
+}
+
+// IsStaleCopy reports whether one of the MembershipFindings is about the local copy of corosync.conf, which pmxcfs renews
+// after each change of the file and at each start.
+func (f Finding) IsStaleCopy() bool { return f.Check == CheckConfiguration && f.Subject == localCopy }
+
+const localCopy = "/etc/corosync/corosync.conf"

@@ -140,7 +140,7 @@ func Status(states []NodeState, w Wanted) Report {
 	}
 	r.votes(members, witnesses, conf)
 	r.membership(states, members, witnesses, conf)
-	r.versions(states, members)
+	r.versions(states)
 	for i, s := range states {
 		r.services(s, r.Nodes[i], conf)
 		r.staleLinks(s)
@@ -306,41 +306,10 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 	for _, l := range r.Lost {
 		r.add(l.findings(states)...)
 	}
-	blind := map[string][]string{}
-	for _, name := range conf.Names() {
-		if CauseOf(r.Lost, name) != "" {
-			continue
-		}
-		for _, m := range witnesses {
-			if !m.Members.Online(name) {
-				blind[m.Host] = append(blind[m.Host], name)
-			}
-		}
+	for _, m := range members {
+		r.ownView(m, members, conf)
 	}
-	for _, m := range witnesses {
-		if others := blind[m.Host]; len(others) > 0 && !m.Creating {
-			r.add(Finding{
-				Severity: Critical, Node: m.Host, Check: "membership", Saw: m.Host + " does not see " + strings.Join(others, ", ") + " online",
-				Look: "cat /etc/pve/.members", Remedy: "check the corosync links of both nodes", Follows: r.withoutQuorum(),
-			})
-		}
-	}
-	for _, name := range r.Drift.Foreign {
-		r.add(Finding{
-			Severity: Warning, Node: name, Check: "inventory", Saw: name + " is a cluster member but is not in the inventory",
-			Look: "pvecm nodes", Remedy: "add the node to the inventory, or remove it from the cluster",
-		})
-	}
-	for _, d := range r.Drift.Differences {
-		severity := Warning
-		if d.Note != "" {
-			severity = Info
-		}
-		r.add(Finding{
-			Severity: severity, Node: d.Node, Check: "inventory", Subject: d.What, Saw: d.String(),
-			Look: "cat /etc/pve/corosync.conf", Remedy: "correct the site's files, or edit corosync.conf as the Proxmox VE manual describes",
-		})
-	}
+	r.add(r.Drift.Findings()...)
 	r.strays(states, witnesses)
 	for _, m := range members {
 		if len(m.QDeviceNote) > 0 {
@@ -350,6 +319,26 @@ func (r *Report) membership(states, members, witnesses []NodeState, conf *Corosy
 			})
 			break
 		}
+	}
+}
+
+// ownView reports what a member lacks. Lost nodes and the lack of quorum have their own findings.
+func (r *Report) ownView(m NodeState, members []NodeState, conf *CorosyncConf) {
+	var unseen []string
+	for _, f := range m.MembershipFindings(conf, m.Peers(members, conf)) {
+		switch {
+		case f.IsStaleCopy() && m.Joining:
+		case f.Check == CheckConfiguration:
+			r.add(f)
+		case f.Check == CheckMembership && CauseOf(r.Lost, f.Subject) == "":
+			unseen = append(unseen, f.Subject)
+		}
+	}
+	if len(unseen) > 0 && !m.Creating {
+		r.add(Finding{
+			Severity: Critical, Node: m.Host, Check: CheckMembership, Saw: m.Host + " does not see " + strings.Join(unseen, ", ") + " online",
+			Look: "cat /etc/pve/.members", Remedy: "check the corosync links of both nodes", Follows: r.withoutQuorum(),
+		})
 	}
 }
 
@@ -404,23 +393,7 @@ func (r *Report) strays(states, witnesses []NodeState) {
 	}
 }
 
-func (r *Report) versions(states, members []NodeState) {
-	seen := map[int][]string{}
-	for _, m := range members {
-		seen[m.Conf.Version] = append(seen[m.Conf.Version], m.Host)
-		if m.Mounted && !m.ConfsEqual && !m.Joining {
-			r.add(Finding{
-				Severity: Critical, Node: m.Host, Check: "configuration", Saw: "/etc/corosync/corosync.conf is not the same as /etc/pve/corosync.conf",
-				Look: "diff /etc/pve/corosync.conf /etc/corosync/corosync.conf", Remedy: "restart pve-cluster on this node, which copies the file from /etc/pve",
-			})
-		}
-	}
-	if len(seen) > 1 {
-		r.add(Finding{
-			Severity: Critical, Check: "configuration", Saw: fmt.Sprintf("the nodes have %d different versions of corosync.conf", len(seen)),
-			Look: "grep config_version /etc/pve/corosync.conf", Remedy: "restore the connection between the nodes",
-		})
-	}
+func (r *Report) versions(states []NodeState) {
 	releases, majors := map[string]bool{}, map[int]bool{}
 	for _, s := range states {
 		if v := s.Version(); v != "" {

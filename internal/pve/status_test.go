@@ -64,7 +64,7 @@ func TestStatusFindings(t *testing.T) {
 		{"a clock off", func(s []NodeState) { s[0].Tracking = &Tracking{Synced: true, Offset: -time.Second} }, "time", "pve1", Warning},
 		{"a clock alone", func(s []NodeState) { s[0].Tracking = &Tracking{} }, "time", "pve1", Warning},
 		{"files that differ", func(s []NodeState) { s[0].ConfsEqual = false }, "configuration", "pve1", Critical},
-		{"versions that differ", func(s []NodeState) { s[0].Conf = confOf("lab", 2, "pve1", "pve2", "pve3") }, "configuration", "", Critical},
+		{"versions that differ", func(s []NodeState) { s[0].Conf = confOf("lab", 2, "pve1", "pve2", "pve3") }, "configuration", "pve1", Critical},
 		{"releases that differ", func(s []NodeState) {
 			s[0].Packages, s[1].Packages = map[string]string{"pve-manager": "9.1.1"}, map[string]string{"pve-manager": "9.1.4"}
 		}, "release", "", Warning},
@@ -186,4 +186,27 @@ func TestWantedFromInventory(t *testing.T) {
 // Empty reports whether all is as wanted.
 func (d Drift) Empty() bool {
 	return len(d.Missing) == 0 && len(d.Foreign) == 0 && len(d.Differences) == 0
+}
+
+func TestMembershipFindings(t *testing.T) {
+	conf := confOf("lab", 3, "pve1", "pve2", "pve3")
+	for name, test := range map[string]struct {
+		spoil func(*NodeState)
+		want  []string
+	}{
+		"healthy":         {func(*NodeState) {}, nil},
+		"no quorum":       {func(s *NodeState) { s.Writable = false }, []string{"quorum membership:pve1"}},
+		"an old version":  {func(s *NodeState) { s.Conf = confOf("lab", 2, "pve1") }, []string{"configuration configuration"}},
+		"a stale copy":    {func(s *NodeState) { s.ConfsEqual = false }, []string{"configuration configuration:pve1"}},
+		"an unseen peer":  {func(s *NodeState) { s.Members.Nodes[1].Online = false }, []string{"membership membership:pve1"}},
+		"an excused node": {func(s *NodeState) { s.Members.Nodes[2].Online = false }, nil},
+		"no pmxcfs":       {func(s *NodeState) { *s = NodeState{Host: s.Host} }, []string{"quorum membership:pve1", "membership membership:pve1"}},
+	} {
+		var got []string
+		for _, f := range changed(member("pve1", conf), test.spoil).MembershipFindings(conf, []string{"pve2"}) {
+			got = append(got, f.Check+" "+f.Problem().Name())
+			require.Equal(t, name == "a stale copy", f.IsStaleCopy(), name)
+		}
+		require.Equal(t, test.want, got, name)
+	}
 }

@@ -26,9 +26,6 @@ var clusterCreateDoc string
 
 var tokenCoefficient = pve.Feature{Package: "pve-cluster", Since: "9.1.0"}
 
-// membershipFix is the advice for a member whose settings differ from the inventory.
-const membershipFix = "a corosync_link task changes links and their priorities. To change votes or a node ID, edit /etc/pve/corosync.conf"
-
 type clusterCreateArgs struct {
 	Name             string             `hcl:"name,optional" doc:"The cluster's name (default: as in the inventory)." example:"\"lab\""`
 	Node             inventory.NodeRefs `hcl:"node,optional" doc:"The node that creates the cluster (default: the first node; in a two-node cluster, the node with guests)." example:"cluster.lab.pve1"`
@@ -142,7 +139,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		w := pve.WantedCluster(t.Cluster(), t.Site())
 		conf := pve.NewestConf(pve.MembersOf(states, name))
 		for _, diff := range pve.CompareMembership(w, conf.Resolved(pve.MembersOf(states, name)...)).Differences {
-			if text := diff.String() + "; " + membershipFix; diff.Want == "" { // it is not declared
+			if text := diff.String() + "; " + pve.DifferenceFix; diff.Want == "" { // it is not declared
 				t.Warn(diff.Node, text)
 			} else {
 				t.Output().Found(finding.Finding{Subject: diff.What, Host: diff.Node, State: finding.Overruled, Text: text})

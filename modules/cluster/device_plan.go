@@ -89,16 +89,8 @@ func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) m
 			refuse(m.Host, why, "a member that responds", "timeout 5 ls /etc/pve", "")
 			continue
 		}
-		if !m.Writable {
-			refuse(m.Host, "the cluster is not quorate on this node", "quorum", "pvecm status", "bring the offline nodes back online; pxrun never lowers the expected votes")
-		}
-		if m.Conf.Version != conf.Version || !m.ConfsEqual {
-			refuse(m.Host, fmt.Sprintf("the copies of corosync.conf differ between nodes or from /etc/corosync (version %d on this node, newest version %d)",
-				m.Conf.Version, conf.Version), "the same configuration on all members", "grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
-		}
-		for _, name := range m.Unseen(members, conf) {
-			refuse(m.Host, "this node does not see "+name+" online", "every node online: the change must reach all nodes",
-				"cat /etc/pve/.members", "bring "+name+" back online, or remove it from the cluster")
+		for _, f := range m.MembershipFindings(conf, m.Peers(members, conf)) {
+			refuse(m.Host, f.Saw, healthyCluster, f.Look, f.Remedy)
 		}
 	}
 	return out

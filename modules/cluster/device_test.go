@@ -56,7 +56,7 @@ func TestQDeviceDecisions(t *testing.T) {
 		{name: "a note of a run that was cut off", n: 2, change: func(_ *pve.CorosyncConf, s []pve.NodeState) { s[0].QDeviceNote = []byte(`{"host":"192.0.2.50"}`) }, want: "qdevice-forget pve1"},
 		{name: "none, and certificates of an earlier one", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].DeviceStore = true }, want: "qdevice-trust pve1, qdevice-clean pve2, qdevice-on pve1"},
 		{name: "none, and a node without quorum", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].Writable = false }, refused: "not quorate on this node"},
-		{name: "none, and two configurations", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].ConfsEqual = false }, refused: "the same configuration on all members"},
+		{name: "none, and two configurations", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) { c.Device = nil; s[1].ConfsEqual = false }, refused: "is not the same as"},
 		{name: "none, and a pmxcfs that hangs", n: 2, change: func(c *pve.CorosyncConf, s []pve.NodeState) {
 			c.Device = nil
 			s[1].Unread = map[string]string{"members": "no answer"}

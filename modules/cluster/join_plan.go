@@ -175,18 +175,10 @@ func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, 
 			j.refuse(m.Host, gate, why, "a member that responds", "timeout 5 ls /etc/pve", "")
 			continue
 		}
-		if !m.Writable && len(pending) == 0 {
-			j.refuse(m.Host, gate, "the cluster is not quorate on this node", "quorum before a node joins", "pvecm status",
-				"bring the offline nodes back online; pxrun never lowers the expected votes")
-		}
-		if m.Conf.Version != conf.Version {
-			j.refuse(m.Host, gate, fmt.Sprintf("corosync.conf has version %d on this node, but %d on another node", m.Conf.Version, conf.Version),
-				"the same version on all members", "grep config_version /etc/pve/corosync.conf", "")
-		}
-		for _, name := range m.Unseen(members, conf) {
-			if !pending[name] {
-				j.refuse(m.Host, gate, "this node does not see "+name+" online", "every member online before a node joins",
-					"cat /etc/pve/.members", "bring "+name+" back online, or remove it from the cluster")
+		for _, f := range m.MembershipFindings(conf, m.Peers(members, conf)) {
+			fixedByJoin := f.Check == pve.CheckQuorum && len(pending) > 0 || pending[f.Subject] || f.IsStaleCopy()
+			if !fixedByJoin {
+				j.refuse(m.Host, gate, f.Saw, healthyCluster, f.Look, f.Remedy)
 			}
 		}
 	}

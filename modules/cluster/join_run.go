@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
@@ -143,17 +144,11 @@ func (r *joinRun) gate(node pve.NodeState, members []pve.NodeState) error {
 			return refuse(node.Host, "the QDevice "+conf.Device.Host+" is configured", "no QDevice while the number of nodes changes", "pvecm status")
 		}
 	}
+	peers := lists.Without(conf.Names(), append([]string{node.Hostname}, r.returning...)...)
 	for _, m := range members {
-		switch {
-		case !m.Mounted || !m.Writable:
-			return refuse(m.Host, "the cluster is not quorate on this node", "quorum before a node joins", "pvecm status")
-		case m.Conf.Version != conf.Version:
-			return refuse(m.Host, fmt.Sprintf("corosync.conf has version %d on this node, but %d on another node", m.Conf.Version, conf.Version),
-				"the same version on all members", "grep config_version /etc/pve/corosync.conf")
-		}
-		for _, name := range conf.Names() {
-			if name != node.Hostname && !m.Members.Online(name) && !slices.Contains(r.returning, name) {
-				return refuse(m.Host, "this node does not see "+name+" online", "every member online before a node joins", "cat /etc/pve/.members")
+		for _, f := range m.MembershipFindings(conf, peers) {
+			if !f.IsStaleCopy() {
+				return refuse(m.Host, f.Saw, healthyCluster, f.Look)
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func TestJoinRefuses(t *testing.T) {
 			c := *w.nodes["pve1"].conf
 			c.version = 9
 			w.nodes["pve1"].conf = &c
-		}, "version 2 on this node, but 9 on another node"},
+		}, "version 2 on pve2, but 9 on another node"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -297,7 +298,7 @@ func (v siteView) links(args preflightArgs) []problem {
 func (v siteView) membership() []problem {
 	members := pve.MembersOf(v.states, v.cluster)
 	var found, offline []problem
-	pending := map[string]bool{}
+	var pending []string
 	for _, s := range v.states {
 		j := pve.ClassifyJoin(v.cluster, s, members)
 		add := func(p problem) { p.host = s.Host; found = append(found, p) }
@@ -332,7 +333,7 @@ func (v siteView) membership() []problem {
 			})
 		default:
 			if j.Resumable {
-				pending[s.Hostname] = true
+				pending = append(pending, s.Hostname)
 			}
 			p := problem{
 				is:    j.Problem(s.Host),
@@ -357,54 +358,31 @@ func (v siteView) membership() []problem {
 
 // whole checks the cluster that exists: complete, quorate, of one mind. Nodes whose join node_join will finish excuse
 // that they are away.
-func (v siteView) whole(members []pve.NodeState, pending map[string]bool) []problem {
+func (v siteView) whole(members []pve.NodeState, pending []string) []problem {
 	if len(members) == 0 {
 		return nil
 	}
-	var found []problem
+	var found []pve.Finding
 	conf := pve.NewestConf(members)
-	resuming := len(pending) > 0
 	for _, m := range members {
-		add := func(p problem) { p.host = m.Host; p.check = checkCluster; found = append(found, p) }
-		if !m.Writable && !resuming {
-			add(problem{
-				is:  pve.MembershipProblem(m.Host),
-				saw: "the cluster is not quorate on this node", want: "a quorate cluster", look: "pvecm status",
-			})
-		}
-		if m.Conf.Version != conf.Version {
-			add(problem{
-				is:   checks.Problem{Check: "configuration"},
-				saw:  fmt.Sprintf("corosync.conf has version %d on this node, but %d on another node", m.Conf.Version, conf.Version),
-				want: "the same version on all members", look: "grep config_version /etc/pve/corosync.conf",
-			})
-		}
-		for _, name := range m.Unseen(members, conf) {
-			if !pending[name] && !slices.Contains(v.absent, name) {
-				add(problem{
-					is:  v.unseenProblem(name),
-					saw: "this node does not see " + name + " online", want: "every member online", look: "cat /etc/pve/.members",
-				})
+		for _, f := range m.MembershipFindings(conf, lists.Without(m.Peers(members, conf), slices.Concat(pending, v.absent)...)) {
+			switch {
+			case f.Check == pve.CheckQuorum && len(pending) > 0:
+				continue
+			case f.Check == pve.CheckMembership:
+				f.Fault = v.unseenProblem(f.Subject)
+			case f.IsStaleCopy():
+				f.Severity = pve.Warning
 			}
+			found = append(found, f)
 		}
 	}
 	drift := pve.CompareMembership(v.wanted, conf.Resolved(members...))
-	for _, name := range drift.Foreign {
-		if !slices.Contains(v.absent, name) {
-			found = append(found, problem{
-				is:    checks.Problem{Check: "inventory", Node: name},
-				check: checkCluster, host: name, saw: "this cluster member is not in the inventory", warn: true,
-			})
-		}
-	}
-	for _, d := range drift.Differences {
-		found = append(found, problem{
-			is:    checks.Problem{Check: "inventory", Node: d.Node, Subject: d.What},
-			check: checkCluster, host: d.Node, saw: d.String(), cure: membershipFix, warn: true,
-		})
-	}
-	return found
+	drift.Foreign = lists.Without(drift.Foreign, v.absent...)
+	return problemsOf(checkCluster, healthyCluster, append(found, drift.Findings()...)...)
 }
+
+const healthyCluster = "every member online and quorate, with the same corosync.conf"
 
 // running checks that the cluster is there and every node is in it. A single node needs none.
 func (v siteView) running(majorUpgrade bool) []problem {

@@ -28,12 +28,12 @@ func TestWhichNodesCannotCreateACluster(t *testing.T) {
 
 func TestTheLastLookBeforeAJoin(t *testing.T) {
 	for want, change := range map[string]func(node, member *pve.NodeState){
-		"":                       func(_, _ *pve.NodeState) {},
-		"no guests":              func(node, _ *pve.NodeState) { node.Guests = []pve.Guest{{ID: "100"}} },
-		"the QDevice":            func(_, member *pve.NodeState) { member.Conf.Device = &pve.ConfDevice{} },
-		"not quorate":            func(_, member *pve.NodeState) { member.Writable = false },
-		"version 1 on this node": func(_, member *pve.NodeState) { member.Conf = &pve.CorosyncConf{Version: 1} },
-		"does not see pve2":      func(_, member *pve.NodeState) { member.Members.Nodes[1].Online = false },
+		"":                  func(_, _ *pve.NodeState) {},
+		"no guests":         func(node, _ *pve.NodeState) { node.Guests = []pve.Guest{{ID: "100"}} },
+		"the QDevice":       func(_, member *pve.NodeState) { member.Conf.Device = &pve.ConfDevice{} },
+		"not quorate":       func(_, member *pve.NodeState) { member.Writable = false },
+		"has version 1":     func(_, member *pve.NodeState) { member.Conf = &pve.CorosyncConf{Version: 1} },
+		"does not see pve2": func(_, member *pve.NodeState) { member.Members.Nodes[1].Online = false },
 	} {
 		member := pve.NodeState{
 			Mounted: true, Writable: true,

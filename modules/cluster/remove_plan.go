@@ -109,10 +109,10 @@ func (v *removal) gate() module.Refusals {
 		if m.Members.Online(node) {
 			seen = append(seen, m.Host)
 		}
-		if m.Conf.Version != v.conf.Version || !m.ConfsEqual {
-			refuse(m.Host, fmt.Sprintf("the copies of corosync.conf differ between nodes or from /etc/corosync (version %d on this node, newest version %d)",
-				m.Conf.Version, v.conf.Version), "the same configuration on all members that are online",
-				"grep config_version /etc/pve/corosync.conf /etc/corosync/corosync.conf", "")
+		for _, f := range m.MembershipFindings(v.conf, nil) {
+			if f.Check == pve.CheckConfiguration {
+				refuse(m.Host, f.Saw, "the same configuration on all members that are online", f.Look, f.Remedy)
+			}
 		}
 	}
 	switch alive := v.alive(); {

@@ -206,12 +206,11 @@ func (w well) membership() Verdict {
 		case s.Conf == nil || self.Conf == nil || s.Conf.Version != self.Conf.Version || s.ConfSum != self.ConfSum:
 			bad = append(bad, s.Host+" has a different corosync.conf")
 		}
-		if !self.Members.Online(nameOf(s)) {
-			bad = append(bad, "the node does not see "+s.Host+" online")
-		}
 	}
-	if self.Mounted && !self.ConfsEqual {
-		bad = append(bad, "the node's /etc/corosync/corosync.conf differs from the cluster's")
+	for _, f := range self.MembershipFindings(self.Conf, lists.Map(others, nameOf)) {
+		if f.Check != pve.CheckQuorum { // the votes are compared below
+			bad = append(bad, f.Saw)
+		}
 	}
 	if why := w.f.disagreement(append(slices.Clone(others), self)); why != "" && len(bad) == 0 {
 		bad = append(bad, why)
