@@ -56,10 +56,7 @@ func (f Facts) CephFlags(o Options) Verdict {
 			fix: "if no one is working on Ceph: " + flag.Unset(), lasting: !neighbour && !restarting,
 		})
 	}
-	if len(bad) > 0 {
-		return bad.closing(CephFlags, want, look, "")
-	}
-	return open(CephFlags, "no flag was set outside this run", want)
+	return bad.verdict(CephFlags, "no flag was set outside this run", want, look, "")
 }
 
 // hasAllOfCeph reports whether the site is one node, and no other machine has a part of its Ceph.

@@ -23,10 +23,7 @@ func (f Facts) links(o Options) Verdict {
 			bad.add(problem, d.String()).standing = true
 		}
 	}
-	if len(bad) > 0 {
-		return bad.closing(Links, want, linksLook, "check the network of that link")
-	}
-	return open(Links, "all links are connected", want)
+	return bad.verdict(Links, "all links are connected", want, linksLook, "check the network of that link")
 }
 
 // unreportedLinks are the pairs of nodes of which one says nothing about the other.
@@ -55,10 +52,7 @@ func (w well) links() Verdict {
 			bad.add(d.Problem(), d.String())
 		}
 	}
-	if len(bad) > 0 {
-		return bad.closing(WellLinks, want, linksLook, "")
-	}
-	return open(WellLinks, "all links are connected", want)
+	return bad.verdict(WellLinks, "all links are connected", want, linksLook, "")
 }
 
 // wasDead reports whether the node saw a link down before its drain.

@@ -25,10 +25,7 @@ func (f Facts) tasks() Verdict {
 			busy.add(busyProblem(w), "in progress: "+w.String())
 		}
 	}
-	if len(busy) > 0 {
-		return busy.closing(Tasks, want, look, "wait for the task to finish, or stop it")
-	}
-	return open(Tasks, "none", want)
+	return busy.verdict(Tasks, "none", want, look, "wait for the task to finish, or stop it")
 }
 
 // guests proves that the node is empty, by the processes that exist on it.

@@ -289,10 +289,7 @@ func (f Facts) ha(o Options) Verdict {
 	} else if len(f.HA.Resources) > 0 {
 		bad.add(pve.HAProblem("master"), "no HA master has written a status yet")
 	}
-	if len(bad) > 0 {
-		return bad.closing(HA, want, look, "fix the HA problem first")
-	}
-	return open(HA, "the HA manager is idle", want)
+	return bad.verdict(HA, "the HA manager is idle", want, look, "fix the HA problem first")
 }
 
 // managerFaults are those that the status of the HA master shows.

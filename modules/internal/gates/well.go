@@ -272,10 +272,7 @@ func (w well) network() Verdict {
 		saw := "missing: " + name + "; there: " + strings.Join(slices.Sorted(maps.Keys(there)), ", ")
 		bad.add(checks.Problem{Check: "network", Node: w.f.Node, Subject: name}, saw)
 	}
-	if len(bad) > 0 {
-		return bad.closing(WellNetwork, want, look, "check whether a network card was renamed: pve-network-interface-pinning")
-	}
-	return open(WellNetwork, fmt.Sprintf("all %d interfaces are present", len(wanted)), want)
+	return bad.verdict(WellNetwork, fmt.Sprintf("all %d interfaces are present", len(wanted)), want, look, "check whether a network card was renamed: pve-network-interface-pinning")
 }
 
 // interfacesOf reads the output of networkScript.
@@ -367,10 +364,7 @@ func (w well) units() Verdict {
 	for _, unit := range failed {
 		bad.add(pve.UnitProblem(w.f.Node, unit), "failed: "+unit)
 	}
-	if len(bad) > 0 {
-		return bad.closing(WellUnits, want, "systemctl status "+strings.Join(failed, " "), "repair the unit")
-	}
-	return open(WellUnits, "no unit has failed", want)
+	return bad.verdict(WellUnits, "no unit has failed", want, "systemctl status "+strings.Join(failed, " "), "repair the unit")
 }
 
 func (w well) packages() Verdict {
@@ -437,10 +431,7 @@ func (w well) osds() Verdict {
 			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is out", id)).fix = fmt.Sprintf("ceph osd in %d", id)
 		}
 	}
-	if len(bad) > 0 {
-		return bad.closing(WellOSDs, want, look, "")
-	}
-	return open(WellOSDs, fmt.Sprintf("%d OSDs are up and in", len(own)), want)
+	return bad.verdict(WellOSDs, fmt.Sprintf("%d OSDs are up and in", len(own)), want, look, "")
 }
 
 // pgs wants all placement groups clean; while other nodes are under way, what their OSDs explain does not count.
