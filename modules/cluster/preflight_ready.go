@@ -13,7 +13,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -94,33 +93,27 @@ func inactiveOn(nodes []readyNode) (byStorage map[string][]string, users map[str
 	byStorage = map[string][]string{}
 	users = map[string]int{}
 	for _, n := range nodes {
-		for _, id := range n.hanging() {
-			byStorage[id] = append(byStorage[id], n.host)
-			users[id]++
+		for _, f := range n.local().UnusableStorages(n.states, n.unlisted) {
+			if f.Subject != "unread" {
+				byStorage[f.Subject] = append(byStorage[f.Subject], n.host)
+				users[f.Subject]++
+			}
 		}
 		for _, s := range n.states {
-			if s.Status != "disabled" {
+			if s.Status == "active" {
 				users[s.ID]++
-			}
-			if s.Status == "inactive" {
-				byStorage[s.ID] = append(byStorage[s.ID], n.host)
 			}
 		}
 	}
 	return byStorage, users
 }
 
-// hanging are the dead shares that keep pvesm status from answering.
-func (n readyNode) hanging() (ids []string) {
-	if _, late := errors.AsType[*transport.TimeoutError](n.unlisted); !late {
-		return nil
-	}
-	for _, f := range health.LocalOf(n.host, n.answers).Findings() {
-		if f.Check == health.CheckShares {
-			ids = append(ids, f.Problem().Subject)
-		}
-	}
-	return ids
+func (n readyNode) local() health.Local { return health.LocalOf(n.host, n.answers) }
+
+// entry is a storage's section of storage.cfg.
+func (n readyNode) entry(id string) config.Section {
+	entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text(health.StorageConfigRead.Name)), id)
+	return entry
 }
 
 // deadStorage names a storage that is dead on this node, and perhaps on all.
@@ -179,42 +172,30 @@ func (n readyNode) majorUpgrade(allowed bool) []problem {
 
 // storages wants every storage that is for the node active, and not full.
 func (n readyNode) storages(full int) []problem {
-	const look = "pvesm status"
-	const repair = "fix the storage, or disable it"
-	const hangs = "pvesm status does not respond: a storage hangs"
-	bad := func(id, saw, cure string) problem {
-		return problem{
-			check: checkStorages, host: n.host, is: n.deadStorage(id),
-			saw: saw, want: "every storage of the node active", look: look, cure: cure,
-		}
-	}
-	switch _, late := errors.AsType[*transport.TimeoutError](n.unlisted); {
-	case len(n.hanging()) > 0:
-		return lists.Map(n.hanging(), func(id string) problem { return bad(id, hangs, repair) })
-	case late:
-		return []problem{bad("unread", hangs, repair)}
-	case forms.EssentialUnreadIn(n.unlisted) != nil:
-		return withUnread(nil, n.host, forms.EssentialUnreadIn(n.unlisted))
-	case n.unlisted != nil:
-		unread := bad("unread", n.unlisted.Error(), "")
-		unread.is.Causes = append(unread.is.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})
-		return []problem{unread}
+	if unread := forms.EssentialUnreadIn(n.unlisted); unread != nil {
+		return withUnread(nil, n.host, unread)
 	}
 	var found []problem
+	_, late := errors.AsType[*transport.TimeoutError](n.unlisted)
+	for _, f := range n.local().UnusableStorages(n.states, n.unlisted) {
+		f.Fault = n.deadStorage(f.Subject)
+		f.Remedy = cmp.Or(storage.RemedyForLack(n.entry(f.Subject), n.inactive[f.Subject], n.members), f.Remedy)
+		if n.unlisted != nil && !late {
+			f.Fault.Causes = append(f.Fault.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})
+		}
+		found = append(found, problemsOf(checkStorages, "every storage of the node active", f)...)
+	}
 	for _, s := range n.states {
-		entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text(health.StorageConfigRead.Name)), s.ID)
+		entry := n.entry(s.ID)
 		switch {
-		case s.Status == "inactive":
-			remedy := cmp.Or(storage.RemedyForLack(entry, n.inactive[s.ID], n.members), repair)
-			found = append(found, bad(s.ID, "storage "+s.ID+" is inactive", remedy))
 		case storage.Preallocates(s.Type):
 		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
 			use := health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}
-			harmless := !storage.HoldsDisks(entry) || health.LocalOf(n.host, n.answers).PoolHasSpace(entry)
+			harmless := !storage.HoldsDisks(entry) || n.local().PoolHasSpace(entry)
 			found = append(found, problem{
 				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)), warn: harmless,
 				saw: fmt.Sprintf("storage %s is %d %% full", s.ID, use.Percent()), want: fmt.Sprintf("less than %d %%", full),
-				look: look, cure: "delete unneeded data, or enlarge the storage",
+				look: "pvesm status", cure: "delete unneeded data, or enlarge the storage",
 			})
 		}
 	}
@@ -223,7 +204,7 @@ func (n readyNode) storages(full int) []problem {
 
 // room wants some at / and /boot. A folder without a file system of its own is that above it.
 func (n readyNode) room(removesKernels bool) (found []problem) {
-	all, err := health.LocalOf(n.host, n.answers).FileSystems()
+	all, err := n.local().FileSystems()
 	if err != nil {
 		return []problem{{
 			is:    checks.Problem{Check: checkRead, Node: n.host, Subject: "space"},
@@ -253,7 +234,7 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 
 // findings are those that status has of the node, judged by their severity.
 func (n readyNode) findings() (found []problem) {
-	for _, f := range health.LocalOf(n.host, n.answers).Findings() {
+	for _, f := range n.local().Findings() {
 		if f.Check == health.CheckShares {
 			f.Fault = n.deadStorage(f.Problem().Subject)
 		}
@@ -268,7 +249,7 @@ func (n readyNode) findings() (found []problem) {
 }
 
 func (n readyNode) fullPools(full int) (found []problem) {
-	for _, p := range health.LocalOf(n.host, n.answers).Pools() {
+	for _, p := range n.local().Pools() {
 		if p.Percent >= int64(full) {
 			found = append(found, problem{
 				is:    p.FullProblem(n.host),

@@ -146,7 +146,7 @@ var cephFaults = []single{
 	{
 		name: "Ceph's commands hang on the node that is to be emptied", shape: three(withCeph),
 		what: when(isOut("pve1"), func(m *mix) { m.fault(lab.Fault{Kind: "ceph-hang", Target: "pve1"}) }),
-		code: partly, says: []string{"saw: vm is inactive", "check: pvesm status", "pve1 failed", "pxrun resume"},
+		code: partly, says: []string{"saw: storage vm is inactive", "check: pvesm status", "pve1 failed", "pxrun resume"},
 		stands: backOut, knows: emptiedKnown,
 	},
 	{

@@ -2,12 +2,15 @@ package health
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // StorageConfigRead lets Local name a share as its storage, wherever it is mounted.
@@ -35,4 +38,34 @@ func (r *Report) nameDeadStorage(s Storage) {
 	for _, p := range symptoms {
 		*p = lists.First(names, func(name checks.Problem) bool { return name.Node == "" || name.Node == p.Node })
 	}
+}
+
+// UnusableStorages judges the node's list of storages, or the error that came instead. A finding's Subject is the storage, or
+// "unread" if none can be blamed.
+func (l Local) UnusableStorages(states []storage.State, unlisted error) (found []pve.Finding) {
+	const hangs = "pvesm status does not respond: a storage hangs"
+	add := func(id, saw string) {
+		found = append(found, pve.Finding{
+			Severity: pve.Critical, Node: l.node.Host, Check: "storage", Subject: id, Fault: pve.StorageProblem(l.node.Host, id),
+			Saw: saw, Look: "pvesm status", Remedy: "fix the storage, or disable it",
+		})
+	}
+	if _, late := errors.AsType[*transport.TimeoutError](unlisted); late {
+		for _, f := range l.Findings() {
+			if f.Check == CheckShares {
+				add(f.Problem().Subject, hangs)
+			}
+		}
+		if len(found) == 0 {
+			add(subjectUnread, hangs)
+		}
+	} else if unlisted != nil {
+		add(subjectUnread, unlisted.Error())
+	}
+	for _, s := range states {
+		if s.Status == "inactive" {
+			add(s.ID, "storage "+s.ID+" is inactive")
+		}
+	}
+	return found
 }

@@ -15,7 +15,7 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 		Own:  frame.Of(map[string]frame.Answer{"well_storages": {Text: []byte(storages + "pbs pbs inactive 0 0 0 0.00%\n")}}),
 		Ceph: &CephFacts{Map: before.osds}, OSDs: []int{0, 1},
 	}, WellOptions{Before: before}}
-	require.Equal(t, "nas is inactive, pbs is inactive", w.storages().Saw)
+	require.Equal(t, "storage nas is inactive, storage pbs is inactive", w.storages().Saw)
 	require.Contains(t, w.osds().Saw, "osd.1 is down", "Ceph still counts on one that is in")
 }
 

@@ -1,6 +1,7 @@
 package gates
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -17,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // The checks of a node that has come back, in the order in which they are made (reference §7.5).
@@ -295,42 +297,28 @@ func interfacesOf(text []byte) (wanted, missing []string, there map[string]bool)
 	return wanted, missing, there
 }
 
-// hangingStorage is explained by the shares that do not answer, if there are any.
-func (w well) hangingStorage() checks.Problem {
-	p := pve.StorageProblem(w.f.Node, "unread")
-	found := lists.Map(health.LocalOf(w.f.Node, w.f.Own).Findings(), pve.Finding.Problem)
-	p.Parts = lists.Filter(found, func(part checks.Problem) bool { return part.Check == p.Check })
-	return p
-}
-
 func (w well) storages() Verdict {
-	const want, look = "every storage of the node active", "pvesm status"
-	a := w.f.Own.Get("well_storages")
-	if a.Hung() {
-		return closed(WellStorages, "pvesm status is not responding: a storage hangs", want, look, "fix the storage, or disable it").
-			about(w.hangingStorage())
-	}
-	var bad faults
-	active := 0
-	states := storage.ParseStatus(a.Text)
-	if a.RC != 0 || len(states) == 0 {
-		said := strings.Split(strings.TrimSpace(string(a.Text)), "\n")
-		return closed(WellStorages, "pvesm status: "+said[len(said)-1], want, look, "").about(pve.StorageProblem(w.f.Node, "unread"))
-	}
-	for _, s := range states {
-		switch s.Status {
-		case "active":
-			active++
-		case "disabled":
-		default:
-			p := w.inactiveProblem(s)
-			bad.add(p, s.ID+" is "+s.Status)
+	states, err := storageStates(w.f.Own.Get(storagesRead.Name))
+	found := health.LocalOf(w.f.Node, w.f.Own).UnusableStorages(states, err)
+	for i, f := range found {
+		if isFolder(states, f.Subject) { // it may have been mounted by hand
+			found[i].Fault = pve.Foreseen(f.Fault, "storage:"+f.Subject)
 		}
 	}
-	if len(bad) > 0 {
-		return bad.closing(WellStorages, want, look, "fix the storage, or disable it")
+	active := lists.Filter(states, func(s storage.State) bool { return s.Status == "active" })
+	return faultsOf(found).verdict(WellStorages, fmt.Sprintf("%d storages are active", len(active)), "every storage of the node active", "", "")
+}
+
+// storageStates parses the answer to storagesRead.
+func storageStates(a frame.Answer) ([]storage.State, error) {
+	if a.Hung() {
+		return nil, &transport.TimeoutError{}
 	}
-	return open(WellStorages, fmt.Sprintf("%d storages are active", active), want)
+	if states := storage.ParseStatus(a.Text); a.RC == 0 && len(states) > 0 {
+		return states, nil
+	}
+	said := strings.Split(strings.TrimSpace(string(a.Text)), "\n")
+	return nil, errors.New("pvesm status: " + said[len(said)-1])
 }
 
 func (w well) clock() Verdict {

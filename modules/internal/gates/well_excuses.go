@@ -4,20 +4,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/plan/checks"
-	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
-// inactiveProblem names an inactive storage. One that is a folder may have been mounted by hand.
-func (w well) inactiveProblem(s storage.State) checks.Problem {
-	p := pve.StorageProblem(w.f.Node, s.ID)
-	if s.Type != "dir" && s.Type != "btrfs" {
-		return p
-	}
-	return pve.Foreseen(p, "storage:"+s.ID)
+func isFolder(states []storage.State, id string) bool {
+	return slices.ContainsFunc(states, func(s storage.State) bool { return s.ID == id && (s.Type == "dir" || s.Type == "btrfs") })
 }
 
 // importedAnyway reports whether a failed unit only imports ZFS pools, and no pool is missing. Several units race to
