@@ -139,6 +139,15 @@ func problemsOf(check, want string, found ...pve.Finding) []problem {
 	})
 }
 
+// refusalsOf is problemsOf for findings that refuse whatever their severity.
+func refusalsOf(check, want string, found []pve.Finding) []problem {
+	problems := problemsOf(check, want, found...)
+	for i := range problems {
+		problems[i].warn = false
+	}
+	return problems
+}
+
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {
 	if t.Cluster() == nil {
 		return errNoCluster

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +23,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/function"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
-	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -40,11 +40,8 @@ func readyProbe(args preflightArgs) transport.Command {
 	return frame.Command(90*time.Second, reads...)
 }
 
-// bootRoom is what has to be free at /boot for a kernel and its initrd, rootRoom at / for packages (reference §7.6).
-const (
-	bootRoom = 200 << 20
-	rootRoom = 1 << 30
-)
+// rootRoom is what has to be free at / for packages (reference §7.6).
+const rootRoom = 1 << 30
 
 // readyNode is what a node says of its room.
 type readyNode struct {
@@ -146,7 +143,8 @@ func (n readyNode) judge(args preflightArgs) []problem {
 			want: "readable storage and disk usage", look: "pvesm status; df -h",
 		}}
 	}
-	return slices.Concat(n.storages(args.Full), n.room(args.OldKernels), n.findings(), n.fullPools(args.Full), n.majorUpgrade(args.Mixed))
+	full := int64(args.Full)
+	return slices.Concat(n.storages(full), n.room(args.OldKernels), n.findings(), n.fullPools(full), n.majorUpgrade(args.Mixed))
 }
 
 // majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
@@ -171,7 +169,7 @@ func (n readyNode) majorUpgrade(allowed bool) []problem {
 }
 
 // storages wants every storage that is for the node active, and not full.
-func (n readyNode) storages(full int) []problem {
+func (n readyNode) storages(full int64) []problem {
 	if unread := forms.EssentialUnreadIn(n.unlisted); unread != nil {
 		return withUnread(nil, n.host, unread)
 	}
@@ -186,17 +184,17 @@ func (n readyNode) storages(full int) []problem {
 		found = append(found, problemsOf(checkStorages, "every storage of the node active", f)...)
 	}
 	for _, s := range n.states {
+		if s.Status != "active" {
+			continue
+		}
 		entry := n.entry(s.ID)
-		switch {
-		case storage.Preallocates(s.Type):
-		case s.Status == "active" && s.Total > 0 && 100*s.Used >= int64(full)*s.Total:
-			use := health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}
-			harmless := !storage.HoldsDisks(entry) || n.local().PoolHasSpace(entry)
-			found = append(found, problem{
-				check: checkStorages, host: n.host, is: use.Problem(s.ID, storage.Shared(entry)), warn: harmless,
-				saw: fmt.Sprintf("storage %s is %d %% full", s.ID, use.Percent()), want: fmt.Sprintf("less than %d %%", full),
-				look: "pvesm status", cure: "delete unneeded data, or enlarge the storage",
-			})
+		entry.ID, entry.Type = s.ID, s.Type // also if storage.cfg could not be read
+		for _, f := range n.local().FullStorage(entry, health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}, full, full) {
+			if f.UpgradeSafe {
+				f.Severity = pve.Warning
+			}
+			f.Node = n.host
+			found = append(found, problemsOf(checkStorages, fmt.Sprintf("less than %d %%", full), f)...)
 		}
 	}
 	return found
@@ -211,23 +209,13 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 			check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "readable disk usage", look: "df -h",
 		}}
 	}
-	needs := map[string]int64{"/": rootRoom, "/boot": bootRoom}
+	needs := map[string]int64{"/": rootRoom, "/boot": health.BootNeeds}
 	if removesKernels {
 		delete(needs, "/boot")
 	}
 	for _, fs := range all {
-		cure := "remove old kernels (apt-get autoremove), packages (apt-get clean) and logs"
-		if fs.Mount == "/boot" {
-			cure = "free up space there; if the node has old kernels, remove them: " + packages.HowToRemoveKernels
-		}
-		if fs.Free < needs[fs.Mount] {
-			found = append(found, problem{
-				is:    fs.Problem(n.host),
-				check: checkSpace, host: n.host, saw: fmt.Sprintf("%d MiB are free at %s", fs.Free>>20, fs.Mount),
-				want: fmt.Sprintf("at least %d MiB", needs[fs.Mount]>>20), look: "df -h " + fs.Mount,
-				cure: cure,
-			})
-		}
+		want := fmt.Sprintf("at least %d MiB free", needs[fs.Mount]>>20)
+		found = append(found, refusalsOf(checkSpace, want, fs.Findings(n.host, math.MaxInt64, needs[fs.Mount]))...)
 	}
 	return found
 }
@@ -248,16 +236,9 @@ func (n readyNode) findings() (found []problem) {
 	return found
 }
 
-func (n readyNode) fullPools(full int) (found []problem) {
+func (n readyNode) fullPools(full int64) (found []problem) {
 	for _, p := range n.local().Pools() {
-		if p.Percent >= int64(full) {
-			found = append(found, problem{
-				is:    p.FullProblem(n.host),
-				check: health.CheckZFS, host: n.host, saw: fmt.Sprintf("the pool %s is %d %% full", p.Name, p.Percent),
-				want: fmt.Sprintf("less than %d %%", full), look: "zpool list " + p.Name,
-				cure: "remove old snapshots and volumes",
-			})
-		}
+		found = append(found, refusalsOf(health.CheckZFS, fmt.Sprintf("less than %d %%", full), p.Fullness(n.host, full))...)
 	}
 	return found
 }

@@ -27,8 +27,8 @@ func TestRoomOfANode(t *testing.T) {
 		want       []string
 	}{
 		"room enough":        {"h_df", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 300000000 9% /boot\n", 0, nil},
-		"/boot is full":      {"h_df", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 104857600 9% /boot\n", 0, []string{"space: 100 MiB are free at /boot"}},
-		"no /boot, full /":   {"h_df", df + "/dev/a 9 9 1048576 9% /\n/dev/a 9 9 1048576 9% /\n", 0, []string{"space: 1 MiB are free at /"}},
+		"/boot is full":      {"h_df", df + "/dev/a 9 9 90000000000 9% /\n/dev/b 9 9 104857600 9% /boot\n", 0, []string{"space: /boot is 100 % full, 100.0 MiB free"}},
+		"no /boot, full /":   {"h_df", df + "/dev/a 9 9 1048576 9% /\n/dev/a 9 9 1048576 9% /\n", 0, []string{"space: / is 100 % full, 1.0 MiB free"}},
 		"no ZFS":             {"h_zfs", "", 0, nil},
 		"sound pools":        {"h_zfs", "  pool: rpool\n state: ONLINE\n#list\nrpool\t1\n", 0, nil},
 		"a degraded pool":    {"h_zfs", "  pool: rpool\n state: DEGRADED\n#list\nrpool\t1\n", 0, []string{"zfs: the pool rpool is DEGRADED"}},
@@ -99,13 +99,13 @@ func TestStoragesOfANode(t *testing.T) {
 	for want, conn := range map[string]answering{
 		"": list(`[{"storage":"local","enabled":1,"active":1,"total":1024000,"used":512000},` +
 			`{"storage":"old","enabled":0,"active":0}]`),
-		"storage local is 96 % full": list(`[{"storage":"local","enabled":1,"active":1,"total":1024000,"used":983040}]`),
+		"local is 96 % full on pve1": list(`[{"storage":"local","enabled":1,"active":1,"total":1024000,"used":983040}]`),
 		"storage san is inactive":    list(`[{"storage":"san","enabled":1,"active":0,"total":0,"used":0}]`),
 
 		"pvesm status does not respond: a storage hangs": {err: &transport.TimeoutError{}},
 		"GET /nodes/localhost/storage: no quorum":        {Result: transport.Result{Exit: 255, Stderr: []byte("no quorum\n")}},
 	} {
-		var n readyNode
+		n := readyNode{host: "pve1"}
 		n.states, n.unlisted = storage.ReadStates(t.Context(), conn)
 		got := ""
 		for _, p := range n.storages(95) {

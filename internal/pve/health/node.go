@@ -18,11 +18,8 @@ import (
 
 // Limits of a node's own checks (reference §12.3).
 const (
-	fullWarning  = 85 // percent of a file system
-	fullCritical = 95
-	certWarning  = 14 * 24 * time.Hour
-	bootNeeds    = 200 << 20 // bytes that a new kernel wants on /boot
-	taskAge      = 24 * time.Hour
+	certWarning = 14 * 24 * time.Hour
+	taskAge     = 24 * time.Hour
 )
 
 // node adds what a node says of itself.
@@ -56,23 +53,7 @@ func (r *Report) fileSystems(n Node, l *Load) {
 		if fs.Mount == "/" {
 			l.RootTotal, l.RootUsed = fs.Total, fs.Used
 		}
-		use := StorageUse{Total: fs.Total, Used: fs.Used}
-		severity := use.Severity()
-		if severity == "" && fs.Mount == "/boot" && fs.Free < bootNeeds {
-			severity = pve.Warning
-		}
-		remedy := "remove old backups, images or kernels, or enlarge the file system"
-		if fs.Mount == "/boot" {
-			remedy = "enlarge the file system, or remove old kernels: " + packages.HowToRemoveKernels
-		}
-		if severity != "" {
-			r.add(pve.Finding{
-				Severity: severity, Node: n.Host, Check: "disk", Subject: fs.Mount, Fault: fs.Problem(n.Host),
-				Saw:  fmt.Sprintf("%s is %d %% full, %s free", fs.Mount, use.Percent(), size(fs.Free)),
-				Look: "df -h " + fs.Mount, Remedy: remedy,
-				UpgradeSafe: fs.Mount == "/var/lib/vz", // no package is installed there, and its storage has its own check
-			})
-		}
+		r.add(fs.Findings(n.Host, fullWarning, map[string]int64{"/boot": BootNeeds}[fs.Mount])...)
 	}
 }
 

@@ -31,12 +31,6 @@ func (u StorageUse) Problem(storage string, shared bool) checks.Problem {
 	return p
 }
 
-// FullProblem names a pool that is too full.
-func (p Pool) FullProblem(node string) checks.Problem {
-	level := StorageUse{Total: 100, Used: p.Percent}.level()
-	return checks.Problem{Check: CheckZFS, Node: node, Subject: p.Name + ":full", Level: level}
-}
-
 func hostsByName(nodes []Node) map[string]string {
 	hosts := map[string]string{}
 	for _, n := range nodes {
@@ -59,13 +53,6 @@ func (r Report) Offline(names ...string) (all []checks.Problem) {
 }
 
 const checkStorageFull = "storage_full"
-
-func (u StorageUse) level() int {
-	if u.Severity() == pve.Critical {
-		return pve.Worse
-	}
-	return 0
-}
 
 // Problems are the findings of health and maintenance, as WithPolicy leaves them.
 func (r Report) Problems(policy checks.Policy) []pve.Finding {

@@ -169,17 +169,6 @@ type StorageUse struct {
 // Percent is the share that is used.
 func (u StorageUse) Percent() int64 { return 100 * u.Used / max(u.Total, 1) }
 
-// Severity says whether it is too full; "" if not.
-func (u StorageUse) Severity() pve.Severity {
-	switch {
-	case u.Percent() >= fullCritical:
-		return pve.Critical
-	case u.Percent() >= fullWarning:
-		return pve.Warning
-	}
-	return ""
-}
-
 // Judge makes the report of a snapshot.
 func Judge(s Snapshot, w pve.Wanted) Report {
 	r := Report{Report: pve.Status(s.States(), w), OutOfService: map[string]bool{}}
@@ -256,7 +245,7 @@ func (r *Report) stale(source Node) {
 	})
 }
 
-func (r *Report) add(f pve.Finding) { r.Findings = append(r.Findings, f) }
+func (r *Report) add(found ...pve.Finding) { r.Findings = append(r.Findings, found...) }
 
 // order puts the worst findings first, those of a severity as they were found.
 func (r *Report) order() {

@@ -125,7 +125,7 @@ func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeSta
 			}
 			if !storage.Shared {
 				owner := lists.First(nodes, func(n Node) bool { return n.Host == m.Host })
-				r.fullStorage(s, StorageUse{m.Host, told.Total, told.Used}, Local{node: owner})
+				r.add(Local{node: owner}.FullStorage(s, StorageUse{m.Host, told.Total, told.Used}, fullWarning, fullCritical)...)
 			}
 			if told.Total > storage.Total {
 				storage.Total, storage.Used = told.Total, told.Used
@@ -134,7 +134,7 @@ func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeSta
 		r.Storages = append(r.Storages, storage)
 		r.storage(storage, causeOfStorage(s), pvestorage.RemedyForLack(s, storage.Missing, n.Conf.Names()))
 		if storage.Shared {
-			r.fullStorage(s, StorageUse{Total: storage.Total, Used: storage.Used}, Local{})
+			r.add(Local{}.FullStorage(s, StorageUse{Total: storage.Total, Used: storage.Used}, fullWarning, fullCritical)...)
 		}
 	}
 }
@@ -152,23 +152,6 @@ func (r *Report) storage(s Storage, follows, remedy string) {
 			Look: "pvesm status --storage " + s.ID, Remedy: cmp.Or(remedy, "check the server and the network path to it, or disable the storage"),
 		})
 	}
-}
-
-func (r *Report) fullStorage(s config.Section, use StorageUse, owner Local) {
-	if use.Total == 0 || use.Severity() == "" || pvestorage.Preallocates(s.Type) {
-		return
-	}
-	f := pve.Finding{
-		Severity: use.Severity(), Check: "storage", Fault: use.Problem(s.ID, pvestorage.Shared(s)),
-		Saw:  strings.TrimSuffix(fmt.Sprintf("%s is %d %% full on %s", s.ID, use.Percent(), use.Node), " on "),
-		Look: "pvesm status --storage " + s.ID, Remedy: "remove unneeded data, or enlarge the storage",
-		UpgradeSafe: !pvestorage.HoldsDisks(s),
-	}
-	if owner.PoolHasSpace(s) {
-		f.Severity = pve.Warning
-		f.Saw += ", but its ZFS pool has free space"
-	}
-	r.add(f)
 }
 
 // statistics: a node that tells nothing has no pvestatd.

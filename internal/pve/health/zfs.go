@@ -2,7 +2,6 @@ package health
 
 import (
 	_ "embed"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -49,12 +48,12 @@ func (l Local) Pools() []Pool {
 	return parsePools(text)
 }
 
-// PoolHasSpace reports whether a storage is on a ZFS pool that is not filling up. The usage of a storage includes the
+// poolHasSpace reports whether a storage is on a ZFS pool that is not filling up. The usage of a storage includes the
 // space that thick volumes have reserved, while that of a pool counts only written data.
-func (l Local) PoolHasSpace(storage config.Section) bool {
-	name, _, _ := strings.Cut(storage.Values["pool"], "/")
+func (l Local) poolHasSpace(entry config.Section) bool {
+	name, _, _ := strings.Cut(entry.Values["pool"], "/")
 	hasSpace := func(p Pool) bool { return p.Name == name && p.Percent < fullWarning }
-	return storage.Type == "zfspool" && slices.ContainsFunc(l.Pools(), hasSpace)
+	return entry.Type == "zfspool" && slices.ContainsFunc(l.Pools(), hasSpace)
 }
 
 var poolHeading = lazy.Compile(`(?m)^ *pool: `)
@@ -154,11 +153,5 @@ func (p Pool) findings() (found []pve.Finding) {
 	if p.damaged {
 		found = append(found, about(":data", "has damaged data", "restore the files that zpool status -v lists, then scrub the pool"))
 	}
-	if p.Percent >= fullWarning { // the storages on it have the warning
-		f := about(":full", fmt.Sprintf("is %d %% full", p.Percent), "remove old snapshots and volumes")
-		f.Severity = pve.Info
-		f.Fault.Level = p.FullProblem("").Level
-		found = append(found, f)
-	}
-	return found
+	return append(found, p.Fullness("", fullWarning)...)
 }
