@@ -14,6 +14,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -243,12 +244,10 @@ func (n readyNode) fullPools(full int64) (found []problem) {
 	return found
 }
 
-// sharedTypes are the types of storages that all nodes see alike.
-var sharedTypes = []string{"nfs", "cifs", "pbs", "cephfs", "glusterfs"}
-
 // backups wants a usable backup of every guest but templates that is no older than a limit, on any storage for backups.
 func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNode, limit time.Duration) []problem {
-	newest, found := map[string]time.Time{}, []problem{}
+	var all []storage.Backup
+	var found []problem
 	asked := map[string]bool{}
 	inactive, _ := inactiveOn(nodes)
 	for _, n := range nodes {
@@ -269,11 +268,7 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 					want: "a readable backup list", look: "pvesm list " + id.name + " --content backup",
 				})
 			}
-			for guest, b := range list {
-				if vmid := strconv.Itoa(guest); b.Time.After(newest[vmid]) {
-					newest[vmid] = b.Time
-				}
-			}
+			all = slices.AppendSeq(all, maps.Values(list))
 		}
 	}
 	now, err := nodeClock(ctx, t, v.states)
@@ -285,32 +280,28 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 		})
 	}
 	// Every node knows all guests, and of its own whether they are templates.
-	wanted := map[string]string{}
+	wanted := map[int]string{}
+	templates := slices.Concat(lists.Map(nodes, readyNode.templates)...)
 	for _, s := range v.states {
 		for _, g := range s.Guests {
-			wanted[g.ID] = g.Key()
+			if id, err := strconv.Atoi(g.ID); err == nil && !slices.Contains(templates, g.ID) {
+				wanted[id] = g.Key()
+			}
 		}
 	}
-	for _, n := range nodes {
-		for _, id := range n.templates() {
-			delete(wanted, id)
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(wanted)) {
+	newest := storage.Newest(all)
+	for _, id := range storage.Stale(slices.Sorted(maps.Keys(wanted)), newest, now, limit) {
 		p := problem{
-			check: checkBackups, is: pve.BackupsProblem(wanted[id], ""), saw: "guests without a recent backup: " + id + " (none)",
+			check: checkBackups, is: pve.BackupsProblem(wanted[id], ""), saw: fmt.Sprintf("guests without a recent backup: %d (none)", id),
 			want: "a backup of every guest, at most " + humanize.Span(limit) + " old", look: "pvesm list <storage> --content backup",
-			cure: "back up the guest: vzdump " + id + " --storage <storage>",
+			cure: fmt.Sprintf("back up the guest: vzdump %d --storage <storage>", id),
 		}
-		at, exists := newest[id]
-		if exists {
+		if b, exists := newest[id]; exists {
 			causes := []checks.Problem{p.is, pve.BackupsProblem(wanted[id], "failed"), pve.BackupsProblem(wanted[id], "overdue")}
 			p.is = checks.Problem{Check: "backup_age", Subject: wanted[id], Causes: causes}
-			p.saw = fmt.Sprintf("guests without a recent backup: %s (%s old)", id, humanize.Span(now.Sub(at).Round(time.Minute)))
+			p.saw = fmt.Sprintf("guests without a recent backup: %d (%s old)", id, humanize.Span(now.Sub(b.Time).Round(time.Minute)))
 		}
-		if !exists || now.Sub(at) > limit {
-			found = append(found, p)
-		}
+		found = append(found, p)
 	}
 	return found
 }
@@ -328,7 +319,7 @@ func (n readyNode) backupStorages() []backupStorage {
 	for _, s := range n.states {
 		section, ok := config.FindSection(sections, s.ID)
 		if ok && (slices.Contains(section.List("content"), "backup") || s.Type == "pbs") {
-			out = append(out, backupStorage{s.ID, slices.Contains(sharedTypes, s.Type) || section.Is("shared")})
+			out = append(out, backupStorage{s.ID, storage.Shared(section)})
 		}
 	}
 	return out
