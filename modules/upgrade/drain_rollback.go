@@ -49,12 +49,13 @@ func (w *world) assumeRejoined(nodes []string) {
 	}
 }
 
-// isStillDrained reports whether a node that answers has a drain record, and none of the guests that left it runs there again.
+// isStillDrained reports whether a node that answers has a drain record, and runs only guests that the drain has let stay.
 func (w *world) isStillDrained(node string) bool {
 	l := w.ledgers[node]
 	return l != nil && !slices.ContainsFunc(w.Guests, func(g guest.Guest) bool {
 		d, listed := l.Find(g.SID())
-		return listed && !d.MayRun() && w.answers[node].Running[g.ID] != ""
+		mustLeave := listed && !d.MayRun() || !listed && !l.InPlace
+		return mustLeave && w.answers[node].Running[g.ID] != ""
 	})
 }
 

@@ -108,6 +108,8 @@ var keptWithOwners = []uint64{
 	13475, // Containers end a second time while pxrun is dead.
 	13537, // The node of a rollback boots slowly.
 	20029, // An owner reboots a container that is being watched.
+	21060, // A VM starts on a drained node, which then leaves the cluster.
+	21078, // A container ends on a node without the update, and then on one with it.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -65,6 +65,8 @@ type history struct {
 	// a later life has ended in the same way.
 	lived      time.Duration
 	endedAgain time.Time
+	// endedWithUpdate says that the first of those ends was on an upgraded node.
+	endedWithUpdate bool
 
 	outages []Outage
 }
@@ -208,8 +210,11 @@ func (h *history) setProbation(start incident.Event, migrated bool) {
 	firstAtHome := upgraded && h.found.Stops && start.Node == h.found.Home && !h.startedAtHome
 	restarted := h.cause == asfound.EarlyEnd && (h.found.Retried > 0 || h.facts.Guest.ByHA())
 	restarted = restarted || upgraded && h.cause == asfound.Crash && h.since.Equal(h.endedAgain)
-	// A migration or a reboot during the watch proves nothing.
+	// A migration or a reboot during the watch proves nothing. But an end on a node without the update says nothing about the update.
 	cutShort := upgraded && h.cause != asfound.PowerOff && h.isSuspect(start.At)
+	if upgraded && !h.endedWithUpdate {
+		h.lived, cutShort = 0, false
+	}
 	h.probation = restarted || cutShort || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
 	if !restarted && !cutShort {
@@ -310,6 +315,7 @@ func (h *history) endedOnProbation(e incident.Event) {
 		h.end(asfound.Crash, e)
 	case lived < suspectWithin:
 		h.lived = max(lived, time.Second) // The times of tasks are rounded.
+		h.endedWithUpdate = h.facts.Upgraded(e.Node, e.At)
 		h.end(asfound.EarlyEnd, e)
 	default:
 		h.end(asfound.PowerOff, e)

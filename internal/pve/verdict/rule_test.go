@@ -171,6 +171,14 @@ func TestARebootDoesNotEndTheWatchOfAContainer(t *testing.T) {
 	require.True(t, s.at(7, incident.Started).at(10, incident.Ended).judge().WouldEndAgain())
 }
 
+func TestAnEndWithoutTheUpdateDoesNotCountAgainstIt(t *testing.T) {
+	s := newSample(guest.CT).at(1, incident.Started).endsAtOnce().at(2, incident.Started)
+	s.Retried = 1
+	s.at(2, incident.Migrating)
+	s.Moves, s.Facts.Guest.Node = true, "b"
+	require.Equal(t, asfound.EarlyEnd, s.at(3, incident.Started).at(4, incident.Ended).judge().Cause)
+}
+
 func TestASecondEndThatWasJudgedInItsOwnSecondStaysOne(t *testing.T) {
 	s := newSample(guest.CT).moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended)
 	s.Retried = 1
