@@ -81,6 +81,9 @@ const startGrace = time.Minute
 // run judges the guests, notifies those that are down, starts them, and judges again.
 func (c closing) run(ctx context.Context) (guestStates, error) {
 	f := c.read(ctx)
+	if c.reverts && !c.readOnly && c.rejoinTargets(ctx, f) {
+		f = c.read(ctx)
+	}
 	isSettling := func(v verdict.Verdict) bool { return v.Settling }
 	if !c.hurried && !c.readOnly && slices.ContainsFunc(f.verdicts, isSettling) {
 		limit := standsStill

@@ -34,6 +34,29 @@ func (c closing) unlockRunning(ctx context.Context, f guestStates) (unlocked boo
 	return unlocked
 }
 
+// rejoinTargets starts the cluster services of a node that has left the cluster while the drain's guests arrived there. Without
+// quorum, these guests can neither be unlocked nor started. It reports whether a node has rejoined.
+func (c closing) rejoinTargets(ctx context.Context, f guestStates) (rejoined bool) {
+	var nodes []string
+	for _, v := range f.verdicts {
+		if v.Difference && v.Found.Moves && v.Guest.Lock == "migrate" && v.Guest.Node != c.returning && !v.Guest.ByHA() {
+			nodes = lists.AppendNew(nodes, v.Guest.Node)
+		}
+	}
+	if len(nodes) == 0 {
+		return false
+	}
+	w, err := readClusterWithRecords(ctx, c.t, "", nil)
+	if err != nil { // The verdict reports the guests.
+		return false
+	}
+	for _, rejoin := range w.planRejoins(ctx, c.t, nodes) {
+		c.t.Warn("", "guests are locked on a node that has left the cluster, so pxrun will "+rejoin.Summary)
+		rejoined = rejoin.Apply(ctx, c.t) == nil || rejoined
+	}
+	return rejoined
+}
+
 // unlockOwn is the closing step for a running guest whose lock holds up a drain.
 func unlockOwn(ctx context.Context, t module.Target, g guest.Guest) bool {
 	c := newClosing(t)
