@@ -80,7 +80,7 @@ func snapshotWarnings(g guest.Guest, options map[string]string) (warnings []stri
 // takeSnapshot returns an obstacle if it fails, and then leaves no snapshot.
 func (u *guestUpgrade) takeSnapshot(ctx context.Context) error {
 	if u.noSnapshot != nil || !u.state.NeedsInstallation() {
-		return nil
+		return nil //nolint:nilerr // the site has accepted that the guest has no snapshot
 	}
 	take := func() error {
 		u.attempt.snapshotAt = u.t.WallTime().Unix()

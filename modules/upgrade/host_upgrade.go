@@ -109,7 +109,7 @@ func (u *hostUpgrade) plan(ctx context.Context) ([]module.Change, error) {
 	}
 	switch {
 	case err != nil:
-		return []module.Change{u.refreshChange()}, nil
+		return []module.Change{u.refreshChange()}, nil //nolint:nilerr // the change reads again, and gives the host its row
 	case u.needsInstallation():
 		return append([]module.Change{u.installChange()}, u.planReboot(ctx, "the installed packages decide")...), nil
 	}

@@ -73,6 +73,6 @@ func (s *sessions) close() {
 		return
 	}
 	for _, conn := range s.opened {
-		conn.Close()
+		_ = conn.Close() // It has only read.
 	}
 }

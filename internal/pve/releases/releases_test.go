@@ -56,7 +56,7 @@ and the others only on the lab or with written answers.
 |---|---|---|
 | A guest gets a uid, and then cannot move to a pve-manager before 9.2.33. | pve-guest-common, pve-ha-manager | It removes the uid for a rollback, and refuses other such moves. |
 | The migration check has a new reason, also for containers. | qemu-server, pve-container | It asks for containers too, and believes every reason. |
-| Notifications are queued. | pve-manager | It bypasses the queue. |
+| Notifications are queued, from 9.2.32 on. | pve-manager, pve-cluster | It bypasses the queue. |
 | Storages have the content types vm-vol, vm-state and ct-vol. | pve-storage | It knows them. It leaves an unknown type to Proxmox VE, and warns. |
 | HA queues a migration with options as JSON. | pve-ha-manager | It recognises that migration. |
 | Ceph 21 can be installed. | pve-manager | It installs Ceph 21 and restarts its daemons, but does not upgrade to it. |
