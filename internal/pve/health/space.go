@@ -73,6 +73,14 @@ func (p Pool) Fullness(node string, full int64) []pve.Finding {
 	}}
 }
 
+// Severity is how status rates the use; "" if the storage is not too full. The cluster's page colours its bars with it.
+func (u StorageUse) Severity() pve.Severity {
+	if u.Percent() < fullWarning {
+		return ""
+	}
+	return u.severity(fullCritical)
+}
+
 func (u StorageUse) severity(critical int64) pve.Severity {
 	if u.Percent() >= critical {
 		return pve.Critical
