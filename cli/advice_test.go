@@ -118,7 +118,7 @@ var neverShown = map[string]string{
 // another task or command, so a built-in runbook must not replace it with its own argument.
 var adviceForOtherTasks = []string{
 	"internal/pve/boot/survey.go", "internal/pve/guestconf/drive.go",
-	"internal/pve/packages/rejected.go", "modules/provision/guest_restore_passed.go",
+	"internal/pve/packages/rejected.go", "modules/provision/guest_restore_passed.go", "modules/upgrade/drain_rollback.go",
 }
 
 func TestAdviceCanBeFollowed(t *testing.T) {
