@@ -80,8 +80,8 @@ func (u *guestUpgrade) previewObstacle() (mayUpgrade bool) {
 func refuseIfNoneHasSnapshots(running []*guestUpgrade) error {
 	var refusals module.Refusals
 	for _, u := range running {
-		if u.noSnapshot == nil {
-			return nil
+		if hasOtherObstacle := u.unread != nil; u.noSnapshot == nil || hasOtherObstacle {
+			return nil //nolint:nilerr // the guest's row names its obstacle
 		}
 		refusals.Add(accept.Named(u.refusal(u.noSnapshot), u.problem(noSnapshot)))
 	}
