@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestReferenceOfModulesInLuaIsCurrent compares the parts of docs/guides/lua-modules.md that are made from something else. Run
+// TestReferenceOfModulesInLuaIsCurrent compares the parts of docs/guides/lua-runbooks.md that are made from something else. Run
 // with -update to rewrite them.
 func TestReferenceOfModulesInLuaIsCurrent(t *testing.T) {
-	path := filepath.Join("..", "docs", "guides", "lua-modules.md")
+	path := filepath.Join("..", "docs", "guides", "lua-runbooks.md")
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
 	example, err := os.ReadFile(filepath.Join("..", "examples", "own-modules", "modules", "tunable.lua"))
@@ -31,5 +31,5 @@ func TestReferenceOfModulesInLuaIsCurrent(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 		return
 	}
-	require.Equal(t, want, string(have), "docs/guides/lua-modules.md is stale: make generate")
+	require.Equal(t, want, string(have), "docs/guides/lua-runbooks.md is stale: make generate")
 }

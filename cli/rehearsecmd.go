@@ -69,7 +69,7 @@ RUNBOOK is a built-in runbook or a runbook of the site. The default is rolling_u
 site's own runbook.
 
 Use --fault to inject faults. A fault has the form KIND:HOST[:VALUE], optionally followed by a trigger.
-"pxrun lab fault list" shows the kinds. For the triggers, see docs/guides/rehearse.md.
+"pxrun lab fault list" shows the kinds. For the triggers, see docs/guides/lab.md#rehearse-an-upgrade.
 
 Rehearsals are recorded separately from real runs. Each rehearsal starts with a list of the simulation's limitations.
 
@@ -428,7 +428,7 @@ func (a *app) parseFaults(texts []string) ([]askedFault, error) {
 	for _, text := range texts {
 		f, err := labsite.ParseFault(text)
 		if err != nil {
-			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/guides/rehearse.md", text, err)
+			return nil, invalid("--fault %s: %w\nWrite KIND:HOST[:VALUE][:after=5m][:match=PROGRAM][:phase=POINT][:nth=2][:every]; see docs/guides/lab.md#rehearse-an-upgrade", text, err)
 		}
 		if err := labsite.CheckFault(&f, a.global.inventory); err != nil {
 			return nil, err

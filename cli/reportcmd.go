@@ -36,7 +36,7 @@ RUN is a run ID, or the first or last characters of an ID. The default is the la
 nodes for runs that were started on other machines.
 
 The default format is Markdown. Select another format with a flag or with the extension of the output file (.html, .md,
-.json). The HTML report is a single file that works offline. See docs/guides/reports.md.
+.json). The HTML report is a single file that works offline. See docs/guides/runs.md#create-a-report.
 
   pxrun report --html -o night.html
   pxrun report 01K9 --json`, exitOK, exitFailed),

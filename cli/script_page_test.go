@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/app/manual"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
@@ -48,7 +49,7 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: page [-lab] [-spans] [-exact] [-until TEXT] FILE")
 	}
 	root := filepath.Dir(ts.Getenv("EXAMPLES"))
-	steps := pageSteps(ts.ReadFile(filepath.Join(root, flags.Arg(0))), *spans)
+	steps := pageSteps(readPage(ts, root, flags.Arg(0)), *spans)
 	if !*exact {
 		steps = slices.DeleteFunc(steps, func(s pageStep) bool { return s.file != "" })
 	}
@@ -88,6 +89,18 @@ func typePage(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(typedEnv, strconv.Itoa(from+count))
 	_, err := ts.Stdout().Write([]byte(output.String()))
 	ts.Check(err)
+}
+
+// readPage returns the text of FILE, or of the section FILE#ANCHOR.
+func readPage(ts *testscript.TestScript, root, name string) string {
+	if !strings.Contains(name, "#") {
+		return ts.ReadFile(filepath.Join(root, name))
+	}
+	section, found := manual.Load(os.DirFS(filepath.Join(root, "docs")), "").Find(name)
+	if !found || section.Page+section.Anchor != name {
+		ts.Fatalf("the manual has no section %s", name)
+	}
+	return section.Text
 }
 
 // varying matches the parts of a line that differ between runs: site paths, run IDs, user@host, weekdays, durations and numbers.

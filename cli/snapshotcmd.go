@@ -62,7 +62,7 @@ To select the cluster, specify a site with -i, or a node as USER@HOST. With --la
 lab.
 
 Nothing is changed on the cluster. Only known, non-sensitive options are copied from configuration files. The snapshot
-never contains passwords, keys, comments or notes. See docs/guides/rehearse.md.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+never contains passwords, keys, comments or notes. See docs/guides/lab.md#rehearse-an-upgrade.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun snapshot -i . -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.arguments(args); err != nil {

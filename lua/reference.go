@@ -52,7 +52,7 @@ Scripts are Lua 5.1. Each script runs inside pxrun, in a new interpreter. You ca
 
 - as gates, which decide whether the run may continue: tasks of the module [` + "`gate`" + `](modules/gate.md), and ` + "`check`" + ` and ` + "`gate`" + ` blocks. A gate is read-only. [Some gates are built in](scripts.md);
 - as hooks, ` + "`before` and `after`" + ` the changes of a task, and as tasks of the module [` + "`lua`" + `](modules/lua.md). These scripts may change hosts;
-- as [modules](../guides/lua-modules.md), which tasks use like the built-in modules;
+- as [modules](../guides/lua-runbooks.md#write-a-module), which tasks use like the built-in modules;
 - as [runbooks](../guides/lua-runbooks.md) that perform tasks themselves, started with ` + "`pxrun run`" + `.
 
 [The language](language.md#scripts-around-tasks-and-nodes) describes when each kind of script runs. A script gets its host as ` + "`self`" + ` and its arguments as ` + "`args`" + `. A gate that selects guests also gets the guests as ` + "`guests`" + `.

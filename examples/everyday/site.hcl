@@ -1,4 +1,4 @@
-# Nine everyday jobs as Lua runbooks; docs/guides/everyday.md lists them. Try them in this folder:
+# Nine everyday jobs as Lua runbooks; docs/guides/recipes.md#everyday-jobs lists them. Try them in this folder:
 #
 #   pxrun lab up --formed --detach
 #   pxrun run inventory.lua --lab

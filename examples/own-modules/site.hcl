@@ -1,4 +1,4 @@
-# A custom module, written in Lua: modules/tunable.lua. See docs/guides/lua-modules.md. Try it in this folder:
+# A custom module, written in Lua: modules/tunable.lua. See docs/guides/lua-runbooks.md#write-a-module. Try it in this folder:
 #
 #   pxrun apply --lab
 #   pxrun test

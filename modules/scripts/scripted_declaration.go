@@ -16,7 +16,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// declaration is the table that the file of a module returns. Its tags are its documentation, too: docs/guides/lua-modules.md.
+// declaration is the table that the file of a module returns. Its tags are its documentation, too: docs/guides/lua-runbooks.md#write-a-module.
 type declaration struct {
 	Summary string              `hcl:"summary" doc:"What the module does, in one sentence."`
 	Args    map[string]argument `hcl:"args,optional" doc:"The module's arguments, by name."`

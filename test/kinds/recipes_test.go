@@ -42,8 +42,9 @@ func TestScenarioRecipes(t *testing.T) {
 	}
 	page, err := os.ReadFile("../../docs/guides/recipes.md")
 	require.NoError(t, err)
+	recipes, _, _ := strings.Cut(string(page), "\n## Everyday jobs") // the command line's tests follow those
 	texts := map[string]string{}
-	for _, section := range strings.Split(string(page), "\n## ")[1:] {
+	for _, section := range strings.Split(recipes, "\n## ")[1:] {
 		heading, text, _ := strings.Cut(section, "\n")
 		texts[heading] = text
 	}

@@ -41,7 +41,7 @@ func (i Installation) Check(ctx context.Context) []Finding {
 	all := slices.Concat(i.checkProgram(), i.checkState(), i.checkSSH(ctx), i.checkServices(ctx))
 	if _, err := os.Stat("/etc/pve/local"); err == nil {
 		all = append(all, ok("machine",
-			"this is a Proxmox VE node; to upgrade its cluster from here, see docs/guides/self-upgrade.md"))
+			"this is a Proxmox VE node; to upgrade its cluster from here, see docs/guides/unattended.md#run-pxrun-on-the-nodes"))
 	}
 	return all
 }

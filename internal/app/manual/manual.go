@@ -41,6 +41,7 @@ var (
 	wordPattern   = lazy.Compile(`[\pL\pN]+`)
 	link          = lazy.Compile(`\[([^\[\]]+)\]\(([\w./-]*)(#[\w-]+)?\)`)
 	html          = lazy.Compile(`(<!--.*-->|<a id="[^"]*"></a>)\n?`)
+	formerly      = lazy.Compile(`<!-- formerly (.+) -->`)
 	tableRule     = lazy.Compile(`\|-[-|]+`)
 	tableRow      = lazy.Compile(`(?m)^\| .*\|$`)
 )
@@ -54,6 +55,9 @@ type Section struct {
 
 	level int
 	lead  string // the text before the next heading of any level
+	// former has the short names of the removed pages that this section replaces, because releases have printed their paths.
+	// A comment below the heading lists them: <!-- formerly guides/add-node guides/retire-node -->
+	former []string
 }
 
 // Manual is the sections of all pages.
@@ -68,9 +72,16 @@ func Load(files fs.FS, changelog string) (all Manual) {
 	}
 	for _, name := range names {
 		text, _ := fs.ReadFile(files, name)
-		all = append(all, split("docs/"+name, html.ReplaceAllString(string(text), ""))...)
+		all = append(all, split("docs/"+name, string(text))...)
 	}
-	return append(all, split(changelogPage, changelog)...)
+	all = append(all, split(changelogPage, changelog)...)
+	for _, s := range all {
+		if comment := formerly.FindStringSubmatch(s.lead); comment != nil {
+			s.former = strings.Fields(comment[1])
+		}
+		s.Text, s.lead = html.ReplaceAllString(s.Text, ""), html.ReplaceAllString(s.lead, "")
+	}
+	return all
 }
 
 func split(page, text string) []*Section {
@@ -86,7 +97,7 @@ func split(page, text string) []*Section {
 		default:
 			// Each section has the rest of the page until a heading ends it.
 			current.lead = strings.TrimSuffix(current.lead, rest)
-			current = &Section{page, anchorOf(match[2]), match[2], rest, len(match[1]), rest}
+			current = &Section{Page: page, Anchor: anchorOf(match[2]), Heading: match[2], Text: rest, level: len(match[1]), lead: rest}
 			for _, earlier := range all {
 				if earlier.level >= current.level {
 					earlier.Text = strings.TrimSuffix(earlier.Text, rest)
@@ -111,7 +122,7 @@ func shortName(name string) string { return aroundName.ReplaceAllString(name, ""
 func (s *Section) Name() string { return shortName(s.Page) + s.Anchor }
 
 // Find returns the page or section with that path. Leading folders and ".md" are optional, and a folder means its index.
-// If no heading has the anchor, Find returns the whole page.
+// If no heading has the anchor, Find returns the whole page. For a removed page, it returns the section that replaces the page.
 // A plain word such as "ha" is an admin's question, so it does not name a page in a folder for developers.
 func (m Manual) Find(name string) (*Section, bool) {
 	wanted := "/" + cmp.Or(otherNames[strings.ToLower(shortName(name))], shortName(name))
@@ -121,10 +132,15 @@ func (m Manual) Find(name string) (*Section, bool) {
 		isNamed := strings.HasSuffix(own, wanted) && (isPath || !forDevelopers.MatchString(path.Dir(s.Page)+"/"))
 		return isNamed || strings.HasSuffix(own, path.Join(wanted, "README"))
 	})
-	if page, _, hasAnchor := strings.Cut(name, "#"); hasAnchor && !found {
+	if found {
+		return section, true
+	}
+	if page, _, hasAnchor := strings.Cut(name, "#"); hasAnchor {
 		return m.Find(page)
 	}
-	return section, found
+	return lists.Find(m, func(s *Section) bool {
+		return slices.ContainsFunc(s.former, func(former string) bool { return strings.HasSuffix("/"+former, wanted) })
+	})
 }
 
 // Search returns the sections that have any word of the query, the best first.
@@ -132,7 +148,8 @@ func (m Manual) Find(name string) (*Section, bool) {
 func (m Manual) Search(query string) []*Section {
 	occurrences := map[string][]*Section{}
 	for _, s := range m {
-		for _, word := range stems(strings.Repeat(s.Heading+" "+path.Base(s.Page)+" ", headingWeight) + s.lead) {
+		names := append([]string{s.Heading, path.Base(s.Page)}, lists.Map(s.former, path.Base)...)
+		for _, word := range stems(strings.Repeat(strings.Join(names, " ")+" ", headingWeight) + s.lead) {
 			occurrences[word] = append(occurrences[word], s)
 		}
 	}

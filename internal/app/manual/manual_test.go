@@ -2,6 +2,7 @@ package manual_test
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -22,7 +23,7 @@ const (
 func small() manual.Manual {
 	return manual.Load(fstest.MapFS{
 		"README.md":           {Data: []byte("# Index\nDisks stop.\n")},
-		"guides/lab.md":       {Data: []byte("# The lab\n## Stop a disk\nText.\n")},
+		"guides/lab.md":       {Data: []byte("# The lab\n## Stop a disk\n<!-- formerly guides/pull-drive reference/faults -->\nText.\n")},
 		"reference/README.md": {Data: []byte("# Reference\n")},
 		"reference/lab.md":    {Data: []byte("<!-- Generated -->\n<a id=\"top\"></a>\n" + reference)},
 		"internals/ha.md":     {Data: []byte("# Stop disks\nStop a disk, or stop all disks.\n")},
@@ -52,13 +53,15 @@ func TestAPageIsFoundByEachFormOfItsPath(t *testing.T) {
 		"changelog":                        "CHANGELOG",
 		"../CHANGELOG.md#2027-01-05":       "CHANGELOG#2027-01-05",
 		"reference/lab#gone":               "reference/lab",
+		"pull-drive":                       "guides/lab#stop-a-disk",
+		"docs/reference/faults.md#kinds":   "guides/lab#stop-a-disk",
 		"/usr/share/doc/pxrun/docs/lab.md": "guides/lab",
 	} {
 		section, found := m.Find(typed)
 		require.True(t, found, typed)
 		assert.Equal(t, want, section.Name(), typed)
 	}
-	for _, typed := range []string{"ab", "ha", "docs/guides/gone.md", "stop disk", "gone#kinds"} {
+	for _, typed := range []string{"ab", "ha", "drive", "guides/faults", "docs/guides/gone.md", "stop disk", "gone#kinds"} {
 		_, found := m.Find(typed)
 		assert.False(t, found, typed)
 	}
@@ -134,14 +137,21 @@ func TestPlaceholdersAreNotHTML(t *testing.T) {
 	assert.Equal(t, text, page.Plain())
 }
 
-func TestEveryPathThatAReleasePrintsHasItsPage(t *testing.T) {
+func TestTheWordsOfAFormerNameFindTheSuccessor(t *testing.T) {
+	assert.Equal(t, []string{"guides/lab#stop-a-disk"}, lists.Map(small().Search("pull drive"), (*manual.Section).Name))
+}
+
+// released-paths.txt lists the users' pages of all releases. If you remove one, name it in its successor: see Section.former.
+func TestEveryPageOfAReleaseHasASuccessor(t *testing.T) {
 	m := whole(t)
 	paths, err := os.ReadFile("testdata/released-paths.txt")
 	require.NoError(t, err)
 	for path := range strings.FieldsSeq(string(paths)) {
-		page, found := m.Find(path)
-		require.True(t, found, path)
-		assert.Equal(t, path, page.Page)
+		short := strings.TrimSuffix(strings.TrimPrefix(path, "docs/"), ".md")
+		for _, typed := range []string{path, short, filepath.Base(short)} {
+			_, found := m.Find(typed)
+			assert.True(t, found, typed)
+		}
 	}
 }
 
