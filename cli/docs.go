@@ -36,6 +36,8 @@ func showDocs(a *app, query string) error {
 	pages := manual.Load(docs.Pages, a.Changelog)
 	page, found := pages.Find(query)
 	switch {
+	case manual.IsForDevelopers(query):
+		return invalid("%q is a page for developers, which is only in pxrun's source.\nRead it in a clone of the repository, or on the repository's web page", query)
 	case !found && strings.Contains(query, ".md"):
 		return invalid("the manual has no page %q.\nFor the index, run: pxrun docs", query)
 	case !found:

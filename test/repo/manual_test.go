@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/app/manual"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -28,14 +29,19 @@ func manualPages(t *testing.T) map[string]string {
 }
 
 func TestTheManualStaysShort(t *testing.T) {
-	words := 0
+	forUsers, forDevelopers := 0, 0
 	texts(t, func(name, text string) {
-		if strings.HasPrefix(name, "docs/") && path.Ext(name) == ".md" {
-			words += len(strings.Fields(text))
+		switch {
+		case !strings.HasPrefix(name, "docs/") || path.Ext(name) != ".md":
+		case manual.IsForDevelopers(name):
+			forDevelopers += len(strings.Fields(text))
+		default:
+			forUsers += len(strings.Fields(text))
 		}
 	})
-	assert.Positive(t, words)
-	assert.LessOrEqual(t, words, 199_000, "docs/internals/style.md says what belongs in the manual")
+	assert.Positive(t, min(forUsers, forDevelopers))
+	assert.LessOrEqual(t, forUsers, 120_000, "the users' words: docs/internals/style.md says what belongs in the manual")
+	assert.LessOrEqual(t, forDevelopers, 26_000, "the developers' words: a reason that concerns one place belongs in a comment there")
 }
 
 func TestEveryPageIsWithinTwoClicksOfTheREADME(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/cli"
+	"github.com/pxrun/pxrun/internal/app/manual"
 )
 
 const (
@@ -45,14 +46,14 @@ func contents(ctx context.Context, binary string, r release) (files tree, err er
 	return files, addDocs(ctx, files)
 }
 
-// addDocs adds the pages that messages refer to, and the examples without the files beside their folders, which need the source. In a clone it takes
-// only tracked files: trying an example may leave plans and secrets beside it.
+// addDocs adds the users' manual and the examples. The developers' pages, and the files beside the examples' folders, need the source.
+// In a clone it takes only tracked files: trying an example may leave plans and secrets beside it.
 func addDocs(ctx context.Context, files tree) error {
 	list, _ := exec.CommandContext(ctx, "git", "ls-files", "-z").Output() // empty outside a clone
 	source, tracked := os.DirFS("."), strings.Split(string(list), "\x00")
 	for _, root := range []string{"README.md", "CHANGELOG.md", "docs", "examples"} {
 		if err := fs.WalkDir(source, root, func(name string, d fs.DirEntry, err error) error {
-			needsSource := path.Dir(name) == "examples" || name == "docs/docs.go"
+			needsSource := path.Dir(name) == "examples" || strings.HasPrefix(name, "docs/") && (path.Ext(name) == ".go" || manual.IsForDevelopers(name))
 			if err == nil && d.Type().IsRegular() && !needsSource && (len(list) == 0 || slices.Contains(tracked, name)) {
 				files[docDir+name], err = fs.ReadFile(source, name)
 			}

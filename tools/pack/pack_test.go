@@ -45,6 +45,19 @@ func TestManPagesKeepExamples(t *testing.T) {
 `, paragraphs(".hcl files…\n\n  a --limit 'pve*' \\\n  b\n\n"))
 }
 
+func TestPackagesHaveOnlyTheUsersPages(t *testing.T) {
+	t.Chdir("../..")
+	files := tree{}
+	require.NoError(t, addDocs(t.Context(), files))
+	for name, isPacked := range map[string]bool{
+		"docs/tutorial.md": true, "docs/guides/choose-architecture.md": true, "docs/reference/modules/vm.md": true,
+		"docs/architecture.md": false, "docs/adr/README.md": false, "docs/internals/lab.md": false, "docs/nomanual.go": false,
+	} {
+		_, found := files[docDir+name]
+		require.Equal(t, isPacked, found, name)
+	}
+}
+
 func TestDocsNameThePackagedTimer(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/install.md")
 	require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 )
 
 // pageOrder decides between pages of the same name, and between equal matches: an admin's jobs come first.
-var pageOrder = []string{"guides/recipes.md", "README.md", "guides/*.md", "reference/*.md", "*.*", "reference/modules/*.md", "*/*.md"}
+var pageOrder = []string{"guides/recipes.md", "README.md", "guides/*.md", "reference/*.md", "*.*", "reference/modules/*.md"}
 
 // changelogPage is beside the README, and not in docs/.
 const changelogPage = "CHANGELOG.md"
@@ -36,7 +36,7 @@ var (
 	heading       = lazy.Compile(`^(#+) (.+)`)
 	notInAnchor   = lazy.Compile(`[^\pL\pN_ -]`)
 	aroundName    = lazy.Compile(`^(.*docs/|[./]+)|\.md|[.,;:/)]+$`)
-	forDevelopers = lazy.Compile(`adr/|internals/|/architecture`)
+	forDevelopers = lazy.Compile(`^(adr|internals|architecture)([/#]|$)`)
 	howTo         = lazy.Compile(`guides/|modules/|tutorial`)
 	wordPattern   = lazy.Compile(`[\pL\pN]+`)
 	link          = lazy.Compile(`\[([^\[\]]+)\]\(([\w./-]*)(#[\w-]+)?\)`)
@@ -118,19 +118,21 @@ func anchorOf(title string) string {
 // shortName reduces a path, as a message, a link or a package has it, to its part below docs/ without ".md".
 func shortName(name string) string { return aroundName.ReplaceAllString(name, "") }
 
+// IsForDevelopers reports whether a path names one of the pages that only pxrun's source has.
+func IsForDevelopers(name string) bool {
+	return strings.ContainsAny(name, "./") && forDevelopers.MatchString(shortName(name))
+}
+
 // Name is a short name by which Find finds the section.
 func (s *Section) Name() string { return shortName(s.Page) + s.Anchor }
 
 // Find returns the page or section with that path. Leading folders and ".md" are optional, and a folder means its index.
 // If no heading has the anchor, Find returns the whole page. For a removed page, it returns the section that replaces the page.
-// A plain word such as "ha" is an admin's question, so it does not name a page in a folder for developers.
 func (m Manual) Find(name string) (*Section, bool) {
 	wanted := "/" + cmp.Or(otherNames[strings.ToLower(shortName(name))], shortName(name))
-	isPath := strings.ContainsAny(name, "./#")
 	section, found := lists.Find(m, func(s *Section) bool {
 		own := "/" + s.Name()
-		isNamed := strings.HasSuffix(own, wanted) && (isPath || !forDevelopers.MatchString(path.Dir(s.Page)+"/"))
-		return isNamed || strings.HasSuffix(own, path.Join(wanted, "README"))
+		return strings.HasSuffix(own, wanted) || strings.HasSuffix(own, path.Join(wanted, "README"))
 	})
 	if found {
 		return section, true
@@ -169,12 +171,9 @@ func (m Manual) Search(query string) []*Section {
 	return found
 }
 
-// weight prefers the pages that show how to do a job, and puts the pages for developers last.
+// weight prefers the pages that show how to do a job.
 func (s *Section) weight() float64 {
-	switch {
-	case forDevelopers.MatchString(s.Page):
-		return 0.001
-	case howTo.MatchString(s.Page):
+	if howTo.MatchString(s.Page) {
 		return 1.15
 	}
 	return 1
@@ -209,6 +208,10 @@ func (s *Section) Plain() string {
 		if file == "" {
 			return label
 		}
-		return label + " (" + path.Join(path.Dir(s.Page), file) + anchor + ")"
+		target := path.Join(path.Dir(s.Page), file) + anchor
+		if IsForDevelopers(target) {
+			target += " in pxrun's source"
+		}
+		return label + " (" + target + ")"
 	})
 }

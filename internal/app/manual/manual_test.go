@@ -1,6 +1,7 @@
 package manual_test
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,7 +27,6 @@ func small() manual.Manual {
 		"guides/lab.md":       {Data: []byte("# The lab\n## Stop a disk\n<!-- formerly guides/pull-drive reference/faults -->\nText.\n")},
 		"reference/README.md": {Data: []byte("# Reference\n")},
 		"reference/lab.md":    {Data: []byte("<!-- Generated -->\n<a id=\"top\"></a>\n" + reference)},
-		"internals/ha.md":     {Data: []byte("# Stop disks\nStop a disk, or stop all disks.\n")},
 	}, "# Changelog\n## 2027-01-05\nText.\n")
 }
 
@@ -46,8 +46,6 @@ func TestAPageIsFoundByEachFormOfItsPath(t *testing.T) {
 		"lab":                              "guides/lab",
 		"docs/reference/lab.md).":          "reference/lab",
 		"../reference/lab.md#kinds":        "reference/lab#kinds",
-		"internals/ha":                     "internals/ha",
-		"ha.md":                            "internals/ha",
 		"updating":                         "CHANGELOG",
 		"docs/updating.md#one-time-steps":  "CHANGELOG",
 		"changelog":                        "CHANGELOG",
@@ -74,6 +72,28 @@ func TestASectionHasItsSubsectionsAndAPageHasAll(t *testing.T) {
 	assert.Equal(t, reference, page.Text)
 	assert.Equal(t, "Lab rules", page.Heading)
 	assert.Equal(t, "# Lab rules\nSee the guide (docs/guides/lab.md#stop-a-disk) and kinds.\n", strings.Split(page.Plain(), "##")[0])
+}
+
+func TestALinkToAPageForDevelopersSaysWhereThatPageIs(t *testing.T) {
+	section := manual.Section{Page: "docs/guides/lab.md", Text: "[why](../adr/lab.md#adr-6), [layouts](choose-architecture.md)"}
+	assert.Equal(t, "why (docs/adr/lab.md#adr-6 in pxrun's source), layouts (docs/guides/choose-architecture.md)", section.Plain())
+	for _, typed := range []string{"../internals/lab.md#faults", "docs/adr/", "architecture.md"} {
+		assert.True(t, manual.IsForDevelopers(typed), typed)
+	}
+	assert.False(t, manual.IsForDevelopers("architecture"), "a plain word is a search")
+}
+
+func TestOnlyTheUsersPagesAreEmbedded(t *testing.T) {
+	require.NoError(t, fs.WalkDir(os.DirFS("../../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, ".md") {
+			return err
+		}
+		forDevelopers := name == "architecture.md" || strings.HasPrefix(name, "adr/") || strings.HasPrefix(name, "internals/")
+		_, err = fs.Stat(docs.Pages, name)
+		assert.Equal(t, !forDevelopers, err == nil, "does docs/docs.go embed %s?", name)
+		assert.Equal(t, forDevelopers, manual.IsForDevelopers(name), name)
+		return nil
+	}))
 }
 
 func TestATerminalGetsATableAsAList(t *testing.T) {
@@ -106,14 +126,13 @@ func TestTwoWordsWeighMoreThanOneWordTwice(t *testing.T) {
 	assert.Equal(t, "guides/d", ranked("node tape", pages)[0])
 }
 
-func TestGuidesComeFirstAndPagesForDevelopersLast(t *testing.T) {
+func TestGuidesComeFirst(t *testing.T) {
 	pages := map[string]string{
-		"adr/tape.md":            "# Tape\n",
 		"reference/b.md":         "# B\ntape\n",
 		"reference/modules/c.md": "# C\ntape\n",
 		"guides/d.md":            "# D\ntape\n",
 	}
-	assert.Equal(t, []string{"guides/d", "reference/modules/c", "reference/b", "adr/tape"}, ranked("tape", pages))
+	assert.Equal(t, []string{"guides/d", "reference/modules/c", "reference/b"}, ranked("tape", pages))
 }
 
 func TestFormsOfAWordMatchButFillersDoNot(t *testing.T) {
