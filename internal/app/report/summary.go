@@ -259,6 +259,9 @@ func (t transcript) verdict(b event.RunDone, run summary.Run, tallies []hostTall
 		if done == 0 && len(HandledFailures(b.Summary, "")) > 0 {
 			return t.paint(good, "Done.") + " No change was completed." + tail
 		}
+		if done == 0 && t.outage { // The closing step starts guests outside any task.
+			return t.paint(good, "Done.") + " No task had anything to change." + tail
+		}
 		if done == 0 && t.scripted() {
 			return t.paint(good, "Done.") + " Nothing was changed." + tail
 		}

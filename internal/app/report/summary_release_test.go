@@ -3,9 +3,11 @@ package report
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
@@ -21,6 +23,19 @@ func TestNoReleaseOfAnUpgradedNodeIsAdvisedAfterAnIncident(t *testing.T) {
 
 	s.Refused = module.Refusals{{Gate: module.IncidentGate, Code: reasons.Incident}}
 	assert.NotContains(t, strings.Join(run.releaseAdvice(s), "\n"), "pxrun release")
+}
+
+func TestARunThatHasOnlyStartedAGuestDoesNotClaimNoChanges(t *testing.T) {
+	verdictAfter := func(bodies ...event.Body) string {
+		run := transcript{tracker: newTracker()}
+		for _, b := range bodies {
+			run.see(event.Event{Body: b})
+		}
+		return run.verdict(event.RunDone{Status: event.OK}, summary.Run{}, nil)
+	}
+	started := module.Downtime{Guest: "vm 100", How: "stopped", Took: time.Minute}
+	assert.NotEqual(t, verdictAfter(), verdictAfter(started))
+	assert.Equal(t, verdictAfter(), verdictAfter(started, event.RunStarted{}), "an earlier attempt has started it")
 }
 
 func TestTheRollbackIsAdvisedAboveTheRelease(t *testing.T) {

@@ -63,6 +63,7 @@ type tracker struct {
 	planning   bool            // tasks are being planned, before the first one acts
 	acted      bool            // the first task that acts has been announced
 	shownDown  []int           // guests whose failed start was shown
+	outage     bool            // a guest has been down
 	restored   int             // temporary changes that were taken back
 	incomplete int             // undos that did only a part of their work
 	dialled    map[string]bool // hosts whose first connection has succeeded or failed
@@ -155,6 +156,8 @@ func (t *tracker) see(e event.Event) *stepState {
 		t.warnedBy[e.Host+b.Text] = cmp.Or(t.warnedBy[e.Host+b.Text], e.Step)
 	case event.BlockPlanned:
 		t.rolls = true
+	case module.Downtime:
+		t.outage = true
 	case event.HostConnected:
 		t.dialled[e.Host] = true
 	case event.UndoDone:
