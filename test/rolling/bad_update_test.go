@@ -111,6 +111,7 @@ var keptWithOwners = []uint64{
 	21060, // A VM starts on a drained node, which then leaves the cluster.
 	21078, // A container ends on a node without the update, and then on one with it.
 	22003, // Corosync crashes on the canary while containers arrive.
+	23198, // An owner stops a VM twice, once during its backup, and migrates it.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -139,9 +139,11 @@ func (h *history) apply(e incident.Event) {
 			h.noted = true
 		}
 	case incident.Stopped:
+		if h.cause == "" || h.cause == asfound.Unseen { // A backup starts only a VM that it has found running.
+			h.stoppedIn = e.Backup
+		}
 		if !h.noted {
 			h.end(asfound.Person, e)
-			h.stoppedIn = e.Backup
 		}
 	case incident.Destroyed:
 		h.end(asfound.Removed, e)
@@ -167,6 +169,12 @@ func (h *history) apply(e incident.Event) {
 // hasLeft reports whether the guest has migrated to a node whose traces show no start, perhaps because they cannot be read.
 func (h *history) hasLeft() bool {
 	return h.migration != nil && h.migration.Done && h.migration.Node == h.node && h.node != h.facts.Guest.Node
+}
+
+// movedOffline reports whether a VM had ended before its latest migration, which then has not stopped it.
+// Proxmox VE logs no end if the configuration leaves the node within a second.
+func (h *history) movedOffline() bool {
+	return h.facts.Guest.Kind == guest.VM && h.hasLeft() && h.facts.Unread == ""
 }
 
 func (h *history) start(e incident.Event) {

@@ -167,7 +167,7 @@ func (h *history) decide() (_ asfound.Cause, detail string) {
 		return asfound.Person, "" // It runs in another cluster now.
 	case h.cause != "":
 		return h.cause, h.detail
-	case h.migration != nil:
+	case h.migration != nil && !h.movedOffline():
 		return asfound.Migration, ""
 	}
 	return asfound.Unknown, f.Unread

@@ -62,6 +62,14 @@ func (s *sample) inBackup(startedByTask, terminated bool) *sample {
 	return s
 }
 
+// inBackupWithoutEnd is a stop and a start of QEMU during one backup job, whose end has left no trace.
+func (s *sample) inBackupWithoutEnd() *sample {
+	s.at(1, incident.Stopped, incident.Started)
+	stop, start := &s.Events[len(s.Events)-2], &s.Events[len(s.Events)-1]
+	stop.Backup, start.Backup, start.ByTask = "job", "job", false
+	return s
+}
+
 func (s *sample) with(change func(*sample)) *sample {
 	change(s)
 	return s
@@ -109,6 +117,9 @@ func TestRule(t *testing.T) {
 		"it crashed yesterday":             {vm().at(1, incident.Crashed).with(nextDay), named(asfound.Crash)},
 		"pxrun's migration has failed":     {ct().at(1, incident.Migrating).with(func(s *sample) { s.Moves = true }), started(asfound.Migration)},
 		"a person's migration failed":      {ct().at(1, incident.Migrating), named(asfound.Migration)},
+		"it had ended before it moved":     {vm().moved().with(func(s *sample) { s.Events = s.Events[:1] }), named(asfound.Unknown)},
+		"its target's traces are unread":   {vm().moved().with(func(s *sample) { s.Events, s.Unread = s.Events[:1], "the task log" }), started(asfound.Migration)},
+		"it is stopped again during a job": {vm().at(0, incident.Stopped).inBackupWithoutEnd(), left(asfound.Person)},
 		"a container ends early":           {ct().moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
 		"it ends early, source unread":     {ct().moved().at(2, incident.Ended).with(func(s *sample) { s.Events = s.Events[1:] }), started(asfound.EarlyEnd)},
 		"a container ends later":           {ct().moved().at(12, incident.Ended), left(asfound.PowerOff)},
