@@ -31,3 +31,22 @@ func TestEveryCitedDecisionHasOneAnchor(t *testing.T) {
 		assert.Equal(t, 1, anchors[number], "anchors in docs/adr for ADR %s, which is cited in %v", number, paths)
 	}
 }
+
+func TestTheIndexOfDecisionsHasEachNumberInTheRowOfItsPage(t *testing.T) {
+	anchor, number := regexp.MustCompile(`<a id="adr-(\d+)">`), regexp.MustCompile(`\d+`)
+	index := readText(t, "docs/adr/README.md")
+	texts(t, func(path, text string) {
+		page, isDecision := strings.CutPrefix(path, "docs/adr/")
+		if !isDecision || page == "README.md" {
+			return
+		}
+		_, rest, isListed := strings.Cut(index, "]("+page+")")
+		require.True(t, isListed, page)
+		row, _, _ := strings.Cut(rest, "\n")
+		var anchors []string
+		for _, match := range anchor.FindAllStringSubmatch(text, -1) {
+			anchors = append(anchors, match[1])
+		}
+		assert.ElementsMatch(t, anchors, number.FindAllString(row, -1), page)
+	})
+}
