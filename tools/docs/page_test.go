@@ -3,10 +3,14 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/modules"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -34,12 +38,44 @@ func TestWriteRemovesPagesOfModulesThatAreNoMore(t *testing.T) {
 	require.Equal(t, "text", string(text))
 }
 
-func TestArgumentsAreLists(t *testing.T) {
-	const head = "| name | type | | description |\n|---|---|---|---|\n"
-	require.Equal(t,
-		"- **`mode`** (string, default `a`): Either a | b.\n\n### Block `disk`\n\n- **`size`** (size): How large.\n",
-		asLists(head+"| `mode` | string | default `a` | Either a \\| b. |\n\n### Block `disk`\n\n"+
-			head+"| `size` | size |  | How large. |\n"))
+// The test follows the references of the finished pages, as a reader does.
+func TestEveryArgumentAndOutputIsDescribedOnItsPageOrOneLinkAway(t *testing.T) {
+	files := pages(modules.All())
+	flat := func(text string) string {
+		return strings.Join(strings.Fields(strings.ReplaceAll(text, `\<`, "<")), " ")
+	}
+	reference := regexp.MustCompile(`(?m)^(?:As |The same as |\[Common).*?\]\((\w+\.md)`)
+	for _, m := range modules.All() {
+		name := m.Spec().Name + ".md"
+		reachable := files[name]
+		for _, match := range reference.FindAllStringSubmatch(files[name], -1) {
+			reachable += files[match[1]]
+		}
+		reachable = flat(reachable)
+		var check func(*schema.Body)
+		check = func(body *schema.Body) {
+			for _, f := range slices.Concat(body.Fields(), body.Blocks()) {
+				doc := regexp.QuoteMeta(flat(f.Doc)[1:])
+				assert.Regexp(t, "- \\*\\*`"+f.Name+"`\\*\\* \\([^*]*\\): ."+doc, reachable, name)
+				if f.Body != nil {
+					check(f.Body)
+				}
+			}
+		}
+		check(m.Args())
+		check(m.Outputs())
+	}
+}
+
+func TestAPageDescribesItsRequiredArgumentsItself(t *testing.T) {
+	files := pages(modules.All())
+	for _, m := range modules.All() {
+		for _, f := range m.Args().Fields() {
+			if f.Required {
+				assert.Contains(t, files[m.Spec().Name+".md"], "- **`"+f.Name+"`**", m.Spec().Name)
+			}
+		}
+	}
 }
 
 func TestNoCellOfTheManualPointsBelow(t *testing.T) {
@@ -56,7 +92,7 @@ func TestNoCellOfTheManualPointsBelow(t *testing.T) {
 
 func TestAPageBeginsWithItsExample(t *testing.T) {
 	for _, m := range modules.All() {
-		text := page(m)
+		text := page(m, fieldLists(m))
 		require.Regexp(t, "^.*\n# .*\n\n.*\n\n```hcl\n", text)
 		for line := range strings.Lines(m.Spec().Doc) {
 			require.Contains(t, text, line)
