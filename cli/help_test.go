@@ -31,7 +31,6 @@ func TestTheOverviewFitsAScreenAndNamesEveryCommand(t *testing.T) {
 
 func TestEachModuleTakesOneLineOfAHundredColumns(t *testing.T) {
 	require.Equal(t, onTerminal(t, 300, "modules", "-v"), onTerminal(t, 100, "modules", "-v"), "shorten the module's summary")
-	require.Contains(t, onTerminal(t, 300, "modules"), "drain, handover", "a terminal only names the steps")
 }
 
 func TestATerminalOnlyNamesTheRareArgumentsOfALongList(t *testing.T) {

@@ -23,7 +23,7 @@ func newModulesCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "modules", Short: "List the modules (task types), or show one module",
 		Long: long(`Lists the modules by topic. A module is a type of task, such as vm or storage. The site's own modules are listed first.
-The modules that implement the steps of built-in runbooks are listed last.
+The inner steps of built-in runbooks are listed only with -v or --json.
 
   pxrun modules show vm`, exitOK),
 		Args: checked(cobra.NoArgs),
@@ -115,14 +115,16 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 		return err
 	}
 	var sections []section
+	hints := "\nShow a module with: pxrun modules show NAME"
 	for _, t := range append([]topic.Topic{own}, topic.Group(builtIn)...) {
+		if t.Title == topic.Steps && a.global.verbose == 0 {
+			hints += "\nAlso list the inner steps of built-in runbooks with: pxrun modules -v"
+			continue
+		}
 		s := section{title: t.Title}
 		for _, name := range t.Modules {
 			m, _ := all.Get(name)
 			s.rows = append(s.rows, row{name, m.Spec().Summary + declaredIn(sources[name])})
-		}
-		if t.Title == topic.Steps && a.OutTerminal && a.global.verbose == 0 {
-			s = section{t.Title + " (-v describes them)", []row{{strings.Join(t.Modules, ", "), ""}}}
 		}
 		sections = append(sections, s)
 	}
@@ -130,7 +132,7 @@ func runModulesList(ctx context.Context, a *app, o siteOptions) error {
 	if !a.OutTerminal { // scripts expect a module's name at the start of its line
 		text = strings.ReplaceAll(text, "\n  ", "\n")
 	}
-	_, err = fmt.Fprintln(a.Out, a.look().Hang(text+"\nShow a module with: pxrun modules show NAME"))
+	_, err = fmt.Fprintln(a.Out, a.look().Hang(text+hints))
 	return err
 }
 

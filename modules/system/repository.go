@@ -71,7 +71,7 @@ type repositoryOut struct {
 
 func newRepository() module.Module {
 	return module.Define(module.Spec{
-		Name: "repository", Summary: "Choose the repositories of Proxmox VE and Ceph, and verify that they can be read", Doc: repositoryDoc,
+		Name: "repository", Summary: "Choose the repositories of Proxmox VE and Ceph, and test them", Doc: repositoryDoc,
 	}, module.Funcs[repositoryArgs, repositoryOut]{
 		Probes: repositoryProbes,
 		Plan:   planRepository,

@@ -66,7 +66,7 @@ func (*drainArgs) GateRole() sitegate.Role { return sitegate.Leaves }
 
 // Traits implements traits.Declarer.
 func (*drainArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 3, Effects: forecast.Drains, Readiness: true}
+	return traits.Traits{Topic: traits.Nodes, Rank: 10, Effects: forecast.Drains, Readiness: true}
 }
 
 // Validate checks policies, ids and the reserve.

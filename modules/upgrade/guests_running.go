@@ -23,7 +23,7 @@ type guestsRunningArgs struct {
 
 // Traits implements traits.Declarer.
 func (guestsRunningArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 7}
+	return traits.Traits{Topic: traits.Nodes, Rank: 16}
 }
 
 type guestsRunningOut struct {

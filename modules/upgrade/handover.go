@@ -41,7 +41,7 @@ type handoverArgs struct {
 
 // Traits implements traits.Declarer.
 func (*handoverArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 4, Effects: forecast.HandsOver}
+	return traits.Traits{Topic: traits.Nodes, Rank: 15, Effects: forecast.HandsOver}
 }
 
 // Validate checks the names of gates, and that reminders do not flood anybody.

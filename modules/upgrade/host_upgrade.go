@@ -49,7 +49,7 @@ func (a *hostUpgradeArgs) Validate() error { return (&upgradeArgs{Removals: a.Re
 
 func hostUpgradeModule(ownBootID func() string) module.Module {
 	return module.Define(module.Spec{
-		Name: "host_upgrade", Summary: "Install the updates of hosts that are neither nodes nor guests, one host at a time", Doc: hostUpgradeDoc,
+		Name: "host_upgrade", Summary: "Install the updates of hosts that are neither nodes nor guests, one at a time", Doc: hostUpgradeDoc,
 		Risk: module.RiskDisruptive, Purpose: module.Procedure, Replans: true, InTurn: true, MayBeAway: true,
 	}, module.Funcs[hostUpgradeArgs, struct{}]{
 		Plan: func(ctx context.Context, t module.Target, args hostUpgradeArgs) ([]module.Change, error) {

@@ -35,7 +35,7 @@ type nodeHealthyArgs struct {
 
 // Traits implements traits.Declarer.
 func (*nodeHealthyArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 5, Readiness: true}
+	return traits.Traits{Topic: traits.Nodes, Rank: 11, Readiness: true}
 }
 
 // checkKernel is the check whether the node runs what the restart was for.

@@ -32,7 +32,7 @@ type downloadArgs struct {
 
 // Traits implements traits.Declarer.
 func (downloadArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 1, Effects: forecast.Downloads}
+	return traits.Traits{Topic: traits.Nodes, Rank: 13, Effects: forecast.Downloads}
 }
 
 type downloadOut struct {

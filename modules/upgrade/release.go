@@ -40,7 +40,7 @@ func (releaseArgs) GateRole() sitegate.Role { return sitegate.Returns }
 
 // Traits implements traits.Declarer.
 func (releaseArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 6, Readiness: true}
+	return traits.Traits{Topic: traits.Nodes, Rank: 12, Readiness: true}
 }
 
 type releaseOut struct {

@@ -61,7 +61,7 @@ type upgradeCheckArgs struct {
 
 // Traits implements traits.Declarer.
 func (upgradeCheckArgs) Traits() traits.Traits {
-	return traits.Traits{Topic: traits.Steps, Rank: 2, Effects: forecast.Compares, Guards: true}
+	return traits.Traits{Topic: traits.Nodes, Rank: 14, Effects: forecast.Compares, Guards: true}
 }
 
 func (a upgradeCheckArgs) limits() packages.Limits {

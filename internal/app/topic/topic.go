@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
-// Steps is the title of the modules that few people use by themselves.
+// Steps is the title of the modules that are only inner steps of built-in runbooks. Lists of modules set them apart.
 const Steps = string(traits.Steps)
 
 // Topic is a heading with the names of its modules.
