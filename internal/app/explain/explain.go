@@ -4,6 +4,7 @@ package explain
 import (
 	"embed"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -25,6 +26,8 @@ type Page struct {
 	Investigate string   `json:"investigate"`
 	Fix         string   `json:"fix"`
 	Risk        string   `json:"risk"`
+
+	general string // Details without the special cases
 }
 
 // Of reads the page of a check.
@@ -37,7 +40,8 @@ func Of(e checks.Entry) Page {
 	}
 	p := Page{Check: e.Name, Names: e.Forms, Acceptable: e.Accept != checks.Never, ByWildcard: e.Accept == checks.ByPattern}
 	p.Summary = upTo("\n")
-	p.Details = upTo("## Investigate\n")
+	general, special, _ := strings.Cut(upTo("## Investigate\n"), "## Special cases\n\n")
+	p.Details, p.general = general+special, strings.TrimSpace(general)
 	p.Investigate = upTo("## Fix\n")
 	p.Fix = upTo("## Risk of accepting\n")
 	p.Risk = strings.TrimSpace(rest)
@@ -82,15 +86,19 @@ func (p Page) sections() []section {
 	case !p.ByWildcard:
 		risk.text += "\n\nAccept it by its full name, without wildcards."
 	}
-	return []section{{"Names", "`" + strings.Join(p.Names, "`, `") + "`"}, {"Investigate", p.Investigate}, {"Fix", p.Fix}, risk}
+	return []section{{"Names", p.forms()}, {"Investigate", p.Investigate}, {"Fix", p.Fix}, risk}
 }
 
-func (p Page) meaning() string { return strings.TrimSpace(p.Summary + "\n\n" + p.Details) }
+func (p Page) forms() string { return "`" + strings.Join(p.Names, "`, `") + "`" }
+
+func (p Page) summaryWith(details string) string {
+	return strings.TrimSpace(p.Summary + "\n\n" + details)
+}
 
 // Text is the page for a terminal.
 func (p Page) Text() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s\n", p.Check, p.meaning())
+	fmt.Fprintf(&b, "%s: %s\n", p.Check, p.summaryWith(p.Details))
 	for _, s := range p.sections() {
 		fmt.Fprintf(&b, "\n%s: %s\n", s.title, ownLine(s.text))
 	}
@@ -110,19 +118,24 @@ func ownLine(text string) string {
 const referenceHead = `<!-- Generated from the catalogue of checks; do not edit. Run: make generate -->
 # Troubleshooting
 
-Each problem's name starts with the name of the check that found it. This page explains each check and how to fix its problems.
-[Known problems](../guides/accept.md) shows how to continue while a problem remains.
-In a terminal, "pxrun explain" lists the checks, and shows the same texts.
+A problem's name starts with the name of the check that found it. For each check, this page shows the forms of these names, their meaning and the fix.
+Words in capitals are placeholders. A suffix such as ` + "`+2`" + ` counts the affected parts.
+
+` + "`pxrun explain NAME`" + ` adds the check's special cases, and the risk of [accepting a problem](../guides/accept.md).
 `
 
-// Reference is docs/reference/troubleshooting.md.
+// Reference is docs/reference/troubleshooting.md. Special cases and the risks of acceptances are only in Text.
 func Reference() string {
-	var body strings.Builder
+	var b strings.Builder
 	for _, p := range All() {
-		fmt.Fprintf(&body, "\n## %s\n\n%s\n", p.Check, p.meaning())
-		for _, s := range p.sections() {
-			fmt.Fprintf(&body, "\n**%s:** %s\n", s.title, ownLine(s.text))
+		fmt.Fprintf(&b, "\n## %s\n", p.Check)
+		if !slices.Equal(p.Names, []string{p.Check}) {
+			fmt.Fprintf(&b, "\n%s\n", p.forms())
+		}
+		fmt.Fprintf(&b, "\n%s\n\n**Investigate:** %s\n\n**Fix:** %s\n", p.summaryWith(p.general), ownLine(p.Investigate), ownLine(p.Fix))
+		if !p.Acceptable {
+			fmt.Fprintf(&b, "\n**Cannot be accepted:** %s\n", ownLine(p.Risk))
 		}
 	}
-	return referenceHead + strings.ReplaceAll(body.String(), " \n", "\n")
+	return referenceHead + strings.ReplaceAll(b.String(), " \n", "\n")
 }

@@ -19,6 +19,9 @@ var pageOrder = []string{"guides/recipes.md", "README.md", "guides/*.md", "refer
 // changelogPage is beside the README, and not in docs/.
 const changelogPage = "CHANGELOG.md"
 
+// problemsPage has a section for each check.
+const problemsPage = "docs/reference/troubleshooting.md"
+
 // otherNames lead from what users type, in lower case, to the short name of a page.
 var otherNames = map[string]string{"changelog": "CHANGELOG", "updating": "CHANGELOG"}
 
@@ -28,6 +31,8 @@ var fillers = strings.Fields("a an the my i how do does can to in on of for is w
 const (
 	// headingWeight is what a word counts in a heading or a file name. In the text it counts 1.
 	headingWeight = 4
+	// symptomWeight is what a word counts in the sentence that describes a problem.
+	symptomWeight = 3
 	// saturation is the count at which a word gets half of its highest score.
 	saturation = 4
 )
@@ -151,7 +156,7 @@ func (m Manual) Search(query string) []*Section {
 	occurrences := map[string][]*Section{}
 	for _, s := range m {
 		names := append([]string{s.Heading, path.Base(s.Page)}, lists.Map(s.former, path.Base)...)
-		for _, word := range stems(strings.Repeat(strings.Join(names, " ")+" ", headingWeight) + s.lead) {
+		for _, word := range stems(strings.Repeat(strings.Join(names, " ")+" ", headingWeight) + s.symptom() + s.lead) {
 			occurrences[word] = append(occurrences[word], s)
 		}
 	}
@@ -169,6 +174,15 @@ func (m Manual) Search(query string) []*Section {
 	found := lists.Filter(m, func(s *Section) bool { return s.Heading != "" && scores[s] > 0 })
 	slices.SortStableFunc(found, func(a, b *Section) int { return cmp.Compare(scores[b], scores[a]) })
 	return found
+}
+
+// symptom repeats the sentence that describes a problem, because the heading is only a check's name.
+func (s *Section) symptom() string {
+	if s.Page != problemsPage || s.Anchor == "" {
+		return ""
+	}
+	isSentence := func(paragraph string) bool { return strings.HasSuffix(paragraph, ".") }
+	return strings.Repeat(lists.First(strings.Split(s.lead, "\n\n"), isSentence)+" ", symptomWeight-1)
 }
 
 // weight prefers the pages that show how to do a job.

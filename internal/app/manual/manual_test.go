@@ -188,3 +188,21 @@ func TestScenarioAnAdminsWordsFindThePageAmongTheFirstThree(t *testing.T) {
 		assert.Contains(t, found[:3], name, query)
 	}
 }
+
+func TestScenarioASymptomFindsItsProblem(t *testing.T) {
+	m := whole(t)
+	for symptom, check := range map[string]string{
+		"guest agent no longer responds": "agent",
+		"corosync link slow":             "links",
+		"clock not synchronised":         "time",
+		"/etc/pve not writable":          "pmxcfs",
+		"zfs pool lost disk":             "zfs",
+		"placement groups inactive":      "ceph_unavailable",
+		"bond member down":               "bonds",
+		"vm paused after error":          "paused",
+	} {
+		found := lists.Map(m.Search(symptom), (*manual.Section).Name)
+		require.Greater(t, len(found), 3, symptom)
+		assert.Contains(t, found[:3], "reference/troubleshooting#"+check, symptom)
+	}
+}
