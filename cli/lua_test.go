@@ -3,6 +3,8 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/base/docwidth"
@@ -21,6 +23,32 @@ func TestReferenceOfLuaIsCurrent(t *testing.T) {
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, want, string(have), "docs/reference/lua.md is stale: make generate")
+}
+
+func TestReferenceOfLuaNamesEveryFunctionParameterAndField(t *testing.T) {
+	api := lua.Declare(lua.Environment{})
+	page, funcs := api.Markdown(), api.Funcs
+	for _, c := range api.Classes {
+		for _, f := range c.Methods {
+			f.Name = c.Name + ":" + f.Name
+			funcs = append(funcs, f)
+		}
+	}
+	for _, f := range funcs {
+		_, section, found := strings.Cut(page, "\n### "+f.Name+"\n")
+		require.True(t, found, f.Name)
+		section, _, _ = strings.Cut(section, "\n#")
+		require.Contains(t, section, f.Doc)
+		require.Contains(t, page, f.Errors, f.Name)
+		for _, p := range f.Params {
+			require.Contains(t, section, p.Name, f.Name)
+		}
+		for _, p := range slices.Concat(f.Params, f.Returns) {
+			for _, field := range p.Fields {
+				require.Contains(t, page, "`"+field.Name+"` (", f.Name)
+			}
+		}
+	}
 }
 
 func TestTypesNameEveryFunction(t *testing.T) {

@@ -87,6 +87,9 @@ func (f *Func) annotate(b *strings.Builder, id, name string) {
 	if f.Errors != "" {
 		fmt.Fprintf(b, "---Raises an error when: %s.\n", f.Errors)
 	}
+	if f.Example != "" {
+		fmt.Fprintf(b, "---```lua\n---%s\n---```\n", strings.ReplaceAll(f.Example, "\n", "\n---"))
+	}
 	names := make([]string, len(f.Params))
 	for i, p := range f.Params {
 		params[i] = strings.ReplaceAll(params[i], typeTexts, "(string|number|host)[]") // see asTexts

@@ -16,18 +16,18 @@ func control(env Environment) []Func {
 	}}
 	return []Func{
 		{
-			Name: "pass", Doc: "Ends the script. The gate passes.", Example: `if 1 < 2 then pass("lag 1s") end`,
+			Name: "pass", Doc: "Ends the script. The gate passes.", Example: `pass("lag 1s")`,
 			Params:  []Param{{Name: "reading", Type: typeText, Optional: true, Default: "", Doc: "the result of the check, shown in the plan, journal and report"}},
 			builtin: verdict(Pass),
 		},
 		{
 			Name: "retry", Doc: "Ends the script. The gate does not pass yet, and pxrun runs the script again later.",
-			Example: `if 2 > 1 then retry("lag 40s", {after = "10s"}) end`,
+			Example: `retry("lag 40s", {after = "10s"})`,
 			Params:  []Param{{Name: "reading", Type: typeText, Doc: "the current state, and the state that the gate waits for"}, after},
 			builtin: verdict(Retry),
 		},
 		{
-			Name: "fail", Doc: "Ends the script. The gate fails, and pxrun does not retry it.", Example: `if 2 > 1 then fail("no replica answers") end`,
+			Name: "fail", Doc: "Ends the script. The gate fails, and pxrun does not retry it.", Example: `fail("no replica answers")`,
 			Params:  []Param{{Name: "reason", Type: typeText, Doc: "the current state, the expected state, and how to fix the problem"}},
 			builtin: verdict(Fail),
 		},
@@ -43,8 +43,7 @@ func control(env Environment) []Func {
 		},
 		{
 			Name: "parallel", Doc: "Calls a function for each item of a list in parallel, and waits for all calls. " +
-				"Only one call executes Lua code at a time, while the other calls wait for hosts. " +
-				"While one call waits, another call can change a shared variable. " +
+				"Only one call executes Lua code at a time. While a call waits for a host, another call can change a shared variable. " +
 				"After an error, no new calls start.",
 			Params: []Param{
 				{Name: "items", Type: typeList, Doc: "the items to process, such as hosts()"},
@@ -59,7 +58,7 @@ func control(env Environment) []Func {
 			builtin: parallel,
 		},
 		{
-			Name: "wait", Doc: "Calls a function until it returns a value other than nil or false. The pause between calls grows until it reaches the `every` option.",
+			Name: "wait", Doc: "Calls a function until it returns a value other than nil or false. The pause grows up to `every`.",
 			Params: []Param{
 				{Name: "fn", Type: typeFunction, Doc: "the condition"},
 				{Name: "options", Type: typeTable, Optional: true, Doc: "the timeout and the interval", Fields: []Param{

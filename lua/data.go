@@ -28,7 +28,7 @@ func short(text string) error {
 
 // data are the functions on texts and values.
 func data() []Func {
-	text := Param{Name: "text", Type: typeText, Doc: "the text, of up to 1 MiB"}
+	text := Param{Name: "text", Type: typeText, Doc: "up to 1 MiB"}
 	value := []Param{{Name: "value", Type: typeAny, Doc: "the value; a table with the keys 1 to n is a list. " +
 		"`{}` is an object, but an empty list that pxrun returned, such as `json.decode(\"[]\")`, stays a list"}}
 	return []Func{

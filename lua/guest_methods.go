@@ -23,8 +23,8 @@ func guestClass() Class {
 	c := Class{
 		Name: typeGuest, Doc: "A virtual machine or container: a table of these fields, with methods. " +
 			"Each method finds the guest on its current node, and updates the fields. " +
-			"A method that changes the guest waits for the result and verifies it. The method does nothing if the guest is already in the requested state. " +
-			"Gates cannot call methods that change a guest. With `--check`, pxrun only lists the changes.",
+			"A method that changes the guest verifies the result, and does nothing if the guest is already in that state. " +
+			"Gates cannot call these methods. With `--check`, pxrun only lists the changes.",
 		Methods: append([]Func{guestRun(), query(guestRun(), `cluster():guest(100)`), guestConfig(), guestSnapshots(), guestCanSnapshot()}, guestChanges()...),
 	}
 	for _, p := range guestFields {
@@ -40,7 +40,7 @@ func guestRun() Func {
 		g := self.(guestObject)
 		return fmt.Sprintf("%s %d", g.Fields()["kind"], g.Fields()["id"]), g.Run
 	})
-	f.Doc = "Runs a command inside the guest, through `pct exec` or the QEMU guest agent. This method works like `host:run`. " +
+	f.Doc = "Runs a command inside the guest, through `pct exec` or the QEMU guest agent. " +
 		"For a Windows guest, pass the command as a list."
 	options := &f.Params[1]
 	options.Fields = slices.DeleteFunc(options.Fields, func(p Param) bool { return p.Name == "env" })
@@ -88,8 +88,8 @@ type SnapshotChecker interface {
 func guestCanSnapshot() Func {
 	return Func{
 		Name: "can_snapshot", Doc: "Whether the guest supports snapshots. " +
-			"The result is false for a template, or if the storage or format of a volume does not support snapshots.",
-		Returns: []Param{{Name: "possible", Type: typeBool, Doc: "true if snapshots are supported"}},
+			"A template does not, and neither does a guest with a volume whose storage or format lacks them.",
+		Returns: []Param{{Name: "possible", Type: typeBool, Doc: "the answer"}},
 		Errors:  guestUnreadable, Example: `if not cluster():guest(100):can_snapshot() then print("back it up instead") end`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			g, ok := guestOf(args).(SnapshotChecker)
@@ -135,8 +135,7 @@ func guestChanges() []Func {
 			},
 		},
 		{
-			Name: "snapshot", Doc: "Takes a snapshot. If a snapshot with this name exists, the call fails, unless this run took that snapshot. " +
-				"If the guest's storage does not support snapshots, the call fails, even with `--check`. Use `can_snapshot` to check first.",
+			Name: "snapshot", Doc: "Takes a snapshot. The call fails if the name exists, unless this run took that snapshot. It also fails, even with `--check`, if `can_snapshot` is false.",
 			Params: []Param{name, optionsParam(
 				Param{Name: "description", Type: typeText, Optional: true, Default: "", Doc: "the snapshot's description"},
 				Param{Name: "memory", Type: typeBool, Optional: true, Default: false, Doc: "include the memory of a running VM"},
@@ -253,7 +252,7 @@ func guestReboot() Func {
 	return Func{
 		Name: "reboot",
 		Doc: "Shuts a running guest down, starts it with its pending changes, and waits until its process runs. " +
-			"Every call restarts the guest. If the guest would be unable to start again, pxrun refuses the call.",
+			"Every call restarts the guest. pxrun refuses if the guest could not start again.",
 		Params:  []Param{optionsParam(append(shutdownParams(), allowParam())...)},
 		Example: `reboot({timeout = "5m"})`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
@@ -275,7 +274,7 @@ func guestRollback(name Param) Func {
 	return Func{
 		Name: "rollback",
 		Doc: "Powers the guest off, and rolls its disks and options back to a snapshot. All data written after the snapshot is lost. " +
-			"Every call performs the rollback. If the guest would be unable to start again, pxrun refuses the call.",
+			"Every call performs the rollback. pxrun refuses if the guest could not start again.",
 		Params:  []Param{name, optionsParam(start, allowParam())},
 		Example: `rollback("before-update")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

@@ -134,8 +134,8 @@ func (s *session) receiver(v lua.LValue, class string) (Value, bool) {
 
 func clusterGuests() Func {
 	return Func{
-		Name: "guests", Doc: "The VMs and containers, sorted by ID. If you pass a filter, a guest must match every condition in the filter.",
-		Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
+		Name: "guests", Doc: "The VMs and containers, sorted by ID.",
+		Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions, which must all match", Fields: []Param{
 			{Name: "name", Type: typeText, Optional: true, Doc: "a name, or a pattern with * and ?"},
 			{Name: "kind", Type: typeText, Optional: true, Doc: `"vm" or "ct"`},
 			{Name: "node", Type: typeText + "|host", Optional: true, Doc: "the guest's node"},

@@ -31,9 +31,9 @@ func (h hostObject) String() string { return h.Name() }
 func sites(env Environment) []Func {
 	return []Func{
 		{
-			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. If you pass a filter, a host must match every condition in the filter. " +
+			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. " +
 				"In the script of a `runbook` block, the list has only that runbook's hosts, unless you filter by name or cluster.",
-			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions", Fields: []Param{
+			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, Doc: "conditions, which must all match", Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
 				{Name: "cluster", Type: typeText, Optional: true, Doc: "the cluster that the host belongs to"},
@@ -164,8 +164,7 @@ func runMethod(target func(self Value) (string, runner)) Func {
 			{Name: "options", Type: typeTable, Optional: true, Doc: "options", Fields: []Param{
 				{Name: "stdin", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the command's standard input; empty by default"},
 				{Name: "env", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "environment variables, as strings or secrets"},
-				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the time limit; " +
-					"a slower command is killed, unless it is installing packages"},
+				{Name: "timeout", Type: typeDuration, Optional: true, Default: time.Minute, Doc: "the time limit; a slower command is killed, unless it is installing packages"},
 				{Name: "changes", Type: typeBool, Optional: true, Default: true, Doc: "whether the command may change the host; must be false in a gate. " +
 					"pxrun detects changes such as `systemctl stop` even if you set false"},
 				{Name: "trust", Type: typeBool, Optional: true, Default: false, Doc: "accept `changes = false` even for a command that looks like a change"},
@@ -173,8 +172,8 @@ func runMethod(target func(self Value) (string, runner)) Func {
 			}},
 		},
 		Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result", Fields: []Param{
-			{Name: "stdout", Type: typeText, Doc: "the standard output, without the trailing newline"},
-			{Name: "stderr", Type: typeText, Doc: "the error output, without the trailing newline"},
+			{Name: "stdout", Type: typeText, Doc: "without the trailing newline"},
+			{Name: "stderr", Type: typeText, Doc: "without the trailing newline"},
 			{Name: "exit", Type: typeNumber, Doc: "the exit status"},
 		}}},
 		Errors:  "the host cannot be reached; the command fails, is refused or times out",

@@ -57,7 +57,7 @@ func (e *Environment) method(method, example string, body ...Param) Func {
 		{Name: "timeout", Type: typeDuration, Optional: true, Default: 10 * time.Second, Doc: "the total time limit for the request and the response"},
 		{
 			Name: "changes", Type: typeBool, Optional: true, Default: method != http.MethodGet,
-			Doc: "whether the request may change something; if so, it is [a change](lua-runbook-rules.md#http-requests), and a plan does not send it",
+			Doc: "whether the request is [a change](lua-runbook-rules.md#http-requests), which a plan does not send",
 		},
 	}}
 	if method == http.MethodDelete {

@@ -13,13 +13,13 @@ import (
 
 // listFuncs are helpers for lists. They work on the script's own values, so that items keep their identity and methods.
 func listFuncs() []Func {
-	items := Param{Name: "items", Type: typeList, Doc: "the list; it is not changed"}
+	items := Param{Name: "items", Type: typeList, Doc: "stays unchanged"}
 	by := Param{Name: "by", Type: typeText + "|" + typeFunction, Doc: "a field name, or a function that is called with each item"}
 	bySelf := Param{Name: by.Name, Type: by.Type, Optional: true, Doc: by.Doc + "; by default the item itself"}
 	list := []Param{{Name: "result", Type: typeList, Doc: "a new list"}}
 	all := []Func{
 		{
-			Name: "list.filter", Doc: "Returns the items for which the field or function `by` gives a value other than nil or false.", Params: []Param{items, by}, Returns: list,
+			Name: "list.filter", Doc: "Returns the items for which `by` is neither nil nor false.", Params: []Param{items, by}, Returns: list,
 			Example: `assert(#list.filter({1, 5, 9}, function(n) return n > 3 end) == 2)`, builtin: listFilter,
 		},
 		{
@@ -27,7 +27,7 @@ func listFuncs() []Func {
 			Example: `assert(list.map(hosts(), "name")[1] == "pve1")`, builtin: listMap,
 		},
 		{
-			Name: "list.sort", Doc: "Returns the items in ascending order. The parameter `by` selects the value to compare. Equal items keep their order.",
+			Name: "list.sort", Doc: "Returns the items in ascending order of `by`. Equal items keep their order.",
 			Params: []Param{items, bySelf}, Returns: list,
 			Example: `local largest = list.sort(cluster():guests(), function(g) return -g.memory end)[1]`, builtin: listSort,
 		},
@@ -43,7 +43,7 @@ func listFuncs() []Func {
 		},
 		{
 			Name: "list.contains", Doc: "Whether a list has an item.", Params: []Param{items, {Name: "item", Type: typeAny, Doc: "compared with =="}},
-			Returns: []Param{{Name: "found", Type: typeBool, Doc: "true if the list contains the item"}},
+			Returns: []Param{{Name: "found", Type: typeBool, Doc: "the answer"}},
 			Example: `assert(list.contains({"web", "prod"}, "prod"))`, builtin: listContains,
 		},
 		{

@@ -43,7 +43,7 @@ func query(run Func, object string) Func {
 	optionsExceptChanges := slices.DeleteFunc(slices.Clone(runOptions.Fields), func(p Param) bool { return p.Name == "changes" })
 	onlyStdout := run.Returns[0].Fields[:1] // run returns one table, whose first field is stdout.
 	return Func{
-		Name: "query", Doc: "Runs a read-only command and returns its output. This is a shortcut for `run(command, {changes = false}).stdout`.",
+		Name: "query", Doc: "Runs a read-only command and returns its output. It is short for `run(command, {changes = false}).stdout`.",
 		Params:  []Param{command, optionsParam(optionsExceptChanges...)},
 		Returns: onlyStdout, Errors: run.Errors, Example: `local kernel = ` + object + `:query("uname -r")`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {

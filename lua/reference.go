@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 //go:embed differences.txt
@@ -16,7 +17,7 @@ var differences string
 // Markdown is the reference page of an API: docs/reference/lua.md.
 func (a *API) Markdown() string {
 	var b strings.Builder
-	b.WriteString("<!-- Generated from the declarations of package lua; do not edit. Run: make docs -->\n\n")
+	b.WriteString("<!-- Generated from the declarations of package lua; do not edit. Run: make generate -->\n\n")
 	b.WriteString(strings.NewReplacer("%LIMITS%", limitRows(), "%DIFFERENCES%", differences).Replace(introduction))
 	b.WriteString(a.Reference())
 	return b.String()
@@ -24,26 +25,26 @@ func (a *API) Markdown() string {
 
 // Reference are the functions and classes of an API for a page about them.
 func (a *API) Reference() string {
-	var b strings.Builder
-	described := map[string]string{}
-	b.WriteString("\n## Functions\n")
+	page := referencePage{describedIn: map[string]string{}}
+	page.WriteString("\n## Functions\n\nParameters in brackets are optional, and so are the fields of `options` and `filter`. " +
+		"The items \"errors\" say when a function raises an error.\n")
 	for i := range a.Funcs {
-		a.Funcs[i].markdown(&b, a.Funcs[i].Name, described)
+		page.function(&a.Funcs[i], a.Funcs[i].Name)
 	}
 	for i := range a.Classes {
 		c := &a.Classes[i]
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n", c.Name, c.Doc)
+		fmt.Fprintf(&page, "\n## %s\n\n%s\n", c.Name, c.Doc)
 		if len(c.Fields) > 0 {
-			b.WriteString("\n")
-			for _, f := range c.Fields {
-				fmt.Fprintf(&b, "- `%s.%s` (%s): %s\n", c.Name, f.Name, cell(f.Type), f.Doc)
-			}
+			page.WriteString("\n")
+		}
+		for _, f := range c.Fields {
+			page.WriteString(f.fieldItem(c.Name + "." + f.Name))
 		}
 		for j := range c.Methods {
-			c.Methods[j].markdown(&b, c.Name+":"+c.Methods[j].Name, described)
+			page.function(&c.Methods[j], c.Name+":"+c.Methods[j].Name)
 		}
 	}
-	return b.String()
+	return page.String()
 }
 
 const introduction = `# Lua
@@ -56,7 +57,7 @@ Scripts are Lua 5.1. Each script runs inside pxrun, in a new interpreter. You ca
 - as [runbooks](../guides/lua-runbooks.md) that perform tasks themselves, started with ` + "`pxrun run`" + `.
 
 [The language](language.md#scripts-around-tasks-and-nodes) describes when each kind of script runs. A script gets its host as ` + "`self`" + ` and its arguments as ` + "`args`" + `. A gate that selects guests also gets the guests as ` + "`guests`" + `.
-` + "`pxrun lua types > pxrun.d.lua`" + ` writes type definitions for editors.
+` + "`pxrun lua types > pxrun.d.lua`" + ` writes these descriptions for editors, with an example for each function.
 
 ## What a script has
 
@@ -69,21 +70,18 @@ the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`,
 ## Undefined globals
 
 An undefined global is nil, so a misspelt name makes a condition false. pxrun warns about undefined globals before the script runs: in ` + "`run`, `test`, `validate`" + `,
-every command that reads a site, and the editor. The script still runs. A global counts as defined if the script or a required file assigns the global
-anywhere, even through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. If a global may be
-missing and you do not want a warning, write ` + "`_G.name`" + `. If a gate or hook script is used only by a built-in runbook,
-pxrun checks the script while planning that runbook.
+every command that reads a site, and the editor. The script still runs. A global is defined if the script or a required file assigns it anywhere, even through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. For a global that may be missing, write ` + "`_G.name`" + `. A script that only a built-in runbook uses is checked in that runbook's plan.
 
 ## Limits
 
 | | |
 |---|---|
 %LIMITS%
-A script that reaches a limit is stopped, even inside ` + "`pcall`" + `. The memory limit counts all memory that the script allocates, including memory that is freed later.
+A limit stops the script, even inside ` + "`pcall`" + `. The memory limit also counts memory that was freed.
 The exception is a string of 1 KiB or more from ` + "`..` or `table.concat`" + `, which counts only while the script still references the string.
-pxrun counts each value at its largest possible size. The real memory use is about half of the counted amount.
+The real memory use is about half of the counted amount.
 
-Errors name the file and the line; an error in a required file also names the calling line. Durations are written ` + "`\"90s\"`, `\"5m\"`" + ` or as a number of seconds.
+Durations are written ` + "`\"90s\"`, `\"5m\"`" + ` or as a number of seconds.
 `
 
 // limitRows are the limits that DefaultLimits gives.
@@ -93,27 +91,151 @@ func limitRows() string {
 		humanize.Span(l.Time), l.Steps/1_000_000, size(l.Memory), size(l.Output), l.Depth)
 }
 
-// markdown describes a function. described has the function that first listed a table's fields, by the text of that list.
-func (f *Func) markdown(b *strings.Builder, name string, described map[string]string) {
-	fmt.Fprintf(b, "\n### %s\n\n```lua\n%s\n```\n\n%s\n", name, f.signature(name), f.Doc)
-	if len(f.Params)+len(f.Returns) > 0 {
-		b.WriteString("\n")
+// referencePage prints a description once. Later functions refer to the function that has it.
+type referencePage struct {
+	strings.Builder
+
+	describedIn map[string]string // function names, by description
+}
+
+// shortestShared is the number of words from which a reference is shorter than the description itself.
+const shortestShared = 9
+
+// earlier returns the function that already has a description. If none has it, the function name gets it.
+func (r *referencePage) earlier(description, name string) string {
+	first := r.describedIn[description]
+	if first == "" && len(strings.Fields(description)) >= shortestShared {
+		r.describedIn[description] = name
 	}
-	for i, p := range slices.Concat(f.Params, f.Returns) {
-		head, fields, _ := strings.Cut(p.listItem("", i >= len(f.Params)), "\n")
-		if first := described[fields]; first != "" && len(p.Fields) > 1 {
-			fmt.Fprintf(b, "%s, with the same fields as in `%s`\n", head, first)
+	return first
+}
+
+func (r *referencePage) function(f *Func, name string) {
+	fmt.Fprintf(r, "\n### %s\n\n`%s`\n\n%s\n", name, f.typedSignature(name), f.Doc)
+	items := r.list(name, f.Params, Param.parameterItem) + r.list(name, f.Returns, Param.resultItem)
+	if first := r.earlier(f.Errors, name); first != "" {
+		items += "- errors: as in `" + first + "`\n"
+	} else if f.Errors != "" {
+		items += "- errors: " + f.Errors + "\n"
+	}
+	if items != "" {
+		r.WriteString("\n" + items)
+	}
+	if f.Example != "" && slices.ContainsFunc(f.Params, Param.needsExample) {
+		fmt.Fprintf(r, "\n```lua\n%s\n```\n", f.Example)
+	}
+}
+
+// list describes the parameters, results or fields of the function name. Neighbours that an earlier function describes share an item.
+func (r *referencePage) list(name string, params []Param, item func(Param) string) (text string) {
+	var shared []string
+	var source string
+	flush := func() {
+		if len(shared) > 0 {
+			text += "- " + strings.Join(shared, ", ") + ": as in `" + source + "`\n"
+		}
+		shared = nil
+	}
+	for _, p := range params {
+		head := item(p)
+		if head == "" {
 			continue
 		}
-		described[fields] = name
-		b.WriteString(head + "\n" + fields)
+		first := r.earlier(head+p.fieldItems(), name)
+		if first != source {
+			flush()
+		}
+		if source = first; first != "" {
+			shared = append(shared, strings.TrimSuffix(strings.Fields(head)[1], ":"))
+			continue
+		}
+		text += head + r.fields(name, p)
 	}
-	if f.Errors != "" {
-		fmt.Fprintf(b, "\nRaises an error when: %s.\n", f.Errors)
+	flush()
+	return text
+}
+
+// fields is the indented list of a table's fields.
+func (r *referencePage) fields(name string, table Param) (text string) {
+	list := ""
+	if first := r.earlier(table.fieldItems(), name); first != "" && len(table.Fields) > 1 {
+		list = "- the same fields as in `" + first + "`\n"
+	} else {
+		list = r.list(name, table.Fields, func(p Param) string { return p.fieldItem(p.Name) })
 	}
-	if f.Example != "" {
-		fmt.Fprintf(b, "\n```lua\n%s\n```\n", f.Example)
+	for line := range strings.Lines(list) {
+		text += "  " + line
 	}
+	return text
+}
+
+// fieldItems identifies the fields of a table by their descriptions.
+func (p Param) fieldItems() (text string) {
+	for _, f := range p.Fields {
+		text += "\t" + f.fieldItem(f.Name) + f.fieldItems()
+	}
+	return text
+}
+
+// needsExample reports whether the type says too little about how to write the argument. Editors show every example.
+func (p Param) needsExample() bool {
+	return strings.Contains(p.Type, typeTable) || strings.Contains(p.Type, typeFunction) || p.Name == "pattern"
+}
+
+var bareNoun = lazy.Compile(`^(options|(the|a) \S+( \S+)?)$`)
+
+// beyondSignature is the text after a parameter or result. It is empty if Doc only names the value, as "the request body" does.
+func (p Param) beyondSignature() string {
+	switch {
+	case !bareNoun.MatchString(p.Doc):
+		return ": " + p.Doc + "\n"
+	case len(p.Fields) > 0:
+		return ":\n"
+	}
+	return ""
+}
+
+func (p Param) parameterItem() string {
+	if shown := shownDefault(p.Default); shown != "" {
+		return fmt.Sprintf("- `%s` (default %s): %s\n", p.Name, shown, p.Doc)
+	}
+	return itemOf("`"+p.Name+"`", p.beyondSignature())
+}
+
+func (p Param) resultItem() string { return itemOf("returns", p.beyondSignature()) }
+
+func itemOf(label, text string) string {
+	if text == "" {
+		return ""
+	}
+	return "- " + label + text
+}
+
+var ownNoun = lazy.Compile(`^the \w+'s (\w+)$`)
+
+// fieldItem leaves out a Doc that only repeats the name, as "the host's name" does.
+func (p Param) fieldItem(label string) string {
+	kind := cell(p.Type)
+	if shown := shownDefault(p.Default); shown != "" {
+		kind += ", default " + shown
+	}
+	if noun := ownNoun.FindStringSubmatch(p.Doc); noun != nil && strings.EqualFold(noun[1], p.Name) {
+		return fmt.Sprintf("- `%s` (%s)\n", label, kind)
+	}
+	return fmt.Sprintf("- `%s` (%s): %s\n", label, kind, p.Doc)
+}
+
+func (f *Func) typedSignature(name string) string {
+	typed := Func{Params: slices.Clone(f.Params), Returns: slices.Clone(f.Returns)}
+	for i, p := range f.Params {
+		if len(p.Fields) == 0 { // the list of its fields shows that a parameter is a table
+			typed.Params[i].Name += ": " + p.Type
+		}
+	}
+	for i, p := range f.Returns {
+		typed.Returns[i].Name = p.Type
+	}
+	return typed.signature(name)
 }
 
 func (f *Func) signature(name string) string {
@@ -131,24 +253,6 @@ func (f *Func) signature(name string) string {
 			text += ", "
 		}
 		text += p.Name
-	}
-	return text
-}
-
-// listItem describes a parameter or result, with its fields below it.
-func (p Param) listItem(indent string, isResult bool) string {
-	kind, label := cell(p.Type), ""
-	switch {
-	case isResult && indent == "":
-		label = "returns "
-	case shownDefault(p.Default) != "":
-		kind += ", default " + shownDefault(p.Default)
-	case p.Optional && !isResult:
-		kind += ", optional"
-	}
-	text := fmt.Sprintf("%s- %s`%s` (%s): %s\n", indent, label, p.Name, kind, p.Doc)
-	for _, f := range p.Fields {
-		text += f.listItem(indent+"  ", isResult)
 	}
 	return text
 }

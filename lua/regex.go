@@ -19,7 +19,7 @@ const (
 
 // regexes are the functions of regular expressions.
 func regexes() []Func {
-	text := Param{Name: "text", Type: typeText, Doc: "the text, of up to 1 MiB"}
+	text := Param{Name: "text", Type: typeText, Doc: "up to 1 MiB"}
 	pattern := Param{Name: "pattern", Type: typeText, Doc: "the expression, in the syntax of Go and RE2: https://github.com/google/re2/wiki/Syntax"}
 	return []Func{
 		{
@@ -55,7 +55,7 @@ func regexes() []Func {
 		{
 			Name: "regex.replace", Doc: "Replaces every match, and returns the new text.",
 			Params:  []Param{text, pattern, {Name: "with", Type: typeText, Doc: "the replacement; ${1} is the first group"}},
-			Returns: []Param{{Name: "text", Type: typeText, Doc: "the new text, of up to 1 MiB"}}, Errors: "the expression is invalid",
+			Returns: []Param{{Name: "text", Type: typeText, Doc: "up to 1 MiB"}}, Errors: "the expression is invalid",
 			Example: `local text = regex.replace("a=1", [[(\w)=(\d)]], "${2}=${1}")`,
 			Call: onExpression(func(ctx context.Context, e *expression, args []Value) (Value, error) {
 				return e.replace(ctx, args[0].(string), args[2].(string))

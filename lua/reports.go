@@ -19,7 +19,7 @@ func reportFormatFuncs() []Func {
 			Params: []Param{
 				{Name: "rows", Type: typeList, Doc: "each row is a list of cells, or a table (such as a guest) with a field for each column. " +
 					"A list in a cell is joined with spaces"},
-				{Name: "columns", Type: typeTexts, Doc: "the names of the columns"},
+				{Name: "columns", Type: typeTexts, Doc: "the column names"},
 			},
 			Returns: []Param{{Name: "text", Type: typeText, Doc: "a header and a line for each row, without a final newline"}},
 			Errors:  "a cell is a secret or a function; the text is longer than 1 MiB",
@@ -128,7 +128,7 @@ func csvText(rows [][]string) (string, error) {
 
 // reportDeliveryFuncs returns the Lua functions report.save and notify.
 func reportDeliveryFuncs(env Environment) []Func {
-	const rules = " Secrets are masked. `--check` only lists the action. In `pxrun test`, the text is written to the run's output instead. Only available in runbooks."
+	const rules = " Secrets are masked. `--check` only lists the action. `pxrun test` prints the text instead. Only available in runbooks."
 	return []Func{
 		{
 			Name: "report.save", Doc: "Replaces a file on the machine that runs pxrun, atomically. A new file is readable by its owner only." + rules,
@@ -146,8 +146,7 @@ func reportDeliveryFuncs(env Environment) []Func {
 			},
 		},
 		{
-			Name: "notify", Doc: "Sends a message to the site's `notify` blocks that subscribe to the event `attention`. pxrun warns if there is no such block. " +
-				"If a service does not accept the message, pxrun warns and queues the message for another attempt." + rules,
+			Name: "notify", Doc: "Sends a message to the `notify` blocks that subscribe to `attention`, or warns if there are none. An undelivered message is queued, with a warning." + rules,
 			Params: []Param{
 				{Name: "subject", Type: typeText, Doc: "one line"},
 				{Name: "body", Type: typeText, Optional: true, Default: "", Doc: "the details"},

@@ -21,15 +21,14 @@ func performing(env Environment) []Func {
 	return []Func{
 		{
 			Name: "task", Doc: "Runs a module as a task, like a `task \"module\" \"…\" { … }` block in HCL. " +
-				"pxrun plans the task, applies the changes, and plans again to verify the result. Only available in runbooks.",
+				"pxrun plans, applies and verifies the task. Only available in runbooks.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},
 				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "the task's arguments, named as in HCL. " +
 					"A block is a table, and repeated blocks are a list. " +
 					"`hosts` lists hosts or their names, and defaults to all nodes of the cluster"},
 			},
-			Returns: []Param{{Name: "result", Type: typeTable, Doc: "the result; for a task on a single host or on the cluster as a whole, " +
-				"it also contains the module's outputs by name", Open: true, Fields: []Param{
+			Returns: []Param{{Name: "result", Type: typeTable, Doc: "a task on one host or on the whole cluster also has the module's outputs, by name", Open: true, Fields: []Param{
 				{Name: "changed", Type: typeBool, Doc: "whether the task changed anything"},
 				{Name: "results", Type: typeTable, Doc: "the result for each host, by host name"},
 			}}},
@@ -47,7 +46,7 @@ func performing(env Environment) []Func {
 			Name: "step", Doc: "Calls a function and records its results. `pxrun resume` does not repeat the work of a completed step. Only available in runbooks.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "the step's name, unique in the run"},
-				{Name: "fn", Type: typeFunction, Doc: "the function to run"},
+				{Name: "fn", Type: typeFunction, Doc: "the step's work"},
 			},
 			Returns: []Param{{Name: "result", Type: typeAny, Doc: "copies of the function's return values: strings, numbers, booleans, hosts, guests, and tables of them"}},
 			Errors:  "the function fails (a resumed run calls it again); a result cannot be stored, such as a function, a secret or more than 1 MiB of data",

@@ -32,8 +32,7 @@ func secretClass() Class {
 	return Class{
 		Name: typeSecret, Doc: "A secret. `tostring` and `print` show it as " + bullets + ". Concatenating a secret and a string with `..` produces a new secret, " +
 			"as in `\"Bearer \" .. secret(\"token\")`. " +
-			"Comparing a secret and a string with `==` is always false. Any other operation raises an error. " +
-			"It is also an error to pass a secret to a function that does not accept secrets.",
+			"Comparing a secret and a string with `==` is always false. Any other operation raises an error, and so does a function that accepts no secrets.",
 		Methods: []Func{{
 			Name: "equals", Doc: "Compares the secret with a string, such as the content of a file.",
 			Params:  []Param{{Name: "text", Type: typeText + "|" + typeSecret, Optional: true, Doc: "the string to compare; nil never matches"}},

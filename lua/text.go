@@ -15,7 +15,7 @@ func textFuncs() []Func {
 		return Func{
 			Name: name, Doc: doc, Example: "assert(" + name + example + ")",
 			Params:  []Param{subject, {Name: "part", Type: typeText, Doc: "plain text, not a pattern"}},
-			Returns: []Param{{Name: "found", Type: typeBool, Doc: "true if the string matches"}},
+			Returns: []Param{{Name: "found", Type: typeBool, Doc: "the answer"}},
 			Call: func(_ context.Context, args []Value) ([]Value, error) {
 				return []Value{holds(args[0].(string), args[1].(string))}, nil
 			},

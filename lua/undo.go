@@ -57,7 +57,7 @@ type Undo struct {
 func undoFuncs(env Environment) []Func {
 	always := Param{
 		Name: "always", Type: typeBool, Optional: true, Default: false,
-		Doc: "run the undo even if nothing else is reverted; the undo runs when the task, the work on the host, or the run finishes",
+		Doc: "run the undo when the task, the work on the host, or the run finishes, even if nothing else is reverted",
 	}
 	id := []Param{{Name: "id", Type: typeText, Doc: "the undo's ID, for undo.drop"}}
 	return []Func{
@@ -86,7 +86,7 @@ func undoFuncs(env Environment) []Func {
 			builtin: defineUndo,
 		},
 		{
-			Name: "undo.call", Doc: "Registers a function call that reverts the script's next change. Define the function with undo.define first.",
+			Name: "undo.call", Doc: "Registers a call of a function from undo.define, which reverts the script's next change.",
 			Params: []Param{
 				{Name: "name", Type: typeText, Doc: "the function's name"},
 				{
@@ -106,7 +106,7 @@ func undoFuncs(env Environment) []Func {
 			builtin: undoRegistrationBuiltin(env, "undo.call", functionUndo),
 		},
 		{
-			Name: "undo.drop", Doc: "Cancels an undo that this script has registered. The undo does not run.",
+			Name: "undo.drop", Doc: "Cancels an undo that this script has registered.",
 			Params:  []Param{{Name: "id", Type: typeText, Doc: "the ID returned by undo.run or undo.call"}},
 			Errors:  "the script is a gate or a module",
 			Example: `undo.drop(undo.run(host("pve1"), "systemctl start cron"))`,

@@ -10,5 +10,5 @@ var introduction string
 
 // Markdown is the page about tests: docs/reference/testing.md.
 func Markdown() string {
-	return "<!-- Generated from package lua/luatest; do not edit. Run: make docs -->\n\n" + strings.TrimSpace(introduction) + "\n" + Declare().Reference()
+	return "<!-- Generated from package lua/luatest; do not edit. Run: make generate -->\n\n" + strings.TrimSpace(introduction) + "\n" + Declare().Reference()
 }
