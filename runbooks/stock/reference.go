@@ -5,13 +5,12 @@ import (
 	"strings"
 )
 
-const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/stock; do not edit. Run: make docs -->
+const referenceHead = `<!-- Generated from the heads of the scripts in runbooks/stock; do not edit. Run: make generate -->
 
 # Built-in scripts
 
-These scripts check the preconditions of an upgrade or another change. They are part of pxrun, and are read-only, except those for
-a gate's ` + "`before` and `after`" + `.
-To use a script in every runbook, specify it in a [` + "`gate`" + ` block](language.md#gates), and pass its arguments in ` + "`args`" + `.
+These scripts check the preconditions of an upgrade or another change. They are read-only, except those for a gate's ` + "`before` and `after`" + `.
+To use a script in every runbook, name it in a [` + "`gate`" + ` block](language.md#gates), and pass its arguments in ` + "`args`" + `.
 
 ` + "```hcl" + `
 gate "replicas" {
@@ -22,7 +21,7 @@ gate "replicas" {
 }
 ` + "```" + `
 
-A script returns pass, retry or fail, with a message. If the result is retry, pxrun repeats the script until the time limit ` + "`within`" + ` expires.
+A script passes, fails, or waits until the time limit ` + "`within`" + ` expires.
 A script never passes if it cannot read the data that it needs.
 
 A [` + "`gate`" + ` task](modules/gate.md) runs a script in one runbook, on each of the task's hosts. For a script that checks the cluster, set ` + "`run_once = true`" + `.
@@ -31,8 +30,7 @@ To adapt a script, copy it into your site: ` + "`pxrun lua show zfs_health > gat
 
 ## Databases in guests
 
-The scripts for etcd, Galera and PostgreSQL query the database servers. If the servers are guests of the cluster, give them a
-tag in Proxmox VE; they need no entry in your site. The script finds each guest, and runs commands inside the guest through the node.
+The scripts for etcd, Galera and PostgreSQL run commands on the database servers. Guests need only a tag in Proxmox VE, and no entry in your site.
 In a [` + "`gate`" + ` block](language.md#gates), the script queries the guests that the block selects.
 
 A VM needs the QEMU guest agent, installed and enabled in its options. On Red Hat and related systems, you must also allow
@@ -47,16 +45,30 @@ func Markdown() string {
 	b.WriteString(referenceHead)
 	for _, s := range Scripts() {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s\n", s.Name, s.Summary, s.Doc)
-		if len(s.Args) > 0 {
-			b.WriteString("\n| argument | meaning |\n|---|---|\n")
-		}
-		for _, arg := range s.Args {
-			fmt.Fprintf(&b, "| `%s` | %s |\n", arg.Name, arg.Doc)
-		}
+		b.WriteString(argumentTable(s))
 	}
 	b.WriteString("\n## Modules for your own scripts\n\nYour scripts can load the helpers of the built-in scripts, as in `require(\"pxrun.members\")`.\n")
 	for _, m := range Modules() {
 		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n%s\n", m.Name, m.Summary, m.Doc)
 	}
 	return b.String()
+}
+
+// argumentTable names the inherited arguments in one row.
+func argumentTable(s Script) string {
+	var rows, inherited []string
+	for _, arg := range s.Args {
+		if arg.Doc == "inherited" {
+			inherited = append(inherited, "`"+arg.Name+"`")
+		} else {
+			rows = append(rows, fmt.Sprintf("| `%s` | %s |\n", arg.Name, arg.Doc))
+		}
+	}
+	if len(inherited) > 0 {
+		rows = append(rows, "| "+strings.Join(inherited, ", ")+" | inherited from the gate |\n")
+	}
+	if len(rows) == 0 {
+		return ""
+	}
+	return "\n| argument | meaning |\n|---|---|\n" + strings.Join(rows, "")
 }

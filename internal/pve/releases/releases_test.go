@@ -49,17 +49,14 @@ Upgrade [Proxmox VE](../guides/major-upgrade.md) and [Ceph](../guides/ceph.md#up
 
 ## Proxmox VE 9.3
 
-These changes were read in Proxmox's sources and changelogs. [The uid and the content types were tested on real programs](../proved.md#upgrades),
-and the others only on the lab or with written answers.
+Support for 9.3 follows Proxmox's sources and changelogs. [The uid and the content types were tested on real programs](../proved.md#upgrades),
+and the rest only on the lab or with written answers.
 
-| change | source | what pxrun does |
-|---|---|---|
-| A guest gets a uid, and then cannot move to a pve-manager before 9.2.33. | pve-guest-common, pve-ha-manager | It removes the uid for a rollback, and refuses other such moves. |
-| The migration check has a new reason, also for containers. | qemu-server, pve-container | It asks for containers too, and believes every reason. |
-| Notifications are queued, from 9.2.32 on. | pve-manager, pve-cluster | It bypasses the queue. |
-| Storages have the content types vm-vol, vm-state and ct-vol. | pve-storage | It knows them. It leaves an unknown type to Proxmox VE, and warns. |
-| HA queues a migration with options as JSON. | pve-ha-manager | It recognises that migration. |
-| Ceph 21 can be installed. | pve-manager | It installs Ceph 21 and restarts its daemons, but does not upgrade to it. |
+- A guest gets a uid, and then cannot move to a pve-manager before 9.2.33. pxrun removes the uid for a rollback, and refuses other such migrations.
+- pxrun respects every reason that the migration check gives, also for containers, and recognises HA migrations with options.
+- pxrun's notifications bypass the new queue.
+- pxrun knows the content types vm-vol, vm-state and ct-vol. It leaves an unknown type to Proxmox VE, and warns.
+- pxrun installs Ceph 21 and restarts its daemons, but does not upgrade to it.
 
 An unknown lock or HA state stops a drain. A storage of an unknown type counts as local, unless Proxmox VE reports it as shared.
 `

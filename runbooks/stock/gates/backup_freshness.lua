@@ -1,7 +1,7 @@
 -- Checks that every guest in the cluster has a recent, usable backup.
 --
--- The script searches all storages of the cluster, including Proxmox Backup Server. Templates need no backup. If a guest
--- is being backed up, the script waits for the backup. If listing your storages takes a long time, increase the task's `limit`.
+-- The script searches all storages, including Proxmox Backup Server, and waits for running backups.
+-- Templates need no backup. For slow storages, increase the task's `limit`.
 --
 -- @arg max_hours how old the newest backup may be, in hours; default: 26, which fits a daily job
 -- @arg tag       check only the guests that have this tag

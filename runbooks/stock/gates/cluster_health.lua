@@ -1,7 +1,6 @@
 -- Checks that the cluster is healthy: quorum, links, HA, Ceph, storages, time and guests.
 --
--- The script runs the checks of `pxrun status`, and logs each problem with its fix. It waits until the problems are gone.
--- Accepted problems are ignored.
+-- The script logs each problem of `pxrun status` with its fix, and waits until it is gone or accepted.
 --
 -- @arg severity the lowest severity at which a problem blocks the run: critical, warning or info; default: warning
 -- @arg ignore   checks to ignore, comma-separated; default: the check `release`, because versions differ during an upgrade

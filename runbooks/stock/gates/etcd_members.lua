@@ -1,13 +1,13 @@
 -- Checks that all etcd members are healthy, follow one leader and have applied its log.
 --
--- The script runs `etcdctl` on every member. With `urls`, it queries the members by HTTP from the controller instead, and
--- the task needs `http = true`. The script then checks each member's `/health` endpoint, which requires a leader and a current log.
+-- The script runs `etcdctl` on every member. With `urls` and the task's `http = true`, the controller asks each
+-- member's `/health` endpoint instead, which requires a leader and a current log.
 --
 -- To authenticate, write `ETCDCTL_USER='reader:password'` into a file, and set `options` to that file's path. If a member does not listen on
 -- 127.0.0.1, add its address to the same file, as in `ETCDCTL_ENDPOINTS=https://10.0.0.1:2379`.
 --
--- @arg group   the group of hosts to query by SSH; default: the group etcd, if there is one
--- @arg tag     the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or etcd
+-- @arg group   the host group to query by SSH; default: etcd, if it exists
+-- @arg tag     the tag of the guests to query; default: the gate's guests, or etcd
 -- @arg urls    the members' client URLs, comma-separated: http://10.0.0.1:2379,http://10.0.0.2:2379
 -- @arg size    how many members must be healthy; default: all that are found
 -- @arg max_lag how many log entries a member may be behind; default: 1000

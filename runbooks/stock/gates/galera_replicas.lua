@@ -3,8 +3,8 @@
 -- The script reads each server's `wsrep_` status with `mariadb` or `mysql`, as root through the local socket. It waits
 -- while a server is a donor, is joining or lags.
 --
--- @arg group   the group of hosts to query by SSH; default: the group galera, if there is one
--- @arg tag     the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or galera
+-- @arg group   the host group to query by SSH; default: galera, if it exists
+-- @arg tag     the tag of the guests to query; default: the gate's guests, or galera
 -- @arg size    how many servers must be synced; default: all that are found, and at least two
 -- @arg options a file on the servers with the client's options, such as a user and its password; default: the client's own files, such as /root/.my.cnf
 local members, words = require("pxrun.members"), require("pxrun.words")

@@ -3,7 +3,7 @@
 -- A disk is orphaned if no guest's configuration refers to it, not even in a snapshot or as an unused disk. A disk on a node's
 -- local storage is also orphaned if its guest is on another node and is not replicated. Aborted migrations, moves and
 -- removals leave such disks behind. Verify that a disk is unused before you delete it with `pvesm free`, because another cluster may use the
--- same storage. If listing your storages takes a long time, increase the task's `limit`.
+-- same storage. For slow storages, increase the task's `limit`.
 --
 -- @arg except storages to ignore, comma-separated
 -- @arg allow  how many orphaned disks are tolerated; default: 0

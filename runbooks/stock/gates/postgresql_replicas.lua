@@ -1,11 +1,11 @@
 -- Checks that the PostgreSQL replicas stream from their primary and have caught up with it.
 --
--- The script runs `psql` on every server as the system user postgres, so it needs no password. Exactly one server must be
+-- The script runs `psql` as `user`, without a password. Exactly one server must be
 -- the primary. Every other server must stream from it, and be at most `max_lag` behind. If some replicas are delayed on
 -- purpose or fed from an archive, set `replicas` to the number of replicas that stream without a delay.
 --
--- @arg group    the group of hosts to query by SSH; default: the group postgresql, if there is one
--- @arg tag      the tag of the guests to query through the guest agent or pct; default: the tag of the gate's guests, or postgresql
+-- @arg group    the host group to query by SSH; default: postgresql, if it exists
+-- @arg tag      the tag of the guests to query; default: the gate's guests, or postgresql
 -- @arg replicas how many replicas must have caught up; default: all servers but the primary, and at least one
 -- @arg max_lag  how many MiB of the log a replica may be behind; default: 16
 -- @arg port     the port of the servers; default: the default port of psql

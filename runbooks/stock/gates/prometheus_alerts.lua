@@ -8,7 +8,7 @@
 --
 -- To authenticate, give the task `secrets = { token = secret.prometheus }` and the argument `token = "token"`.
 --
--- @arg url     the address of Prometheus, such as http://10.0.0.9:9090; if you list several addresses (comma-separated), all must respond
+-- @arg url     addresses such as http://10.0.0.9:9090, comma-separated; all must respond
 -- @arg labels  conditions on labels, comma-separated; default: every alert counts
 -- @arg ignore  names of alerts to ignore, comma-separated; Watchdog, DeadMansSwitch and InfoInhibitor are always ignored
 -- @arg pending if true, pending alerts also block the run; recommended, since restarting Prometheus makes alerts pending again; default: false

@@ -1,8 +1,8 @@
 -- Finds the servers of a database, whether they are hosts of the site or guests.
 --
 -- `members.find("postgresql")` returns the servers as a list. Select them with `args.group` (a host group) or `args.tag` (a guest tag).
--- By default, the function uses the gate's guests (`guests = tag("…")`). Otherwise it uses the host group with the given name. Without such a group, it uses
--- all guests with that name as a tag, including stopped guests. Each member has a `name`, and `members.ask` runs a command on the members.
+-- The default is the gate's guests, or else the host group with the given name, or else all guests with that tag,
+-- including stopped guests. Each member has a `name`, and `members.ask` runs a command on the members.
 local members = {}
 
 -- inside runs a command in a guest. Without an answer the second result says why.
