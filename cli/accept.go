@@ -12,7 +12,7 @@ import (
 type acceptedNames []string
 
 func acceptFlag(f *pflag.FlagSet, names *[]string) {
-	f.Var((*acceptedNames)(names), "accept", "accept the problem with this `NAME` during this command only; may be given more than once")
+	f.Var((*acceptedNames)(names), "accept", "accept the problem with this `NAME` during this command only; can be repeated")
 }
 
 func (n *acceptedNames) String() string { return strings.Join(*n, " ") }

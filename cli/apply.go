@@ -12,27 +12,24 @@ func newApplyCommand(a *app) *cobra.Command {
 	var detach detachOptions
 	cmd := &cobra.Command{
 		Use: "apply [RUNBOOK] [PATH...] | PLAN", Short: "Plan and apply a runbook, such as rolling_upgrade",
-		Long: long(`Shows the plan of a runbook, asks for your approval, and applies the changes. Applying the same files again changes
-nothing. PATH and RUNBOOK have the same meaning as in "pxrun plan".
+		Long: long(`Shows a runbook's plan, asks for approval, and applies the changes. A second apply changes nothing. PATH and RUNBOOK are
+as in "pxrun plan".
 
-PLAN is a saved plan from "pxrun plan --out". pxrun refuses a saved plan if the cluster, the files, the variables or the
-arguments have changed since it was saved. To apply the plan, you need a copy of the same site files. Run the command in
-the folder that contains these files, or specify the files with -i.
+PLAN is a saved plan from "pxrun plan --out". It needs the same site files, in the current folder or in -i. pxrun
+refuses the plan if the cluster, the files, the variables or the arguments have changed.
 
 Without a terminal, such as in CI, apply needs --auto-approve or a PLAN.
 
-If you press Ctrl-C, pxrun finishes the changes in progress, reverts temporary changes where that is safe, and stops. A
-second Ctrl-C stops pxrun immediately. Continue an unfinished run with "pxrun resume".
+After Ctrl-C, pxrun finishes the changes in progress, reverts temporary changes where that is safe, and stops. A second
+Ctrl-C stops it immediately. Continue with "pxrun resume".
 
-With --detach, the approved run continues in the background, even if you close the terminal. Watch the run with
-"pxrun runs follow", and stop it with "pxrun runs cancel".
+With --detach, you can close the terminal. Watch the run with "pxrun runs follow", and stop it with "pxrun runs cancel".
 
 `+clustersHelp+`
 
-One approval covers all clusters. Each cluster then gets its own run, which follows the approved plan. The clusters are
-processed in the order of the site's waves (groups of clusters), or one at a time if the site has no waves. After a
-failure or an interrupt, no more runs start. If a cluster cannot be planned, pxrun skips that cluster and does not start
-later waves.
+One approval covers all clusters. Each cluster gets its own run of the approved plan, in the order of the site's waves
+(groups of clusters), or else one at a time. After a failure or an interrupt, no more runs start. If a cluster cannot be
+planned, pxrun skips it and all later waves.
 
   pxrun apply .
   pxrun apply . --lab --auto-approve

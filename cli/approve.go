@@ -17,13 +17,12 @@ func newApproveCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use: "approve [RUN|SCHEDULE]", Short: "Approve a run or a schedule that is waiting",
-		Long: long(`Lets a waiting run continue. A run waits for approval of the next host if its "rolling" block sets pause = "before_node"
-or pause = "after_first". During "pxrun maintenance", the run waits until you confirm that your work is done.
-A "pause" task with a prompt waits too, and so does a schedule with an "approval" block. pxrun records who approved.
+		Long: long(`Lets a waiting run continue, and records who approved. A run waits in a "rolling" block with pause = "before_node" or
+"after_first", in "pxrun maintenance", and in a "pause" task with a prompt. A schedule waits if it has an "approval"
+block.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the run or schedule that is waiting. If several
-are waiting, pxrun lists them. With -i, or in the folder of a site that has a cluster or a schedule, you can also
-approve a run that pxrun started on another machine. pxrun then sends the approval through the nodes.
+RUN is a run ID, or the first or last characters of an ID. Without an argument, pxrun approves what is waiting, or lists
+several. With -i, or in a site's folder, you can also approve another machine's run through the nodes.
 
   pxrun approve
   pxrun approve 01K9 --reject`, exitOK),

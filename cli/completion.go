@@ -26,8 +26,7 @@ func knownShell(_ *cobra.Command, args []string) error {
 func newCompletionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "completion SHELL", Short: "Print a shell completion script",
-		Long: long(`Prints a script that adds tab completion for pxrun's commands and flags to your shell. SHELL is bash, zsh, fish or
-powershell.
+		Long: long(`Prints a script for tab completion. SHELL is bash, zsh, fish or powershell.
 
   bash:  pxrun completion bash > /etc/bash_completion.d/pxrun
   zsh:   pxrun completion zsh > "${fpath[1]}/_pxrun"

@@ -13,9 +13,8 @@ import (
 func newDemoCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "demo", Short: "Watch an upgrade of a simulated cluster", Args: checked(cobra.NoArgs),
-		Long: long(`Simulates three nodes with guests, and upgrades the nodes one at a time while the guests keep running. The demo takes
-about 30 seconds. It does not contact real hosts, does not use your sites, labs or state folder, and leaves no files
-behind.`, exitOK, exitFailed, exitInterrupted),
+		Long: long(`Upgrades three simulated nodes in about 30 seconds, while their guests keep running. The demo touches none of your
+hosts, sites, labs or runs, and leaves no files behind.`, exitOK, exitFailed, exitInterrupted),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if a.global.json {
 				return invalid("the demo does not support --json\nRun: pxrun demo")

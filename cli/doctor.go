@@ -11,14 +11,13 @@ func newDoctorCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "doctor [PATH...]", Short: "Check this installation of pxrun, or write a fault report",
 		Long: long(`Checks the pxrun program, the state folder, your SSH keys and the systemd services that run schedules on this machine.
-It also lists runs that left temporary changes in place. For each problem, it shows a fix.
-
-These checks do not connect to any host and do not repair anything. Warnings do not affect the exit status.
+It also lists runs that left temporary changes in place. It shows a fix for each problem, but repairs nothing and
+connects to no host. Warnings do not affect the exit status.
 
 --report reads the cluster of a site instead, as "pxrun status" and the plan of an upgrade do. It changes nothing, says
-which answers pxrun has understood, and saves the commands and their answers in a file for a bug report. The file
-contains names and addresses. Secrets, keys and notes are masked, and pxrun sends the file nowhere. The exit status is 0
-if the file was written, even if a node is down.
+which answers pxrun has understood, and saves them for a bug report. The file contains names and addresses. Secrets,
+keys and notes are masked, and pxrun sends the file nowhere. The exit status is 0 if the file was written, even if a
+node is down.
 
 To check a site, use "pxrun validate", "pxrun status" and "pxrun schedule check".`, exitOK, exitFailed, exitInvalid),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -19,12 +19,11 @@ func newDriftCommand(a *app) *cobra.Command {
 		Long: long(`Compares the hosts with the settings that your tasks declare, field by field. It changes nothing and does not lock the
 cluster.
 
-Safety checks do not count as drift, and neither do commands that always run. Settings that cannot be read are shown
-as unknown. Settings that are configured but not in effect, such as a disabled job or a stopped firewall, are reported
-as findings.
+Safety checks and commands that always run are not drift. A setting that cannot be read is unknown. A setting that is
+configured but not in effect, such as a disabled job or a stopped firewall, is a finding.
 
-Without RUNBOOK, pxrun compares the hosts with all runbooks of the site. It skips procedures such as upgrades, runbooks
-that require an argument, and runbooks with drift = false.
+Without RUNBOOK, pxrun compares all runbooks of the site, except procedures such as upgrades, runbooks that require an
+argument, and runbooks with drift = false.
 
 The exit status is 2 if there is a difference or a finding, even if some settings are unknown.
 

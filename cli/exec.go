@@ -34,12 +34,11 @@ func newExecCommand(a *app) *cobra.Command {
 	var o execOptions
 	cmd := &cobra.Command{
 		Use: "exec -i PATH HOSTS... -- COMMAND [ARGUMENT...]", Short: "Run a command on hosts of a site",
-		Long: long(`Runs a command on several hosts in parallel and shows the output. Hosts with identical output are grouped. HOSTS are
-names of hosts, clusters or groups, "all", or patterns such as 'pve*'. A leading ! excludes hosts.
+		Long: long(`Runs a command on hosts in parallel, and groups identical output. HOSTS are names of hosts, clusters or groups, "all",
+or patterns such as 'pve*'. A leading ! excludes hosts.
 
-Everything after -- is the command. A single argument is run as a shell command line. With several arguments, the first
-is the program, and the others are passed to it unchanged. The command is not recorded as a run and does not lock the
-cluster.
+A single argument after -- is a shell command line. Several arguments are a program and its arguments, which are passed
+unchanged. The command is not recorded as a run and does not lock the cluster.
 
   pxrun exec -i . lab -- uptime
   pxrun exec -i . 'pve*,!pve3' -- 'systemctl is-active corosync || true'`, exitOK, exitFailed, exitUnreachable, exitPartly, exitInterrupted),

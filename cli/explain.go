@@ -13,9 +13,8 @@ import (
 func newExplainCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "explain [NAME]", Short: "Explain a problem, its fix, and the risk of accepting it",
-		Long: long(`Explains what a check means and how to investigate and fix its problems. Also describes the risk of accepting a problem.
-NAME is the name of a check, or a problem name from "pxrun status" or an error message. Without NAME, the command lists
-all checks.
+		Long: long(`Explains a problem, its fix, and the risk of accepting it. NAME is a check, or a problem name from "pxrun status" or an
+error message. Without NAME, the command lists all checks.
 
   pxrun explain zfs:pve2:tank`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),

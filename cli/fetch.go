@@ -19,9 +19,8 @@ import (
 func newFetchCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "fetch [PATH...]", Short: "Download the site's libraries from git",
-		Long: long(`Uses git to download the commit that each library block specifies. Libraries are stored in .pxrun/libraries, next to the
-file that contains the block. If a library was already downloaded, pxrun verifies it and restores any modified files. No
-other command downloads libraries.
+		Long: long(`Downloads the git commit of each library block into .pxrun/libraries, next to the block's file. pxrun verifies a library
+that is already there, and restores its modified files. No other command downloads libraries.
 
 PATH is a file or folder of the site. The default is the value of -i, or the current folder. See
 docs/guides/libraries.md.`, exitOK, exitFailed, exitInterrupted),

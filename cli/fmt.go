@@ -33,10 +33,10 @@ func newFmtCommand(a *app) *cobra.Command {
 		Use: "fmt [PATH...]", Short: "Format .hcl files in place",
 		Long: long(`Rewrites .hcl files with standard indentation, spacing and alignment, and prints the names of the changed files.
 
-PATH is a file, or a folder including its subfolders. The default is the current folder. With "-" as PATH, pxrun reads
-standard input and writes to standard output.
+PATH is a file, or a folder including its subfolders. The default is the current folder. With "-", pxrun formats
+standard input to standard output.
 
-Changed files are written as UTF-8. With --check, no file is written, and the exit status is 1 if a file would change.`, exitOK, exitFailed),
+Changed files are written as UTF-8.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.paths = args
 			return runFmt(cmd.Context(), a, o)

@@ -22,9 +22,8 @@ func newFollowCommand(a *app, o *runOptions) *cobra.Command {
 		Long: long(`Shows the progress of a run since it started or was last resumed, and exits with the run's exit status. Ctrl-C stops
 only the display, not the run.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the run in progress, or the last run if no run
-is in progress. With -i, you can also follow a run that was started on another machine. pxrun then reads the run record
-from the nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+RUN is a run ID, or the first or last characters of an ID. The default RUN is the run in progress, or else the last run.
+With -i, you can also follow another machine's run through the nodes.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.onLab.Store(a.controller(o.network).FollowsLab(o.request(a), optional(args)))
@@ -60,10 +59,9 @@ func newCancelCommand(a *app, o *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "cancel [RUN]", Short: "Stop a detached or scheduled run",
 		Long: long(`Stops a detached or scheduled run on this machine. As after Ctrl-C, the run finishes the changes in progress and reverts
-temporary changes where that is safe. The command waits until the run has stopped, and shows the summary.
+temporary changes where that is safe. The command waits, and shows the summary.
 
-The default for RUN is the run in progress. The journal records who cancelled the run. You can continue the run later
-with "pxrun resume".`, exitOK, exitRefused, exitInterrupted),
+The default RUN is the run in progress. The journal records who cancelled it. Continue later with "pxrun resume".`, exitOK, exitRefused, exitInterrupted),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			recent := &recentReport{since: a.Now(), out: a.Out}
@@ -94,12 +92,11 @@ with "pxrun resume".`, exitOK, exitRefused, exitInterrupted),
 func newHandOverCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "hand-over", Short: "Stop this machine's runs so that another controller can continue them", Args: checked(cobra.NoArgs),
-		Long: long(`Stops all detached and scheduled runs in the state folder, and waits until they have stopped. Use this command before
-you shut down this machine. The systemd services that come with pxrun run this command automatically.
+		Long: long(`Stops all detached and scheduled runs in the state folder, and waits for them. Run it before you shut down this machine;
+pxrun's systemd services do that automatically.
 
-Nothing is reverted, and the runs remain unfinished. If another machine has a timer for the same site, that machine
-continues the scheduled runs the next time that its timer starts pxrun. You can continue other runs immediately with
-"pxrun resume".`, exitOK, exitFailed),
+Nothing is reverted, and the runs remain unfinished. Another machine with a timer for the same site continues the
+scheduled runs at its next tick. Continue other runs with "pxrun resume".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ids, err := scheduler.HandOver(cmd.Context(), a.controller(o.network))
 			if a.global.json {

@@ -20,15 +20,14 @@ func newGateCommand(a *app) *cobra.Command {
 	var g controller.GateRequest
 	cmd := &cobra.Command{
 		Use: "gate GATE NODE", Short: "Run one gate against a node", Args: checked(cobra.ExactArgs(2)),
-		Long: long(`Runs a gate (safety check) once, and shows its output, its result and the measured value. The command changes nothing.
-If the gate returns "retry", the command does not wait.
+		Long: long(`Runs a gate (safety check) once, and shows its output, its result and the measured value. The command changes nothing,
+and does not wait after "retry".
 
-GATE is a Lua file, a built-in script, or the name of a "gate" block, "check" block or "gate" task in the site.
-If the site declares the gate, pxrun uses the arguments and secrets from that declaration. If several runbooks have a
-gate with the same name, use RUNBOOK/NAME.
+GATE is a Lua file, a built-in script, or the name of a "gate" block, "check" block or "gate" task in the site. A gate
+of the site gets its declared arguments and secrets. If several runbooks have a gate with the same name, use
+RUNBOOK/NAME.
 
-If the gate does not pass, the exit status means "refused". If the script has an error or cannot be run, the exit status
-means "failed".
+The exit status is 6 if the gate does not pass, and 1 if the script fails or cannot be run.
 
   pxrun gate replicas pve1
   pxrun gate gates/load.lua pve2 --arg max=4
@@ -51,7 +50,7 @@ means "failed".
 	}
 	o.site.flags(cmd.Flags())
 	o.network.flags(cmd.Flags())
-	cmd.Flags().StringArrayVar(&g.Args, "arg", nil, "set an argument of the script, or of the runbook that contains the gate: `NAME=VALUE`; may be given more than once")
+	cmd.Flags().StringArrayVar(&g.Args, "arg", nil, "set an argument of the script, or of the runbook that contains the gate: `NAME=VALUE`; can be repeated")
 	cmd.Flags().BoolVar(&g.HTTP, "http", false, "allow the script to send read-only HTTP requests")
 	return cmd
 }

@@ -74,8 +74,8 @@ func showAsSwitches(flags *pflag.FlagSet) *pflag.FlagSet {
 func newHelpCommand(a *app, group string) *cobra.Command {
 	return &cobra.Command{
 		Use: "help [COMMAND | all | exit-codes]", Short: "Show the help of a command", GroupID: group,
-		Long: long(`Shows the help of a command, the same as COMMAND --help. "pxrun help all" lists all commands and the global flags.
-"pxrun help exit-codes" explains each exit status.`, exitOK),
+		Long: long(`Shows a command's help, as COMMAND --help does. "pxrun help all" lists all commands and the global flags. "pxrun help
+exit-codes" explains each exit status.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			topics := map[string]string{"all": usageOf(cmd.Root()), "exit-codes": exitHelp() + "\n"}
 			if text, ok := topics[strings.Join(args, " ")]; ok {

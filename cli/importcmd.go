@@ -50,21 +50,20 @@ func newImportCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import [USER@]HOST[:PORT] | --ansible PATH", Short: "Write a site from an existing cluster or an Ansible inventory",
 		Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Reads the cluster that HOST belongs to, and writes a site for it. Nothing on the cluster is changed.
+		Long: long(`Reads the cluster of HOST without changing it, and writes a site for it.
 
 The site contains the nodes, and a runbook with their configuration: datacenter options, storages, Ceph, HA, backup and
-replication jobs, users and permissions, firewall, networks, certificates and notifications. --guests adds the VMs and
-containers. Passwords, keys, SDN and packages are not imported. Notes, comments, command lines and webhook URLs may
-contain passwords, so they are imported only with --free-text. See docs/guides/import.md.
+replication jobs, users and permissions, firewall, networks, certificates and notifications. Passwords, keys, SDN and
+packages are not imported. See docs/guides/import.md.
 
-Before pxrun writes the site, it creates a plan to test the imported tasks. If a task would fail or change something,
-pxrun comments out that task. Everything that is not imported is listed on standard error.
+pxrun plans the imported tasks, and comments out each task that would fail or change something. Everything that is not
+imported is listed on standard error.
 
-With --out FOLDER/, a large site is split into files by topic. With --out FILE, the site is split only if a single file
-would be too large to load. With --lab, HOST is a node in your site's lab.
+--out FOLDER/ splits a large site by topic. --out FILE splits only a site that would be too large to load. With --lab,
+HOST is a node in your site's lab.
 
-With --ansible, pxrun reads an Ansible inventory in INI or YAML format and does not connect to any host. It also reads
-the group_vars and host_vars next to the inventory, and the login settings in ansible.cfg.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+With --ansible, pxrun reads an INI or YAML inventory, its group_vars and host_vars, and the login settings in
+ansible.cfg. It connects to no host.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun import root@192.0.2.11 -o site.hcl\n  pxrun plan .\n  pxrun import --ansible hosts.ini --cluster pve -o site.hcl",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.host, o.keepAddress = args[0], true
@@ -83,7 +82,7 @@ func (o *importOptions) flags(cmd *cobra.Command) {
 	o.site.flags(f)
 	o.network.flags(f)
 	f.BoolVar(&o.ansible, "ansible", false, "import an Ansible inventory file or folder instead of a cluster")
-	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; may be given more than once")
+	f.StringArrayVar(&o.clusters, "cluster", nil, "with --ansible: a `GROUP` whose hosts form a cluster, or GROUP=NAME; can be repeated")
 	f.BoolVar(&o.guests, "guests", false, "also write a task for each VM and container")
 	f.BoolVar(&o.freeText, "free-text", false, "also write notes, comments, command lines and webhook URLs, which may contain passwords")
 	f.StringVar(&o.identity, "identity", "", "log in with the key in this `FILE`")

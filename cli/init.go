@@ -31,18 +31,18 @@ func newInitCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "init [[USER@]HOST[:PORT]]", Short: "Write site.hcl from your cluster: pxrun init root@NODE",
 		Args: checked(cobra.MaximumNArgs(1)), ValidArgsFunction: cobra.NoFileCompletions,
-		Long: long(`Creates a site in the current folder, and shows which command to run next. It never overwrites files, and refuses to run
-in a folder that already has a site.
+		Long: long(`Creates a site in the current folder, unless there is one, and shows which command to run next. It never overwrites
+files.
 
 With HOST, pxrun reads that node and its cluster without changing them. The flags of "pxrun import" also work here. To
 read a simulated node, add --lab and specify the lab's site with -i. Only the host key of HOST must be known: on a
 terminal, pxrun offers to take the other nodes' keys from HOST. If a node cannot be read, nothing is written.
 
-On a Proxmox VE node, you can omit HOST. pxrun then reads the local node, and the site uses root's SSH key and the host
-keys in /etc/pve. If you omit HOST on any other machine, pxrun writes a short template for you to fill in.
+Without HOST, pxrun writes a short template to fill in. On a Proxmox VE node, it reads that node instead, and the site
+uses root's SSH key and the host keys in /etc/pve.
 
 If some guests cannot migrate live, pxrun proposes the upgrade policy "auto", and another policy for each guest that
-"auto" would refuse. On a terminal, you are asked to confirm them. The site ends with a weekly schedule, as a comment.
+"auto" would refuse. On a terminal, you confirm them. The site ends with a weekly schedule, as a comment.
 
 Examples for --example:
 `+exampleList(), exitOK, exitFailed, exitInvalid, exitUnreachable, exitInterrupted),

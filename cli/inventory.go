@@ -21,9 +21,8 @@ func newInventoryCommand(a *app) *cobra.Command {
 	var o inventoryOptions
 	cmd := &cobra.Command{
 		Use: "inventory [PATH...]", Short: "Show the hosts, clusters and groups of a site",
-		Long: long(`Shows the hosts that the site declares, without connecting to them. The output is a table, or a tree with
-"pxrun inventory graph". PATH is a file or folder of the site. The default is the value of -i. With --json, the output
-is one object for each host, cluster and group.`, exitOK),
+		Long: long(`Shows the site's hosts as a table, without connecting to them. --json prints one object for each host, cluster and
+group. "pxrun inventory graph" shows a tree. PATH is a file or folder of the site. The default is the value of -i.`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			return runInventory(cmd.Context(), a, o)

@@ -31,8 +31,7 @@ func newLabCommand(a *app) *cobra.Command {
 		Long: long(`A lab is a simulated Proxmox VE cluster that pxrun builds from the inventory of a site. Each simulated host has a real
 SSH server on a loopback port.
 
-To use the running lab, add --lab to the command "plan", "apply", "status" or "exec". If no lab is running, --lab starts
-a temporary lab for that one command.
+To use the running lab, add --lab to a command. If no lab is running, --lab starts a temporary one.
 
   pxrun lab up -i . --detach
   pxrun apply . --lab
@@ -64,13 +63,10 @@ func newLabUpCommand(a *app, site *siteOptions) *cobra.Command {
 	var o labUpOptions
 	cmd := &cobra.Command{
 		Use: "up [PATH...]", Short: "Start the lab of a site",
-		Long: long(`Starts a lab, which runs until you press Ctrl-C or run "pxrun lab down". With --detach, the lab runs in the background.
---speed sets how fast time passes in the lab.
+		Long: long(`Starts a lab, which runs until you press Ctrl-C or run "pxrun lab down".
 
-Cluster nodes start as fresh Proxmox VE installations, and other hosts as plain Debian. If the site has a task that
-creates the cluster, the nodes start as standalone nodes. Otherwise they are already cluster members.
-
-With --formed, each cluster is already set up, with shared storage, a few guests and pending updates.
+Cluster nodes start as fresh Proxmox VE installations, and other hosts as plain Debian. The nodes are already cluster
+members, unless the site has a task that creates the cluster.
 
   pxrun lab up . --formed --detach
   pxrun apply rolling_upgrade . --lab`, exitOK, exitFailed),
@@ -295,7 +291,7 @@ func labKind(h lab.HostSpec) string {
 func newLabDownCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "down [PATH...]", Short: "Stop the lab of a site",
-		Long: long("Stops the running lab of a site and removes its files. All data in the lab is lost.", exitOK),
+		Long: long("Stops the site's running lab, and deletes its files and data.", exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			site.paths = args
 			access, err := a.labIn(cmd.Context(), site.files(a)[0])
@@ -355,8 +351,7 @@ func noLab() error { return invalid("no lab of this site is running\nStart it wi
 func newLabStatusCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "status [PATH...]", Short: "Show the lab of a site",
-		Long: long(`Shows the internal state of the running lab: its hosts and the injected faults. To check the simulated cluster in the
-same way as a real cluster, use "pxrun status --lab".`, exitOK),
+		Long: long(`Shows the hosts and faults of the running lab. For the health of its cluster, use "pxrun status --lab".`, exitOK),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := a.openLab(cmd.Context(), *site, args)
 			if err != nil {
@@ -409,7 +404,7 @@ func (a *app) showLabStatus(access lab.Access, s *lab.Status) error {
 func newLabSSHCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "ssh HOST [-- COMMAND...]", Short: "Log in to a host in the lab",
-		Long: long(`Runs the OpenSSH client with the lab's key and known hosts. The exit status is the exit status of the remote command.`, exitOK),
+		Long: long(`Runs the OpenSSH client with the lab's key and known hosts, and exits with the remote command's status.`, exitOK),
 		Args: checked(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := a.openLab(cmd.Context(), *site, nil)

@@ -16,8 +16,7 @@ import (
 func newLabFaultCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "fault", Short: "Inject faults into the lab",
-		Long: long(`Injects faults into a running lab, immediately or when a trigger occurs. "pxrun lab fault list" shows the available
-kinds of faults.`, exitOK),
+		Long: long(`Injects faults into a running lab. "pxrun lab fault list" shows the kinds.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -29,8 +28,8 @@ func newFaultAddCommand(a *app, site *siteOptions) *cobra.Command {
 	var f lab.Fault
 	cmd := &cobra.Command{
 		Use: "add KIND [HOST]", Short: "Inject a fault, now or on a trigger",
-		Long: long(`Injects a fault immediately. With --match, --phase, --package or --after, the fault starts only when that condition is
-met. HOST is the affected host. Some kinds of faults do not need a HOST.
+		Long: long(`Injects a fault immediately, or when the condition of --match, --phase, --package or --after is met. Some kinds of
+faults need no HOST.
 
   pxrun lab fault add -i . power-off pve3
   pxrun lab fault add -i . guest-crash --package pve-qemu-kvm --phase guest:arrived:vm --after 20s
@@ -79,7 +78,7 @@ func runFaultAdd(ctx context.Context, a *app, site siteOptions, f lab.Fault) err
 func newFaultListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List injected faults and the available kinds",
-		Long: long("Lists the available kinds of faults. With -i, it also lists the faults that were injected into the site's running lab.", exitOK),
+		Long: long("Lists the kinds of faults. With -i, it also lists the faults in the site's running lab.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runFaultList(cmd.Context(), a, *site) },
 	}
@@ -128,7 +127,7 @@ func runFaultList(ctx context.Context, a *app, site siteOptions) error {
 func newFaultClearCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "clear [ID]", Short: "Remove faults",
-		Long: long("Removes a fault and reverts its effects where possible. If you omit ID, the command removes all faults.", exitOK),
+		Long: long("Removes a fault, or without ID all faults, and reverts the effects where possible.", exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, done := 0, "Removed all faults."

@@ -27,8 +27,7 @@ func newLabGuestCommand(a *app, site *siteOptions) *cobra.Command {
 func newGuestAddCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "add NODE ID [KEY=VALUE...]", Short: "Add a guest to a node of the lab",
-		Long: long(`Adds a guest to a node in the lab. The node must be able to write to /etc/pve. A node that has guests cannot join a
-cluster.
+		Long: long(`Adds a guest to a node in the lab. The node must be able to write to /etc/pve, and can then no longer join a cluster.
 
   type=lxc        create a container instead of a VM
   name=, memory=, cores=, tags=a;b, pool=, lock=
@@ -92,8 +91,7 @@ func (a *app) confirmLabChange(text string) {
 func newGuestListCommand(a *app, site *siteOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the guests of the lab",
-		Long: long("Lists the guests of a running lab. For each guest, it shows which node has the configuration, where the guest runs,\n"+
-			"and how often it was started.", exitOK),
+		Long: long("Lists the guests of a running lab: which node has the configuration, where the guest runs, and how often it was started.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runGuestList(cmd.Context(), a, *site) },
 	}

@@ -15,9 +15,8 @@ import (
 func newLabUpdatesCommand(a *app, site *siteOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "updates", Short: "Add package updates to the lab's repositories",
-		Long: long(`Adds and lists updates in the repositories of a running lab. A host finds the updates after "apt-get update" has run
-on that host. As on real nodes, the enterprise repository requires a subscription. To switch repositories, see
-"pxrun modules show repository".`, exitOK),
+		Long: long(`Adds and lists updates in the repositories of a running lab. A host finds them after "apt-get update". As on real nodes,
+the enterprise repository requires a subscription. To switch repositories, see "pxrun modules show repository".`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

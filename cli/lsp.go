@@ -9,10 +9,8 @@ func newLSPCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "lsp", Short: "Run the language server for editors",
-		Long: long(`Runs a Language Server Protocol server on standard input and output. Your editor starts this command.
-
-While you type, the server reports the same problems as "pxrun validate". It completes blocks, arguments, modules and
-names, shows documentation for the word under the cursor, finds declarations, and formats files. It does not connect to
+		Long: long(`Runs a language server (LSP) for your editor, on standard input and output. The server reports the same problems as
+"pxrun validate", completes names, shows documentation, finds declarations, and formats files. It does not connect to
 hosts or read secrets.
 
 The site is read from -i, or from the folder of the open file. See docs/guides/editors.md.`, exitOK),

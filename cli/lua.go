@@ -24,8 +24,7 @@ func newLuaCommand(a *app) *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "types", Short: "Write Lua type definitions for editors",
-		Long: long("Prints type annotations for the functions that pxrun provides to Lua scripts and tests. Use them with a Lua language\n"+
-			"server (LuaLS, EmmyLua).\n\n  pxrun lua types > pxrun.d.lua", exitOK),
+		Long: long("Prints type annotations of pxrun's Lua functions for a language server (LuaLS, EmmyLua).\n\n  pxrun lua types > pxrun.d.lua", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			all, tests := lua.Declare(lua.Environment{}), luatest.Declare()
@@ -41,11 +40,11 @@ func newLuaCommand(a *app) *cobra.Command {
 func newLuaListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the built-in scripts",
-		Long: long(`Lists the built-in scripts with a short description. A task refers to a built-in script by name:
+		Long: long(`Lists the built-in scripts. A task refers to one by name:
 
   task "gate" "zfs" { script = "pxrun:zfs_health" }
 
-Scripts whose names start with "pxrun." are Lua modules, which any script can load with the Lua function "require".`, exitOK),
+Scripts whose names start with "pxrun." are modules, which any script can load with "require".`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error { return runLuaList(a) },
 	}
@@ -54,8 +53,7 @@ Scripts whose names start with "pxrun." are Lua modules, which any script can lo
 func newLuaShowCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Print a built-in script",
-		Long: long(`Prints a built-in script. The comment at the top describes the script and its arguments. To customize a script, copy it
-into your site:
+		Long: long(`Prints a built-in script with its description and arguments. To customize a script, copy it into your site:
 
   pxrun lua show zfs_health > gates/zfs.lua`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),

@@ -15,8 +15,8 @@ func newMaintenanceCommand(a *app) *cobra.Command {
 without the node, and waits. You can then reboot the node or power it off. When your work is done, type "done" or run
 "pxrun approve". pxrun then checks the node and returns it to service.
 
-The node never returns to service automatically. If you press Ctrl-C or close the terminal, the node stays out of
-service. Continue with "pxrun resume".
+The node never returns to service automatically, even if you press Ctrl-C or close the terminal. Continue with "pxrun
+resume".
 
 For guest policies and other arguments, see "pxrun runbooks args maintenance".
 

@@ -31,14 +31,13 @@ The inner steps of built-in runbooks are listed only with -v or --json.
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the modules",
-		Long: long("Lists the site's own modules and the built-in modules by topic, each with a short description.", exitOK),
+		Long: long("Lists the site's own modules and the built-in modules by topic.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runModulesList(cmd.Context(), a, o) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Show a module's arguments, outputs and an example",
-		Long: long(`Shows the documentation of a built-in module or a module of the site. With --json, it prints the JSON schema of the
-module's arguments.`, exitOK),
+		Long: long(`Shows a module's documentation, or with --json the JSON schema of its arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			return complete{a}.modules(cmd), cobra.ShellCompDirectiveNoFileComp

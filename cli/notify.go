@@ -13,16 +13,15 @@ func newNotifyCommand(a *app) *cobra.Command {
 	var hosts networkOptions
 	cmd := &cobra.Command{
 		Use: "notify", Short: "Test the site's notifications",
-		Long: long(`Commands for the site's "notify" blocks. A "notify" block defines who receives messages about runs and schedules. See
+		Long: long(`Commands for the site's "notify" blocks, which define who receives messages about runs and schedules. See
 docs/guides/notifications.md.`, exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	test := &cobra.Command{
 		Use: "test [NAME...]", Short: "Send a test message to each notify block",
-		Long: long(`Sends a test message to the recipients of each "notify" block that you specify, whatever events the block subscribes to.
-Without NAME, all blocks are tested. The command shows the result for each block, and fails if any message was not
-accepted. It contacts your nodes only for a block with the URL proxmox://.
+		Long: long(`Sends a test message through the named "notify" blocks, or through all, whatever events they subscribe to. The command
+fails if a message was not accepted. It contacts your nodes only for a block with the URL proxmox://.
 
   pxrun notify test -i .
   pxrun notify test pager -i . --json`, exitOK, exitFailed),

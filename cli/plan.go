@@ -23,14 +23,14 @@ func newPlanCommand(a *app) *cobra.Command {
 	var o planOptions
 	cmd := &cobra.Command{
 		Use: "plan [RUNBOOK] [PATH...]", Short: "Show what would change, without changing anything",
-		Long: long(`Connects to the hosts and shows what would change. The connections are read-only.
+		Long: long(`Shows what would change, over read-only connections.
 
-PATH is a file or folder of the site. The default is the value of -i, or the current folder. RUNBOOK is the name of a
-runbook, or a Lua file. You can omit RUNBOOK if the site has only one runbook, or a runbook named "site".
+PATH is a file or folder of the site. The default is the value of -i, or the current folder. RUNBOOK is a runbook's
+name, or a Lua file. The default is the site's only runbook, or the runbook "site".
 
-To create a plan, pxrun executes code from the site. It runs the commands that fetch secrets on this machine. It runs
-conditions, gates and Lua scripts against the hosts. Use --no-site-code to skip this code.
-Read docs/guides/review.md before you plan files that you do not trust.
+Unless you add --no-site-code, a plan runs code from the site: the commands that fetch secrets on this machine, and
+conditions, gates and Lua scripts against the hosts. Read docs/guides/review.md before you plan files that you do not
+trust.
 
 `+clustersHelp+`
 Changes that several clusters share are shown once.

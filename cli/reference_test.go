@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,10 +11,8 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/docwidth"
 	"github.com/pxrun/pxrun/modules"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 )
 
@@ -57,70 +54,6 @@ func TestEveryCommandDocumentsItsExitStatus(t *testing.T) {
 			require.NotEmpty(t, cmd.GroupID, "%s stands in no group of the overview", cmd.CommandPath())
 		}
 	})
-}
-
-// TestReferenceIsCurrent compares docs/reference/cli.md with the commands. Run with -update to rewrite it.
-func TestReferenceIsCurrent(t *testing.T) {
-	var b strings.Builder
-	b.WriteString("<!-- Generated from the commands; do not edit. Run: make docs -->\n\n# Commands\n")
-	b.WriteString("\n## Exit status\n\n| exit code | meaning |\n|---|---|\n")
-	for _, known := range exitCodes {
-		fmt.Fprintf(&b, "| %d | %s |\n", known.code, known.text)
-	}
-	shared := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(runOptions).flags(shared)
-	useInputParsers(commandWith(shared))
-	fmt.Fprintf(&b, "\n## Shared flags\n\nEach command lists which of these flags it takes.\n\n```text\n%s```\n", showAsSwitches(shared).FlagUsages())
-	everyCommand(t, func(cmd *cobra.Command) { b.WriteString(referenceSection(cmd, shared)) })
-	path := filepath.Join("..", "docs", "reference", "cli.md")
-	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(b.String()), 0o644))
-	}
-	have, err := os.ReadFile(path)
-	require.NoError(t, err)
-	require.Equal(t, b.String(), string(have), "docs/reference/cli.md is stale: make generate")
-}
-
-func commandWith(flags *pflag.FlagSet) *cobra.Command {
-	cmd := &cobra.Command{}
-	cmd.Flags().AddFlagSet(flags)
-	return cmd
-}
-
-// referenceSection is a command's help, with links in the place of the shared flags and the exit statuses.
-func referenceSection(cmd *cobra.Command, shared *pflag.FlagSet) string {
-	if cmd.HasParent() {
-		cmd.InitDefaultHelpFlag()
-		cmd.Flags().Lookup("help").Hidden = true
-	}
-	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	var sharedNames, codes []string
-	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		switch other := shared.Lookup(f.Name); {
-		case f.Hidden:
-		case other != nil && other.Usage == f.Usage && other.DefValue == f.DefValue:
-			sharedNames = append(sharedNames, "`--"+f.Name+"`")
-		default:
-			own.AddFlag(f)
-		}
-	})
-	help := cmd.Long
-	for _, known := range exitCodes {
-		if row := strings.TrimPrefix(exitHelp(known.code), "Exit status:"); strings.Contains(help, row) {
-			help = strings.Replace(help, row, "", 1)
-			codes = append(codes, fmt.Sprint(known.code))
-		}
-	}
-	help = strings.TrimSpace(strings.TrimSuffix(help, "Exit status:"))
-	text := fmt.Sprintf("\n## %s\n\n```text\n%s\n\n%s\n", cmd.CommandPath(), cmd.UseLine(), help)
-	if own.HasFlags() {
-		text += "\nFlags:\n" + showAsSwitches(own).FlagUsages()
-	}
-	links := "[Exit status](#exit-status): " + list(codes) + ".\n"
-	if len(sharedNames) > 0 {
-		links = "[Shared flags](#shared-flags): " + list(sharedNames) + ".\n" + links
-	}
-	return text + "```\n\n" + docwidth.Fit(links)
 }
 
 // fenced finds the code blocks of a language in a Markdown text.

@@ -61,17 +61,14 @@ func newRehearseCommand(a *app) *cobra.Command {
 	var faults []string
 	cmd := &cobra.Command{
 		Use: "rehearse [RUNBOOK] [USER@HOST | PATH...]", Short: "Try an upgrade or other runbook on a simulated copy of a cluster",
-		Long: long(`Builds a simulated copy of a cluster and applies a runbook to the copy, without asking for approval. The real cluster is
-not changed. To select the cluster, specify a site with -i, a node as USER@HOST, or a file from "pxrun snapshot" with
---snapshot.
+		Long: long(`Applies a runbook to a simulated copy of a cluster, without asking for approval. The real cluster is not changed.
+Specify a site with -i, a node as USER@HOST, or a file from "pxrun snapshot" with --snapshot.
 
-RUNBOOK is a built-in runbook or a runbook of the site. The default is rolling_upgrade. With --only, the default is the
-site's own runbook.
+The default RUNBOOK is rolling_upgrade, or with --only the site's own runbook.
 
-Use --fault to inject faults. A fault has the form KIND:HOST[:VALUE], optionally followed by a trigger.
-"pxrun lab fault list" shows the kinds. For the triggers, see docs/guides/lab.md#rehearse-an-upgrade.
+"pxrun lab fault list" shows the kinds for --fault. For the triggers (WHEN), see docs/guides/lab.md#rehearse-an-upgrade.
 
-Rehearsals are recorded separately from real runs. Each rehearsal starts with a list of the simulation's limitations.
+A rehearsal first lists the simulation's limitations. It is recorded separately from real runs.
 
 `+clustersHelp+`
 Each cluster is rehearsed on its own copy, one after the other.
@@ -97,8 +94,8 @@ Each cluster is rehearsed on its own copy, one after the other.
 	acceptFlag(f, &o.run.Accept)
 	clusterFlag(f, &o.run.split.Clusters)
 	f.StringVar(&o.file, "snapshot", "", "read the cluster from this snapshot `FILE`")
-	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
-	f.StringArrayVar(&faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; may be given more than once")
+	f.StringArrayVar(&o.run.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; can be repeated")
+	f.StringArrayVar(&faults, "fault", nil, "inject a fault: `KIND:HOST[:VALUE][:WHEN]`; can be repeated")
 	f.Uint64Var(&o.seed, "seed", 1, "random seed; the same seed produces the same IDs and random faults")
 	f.Float64Var(&o.speed, "speed", 0, "how many times faster than real time the rehearsal runs (default 60; with more than three nodes, "+
 		"the default is 180 divided by the number of nodes)")

@@ -17,26 +17,22 @@ func newReleaseCommand(a *app) *cobra.Command {
 	var unfinished []string
 	cmd := &cobra.Command{
 		Use: "release [RUN|HOST...]", Short: "List or revert temporary changes of failed runs, such as noout",
-		Long: long(`A run that stops early can leave temporary changes in place, such as maintenance mode. Without arguments, this command
-lists these changes.
+		Long: long(`Lists the temporary changes that stopped runs have left in place, such as maintenance mode. With runs, hosts or --all,
+pxrun reverts these changes, newest first, and removes the files of the runs' finished background jobs. The exit status
+is 0 if there was nothing to revert.
 
-If you specify runs, hosts or --all, pxrun reverts the changes, newest first. If those runs started jobs that have
-since finished, pxrun also removes the files of these jobs from the hosts. The exit status is 0 if there was nothing to
-revert.
-
-To connect to the hosts, pxrun uses the site files of the run, or the files that you specify with -i. With -i, pxrun
-also searches the nodes for runs that were started on other machines.
+pxrun reads the site files of the run. With -i, it reads that site instead, and also finds the runs of other machines on
+the nodes.
 
 A drained node is released as a whole, whichever runs have left changes on it. The command then checks the node, and
 fails if a change is still in effect. No guest returns to a node that is partly upgraded, or whose API or tools the
 update has broken.
 
-The command is refused while another run is working on the same cluster. If a run was killed on this machine, the
-command frees the run's lock on the cluster (the lease), so that the next run does not have to wait.
+The command is refused while another run is working on the same cluster. It frees the lock (the lease) of a run that was
+killed on this machine.
 
-Hooks and scripts can register undos (cleanup actions). The command runs all undos that are still pending. It also runs
-pending hooks such as after_release. pxrun reads the required scripts and secrets from the site. If you have already
-cleaned up manually, use --forget to discard the pending undos and hooks.
+The command also runs pending undos (the cleanup actions of scripts), and pending hooks such as after_release, with the
+site's scripts and secrets. If you have cleaned up manually, discard them with --forget.
 
   pxrun release
   pxrun release pve3 -i .`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
@@ -60,7 +56,7 @@ cleaned up manually, use --forget to discard the pending undos and hooks.
 	f.BoolVar(&all, "all", false, "revert all listed changes")
 	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service even if a package installation on them is unfinished")
 	f.BoolVar(&forget, "forget", false, "discard the pending cleanup actions of hooks and scripts without running them")
-	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument that is missing from the run record: `NAME=VALUE`; may be given more than once")
+	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument that is missing from the run record: `NAME=VALUE`; can be repeated")
 	f.StringVar(&o.Script.File, "script", "", "path of the run's Lua runbook `FILE` on this machine")
 	return cmd
 }

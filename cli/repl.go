@@ -23,14 +23,14 @@ func newReplCommand(a *app) *cobra.Command {
 	changes := false
 	cmd := &cobra.Command{
 		Use: "repl -i PATH", Short: "Try Lua on the hosts of a site, line by line",
-		Long: long(`Opens a Lua prompt where you can call the same functions as in a Lua runbook. See docs/guides/lua-runbooks.md.
-An incomplete statement continues on the next line. Local variables stay defined.
+		Long: long(`Opens a prompt with the functions of a Lua runbook. See docs/guides/lua-runbooks.md. An incomplete statement continues
+on the next line. Local variables stay defined.
 
 By default the prompt is read-only, and a task only shows what it would change. With --changes, pxrun makes each change
 after you approve it. The session is then recorded and locks the cluster, like any other run.
 
-Press Tab to complete names, and the arrow keys to recall earlier lines. For help on a function, type ? and its name,
-such as ?hosts. Ctrl-C stops the running statement, and Ctrl-D exits.`, exitOK, exitFailed, exitInterrupted),
+Tab completes names, and the arrow keys recall earlier lines. ?hosts shows the help of the function hosts. Ctrl-C stops
+the running statement, and Ctrl-D exits.`, exitOK, exitFailed, exitInterrupted),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runRepl(cmd.Context(), a, o, changes)

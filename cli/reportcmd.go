@@ -28,15 +28,14 @@ func newReportCommand(a *app) *cobra.Command {
 	var o reportOptions
 	cmd := &cobra.Command{
 		Use: "report [RUN]", Short: "Write a report of a run",
-		Long: long(`Writes a report from a run's journal. The report contains the result, a timeline, the tasks on each host, guest
-migrations and downtime, quorum votes, package versions, gate results, and any remaining temporary changes. A single
-report covers the whole run, even if the run was resumed.
+		Long: long(`Writes a report of a run and all its resumes: the result, a timeline, the tasks on each host, guest migrations and
+downtime, quorum votes, package versions, gate results, and any remaining temporary changes.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the last run. With -i, pxrun also searches the
-nodes for runs that were started on other machines.
+RUN is a run ID, or the first or last characters of an ID. The default RUN is the last run. With -i, pxrun also finds
+the runs of other machines on the nodes.
 
-The default format is Markdown. Select another format with a flag or with the extension of the output file (.html, .md,
-.json). The HTML report is a single file that works offline. See docs/guides/runs.md#create-a-report.
+The format is Markdown, unless a flag or the output file's extension (.html, .json) selects another. The HTML report is
+a single file that works offline. See docs/guides/runs.md#create-a-report.
 
   pxrun report --html -o night.html
   pxrun report 01K9 --json`, exitOK, exitFailed),

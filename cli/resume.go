@@ -14,24 +14,22 @@ func newResumeCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "resume [RUN]", Short: "Continue an interrupted or failed run",
 		Long: long(`Continues a run after an interrupt, a failure, a crash or kill -9. pxrun reads the journal and checks the hosts again,
-so completed work is not repeated. Like "pxrun apply", the command shows the plan and asks for approval.
+so completed work is not repeated. It asks for approval of a plan, which says what is skipped, retried or started over.
 
-The plan says which work is skipped, retried or started over. If continuing could do harm, for example because a value
-that the run has read has changed, pxrun shows the difference and asks. With --auto-approve it refuses instead, unless
-you answer with --on-doubt. See docs/reference/resume.md.
+If continuing could do harm, for example because a value that the run has read has changed, pxrun shows the difference
+and asks. With --auto-approve it refuses instead, unless you answer with --on-doubt. See docs/reference/resume.md.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the last unfinished run. If several runs are
-unfinished, pxrun asks you to choose. With --auto-approve, it resumes the newest run. To resume a run that stopped
-before its first task, you must specify RUN.
+RUN is a run ID, or the first or last characters of an ID. The default RUN is the last unfinished run. If there are
+several, pxrun asks, or with --auto-approve takes the newest. A run that stopped before its first task needs RUN.
 
-The run keeps its pending approvals, rejections, remaining soak time and package versions. --arg changes a runbook
-argument for the rest of the run. --accept accepts an additional problem.
+The run keeps its pending approvals, rejections, remaining soak time and package versions. --arg applies to the rest of
+the run, and --accept adds to its acceptances.
 
-If site files have changed since the approval, pxrun lists them. If the run crashed or its time window ended,
---auto-approve does not approve these changed files. To continue with them, also add --accept-changes.
+pxrun lists the site files that have changed since the approval. If the run crashed or its window ended, --auto-approve
+needs --accept-changes to continue with these files.
 
-With -i, you can resume a run that was started on another machine. pxrun reads the run record from the nodes, and takes
-over only if the original pxrun process has stopped. This check takes up to two minutes. See docs/reference/records.md.
+With -i, you can resume another machine's run from its record on the nodes. pxrun first verifies that the original
+process has stopped, which takes up to two minutes. See docs/reference/records.md.
 
 Sensitive variables and arguments are not recorded. Set them again with --var, --var-file, --arg or the environment, or
 enter them when pxrun asks.`,
@@ -59,7 +57,7 @@ enter them when pxrun asks.`,
 	f := cmd.Flags()
 	o.recordFlags(f)
 	f.StringVar(&o.Script.File, "script", "", "path of the run's Lua runbook `FILE` on this machine")
-	f.StringArrayVar(&o.Arguments, "arg", nil, "change an argument of the runbook: `NAME=VALUE`; may be given more than once")
+	f.StringArrayVar(&o.Arguments, "arg", nil, "change an argument of the runbook: `NAME=VALUE`; can be repeated")
 	acceptFlag(f, &o.Accept)
 	f.BoolVar(&o.AutoApprove, "auto-approve", false, "continue without asking for approval")
 	f.BoolVar(&o.AcceptChanges, "accept-changes", false, "with --auto-approve: continue even if the site has changed since the approval")

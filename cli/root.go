@@ -166,7 +166,7 @@ planned changes, applies them, and verifies the result. Nothing is installed on 
 
 func (a *app) globalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.StringArrayVarP(&a.global.inventory, "inventory", "i", nil, "`PATH` of a file or folder with the site; may be given more than once")
+	f.StringArrayVarP(&a.global.inventory, "inventory", "i", nil, "`PATH` of a file or folder with the site; can be repeated")
 	f.BoolVar(&a.global.noColor, "no-color", false, "disable coloured output; same as setting NO_COLOR")
 	f.BoolVarP(&a.global.quiet, "quiet", "q", false, "show only warnings and failures")
 	f.CountVarP(&a.global.verbose, "verbose", "v", "show all details and the output of remote commands; -vv also shows each remote command and its duration")

@@ -15,16 +15,16 @@ func newRunCommand(a *app) *cobra.Command {
 		Long: long(`Runs a Lua script against a site. The script can read hosts, run tasks of any module, and act on the results. See
 docs/guides/lua-runbooks.md.
 
-Arguments after -- are passed to the script in the Lua table "args". An argument of the form name=value is stored
-under its name. Other arguments are stored by position.
+The script gets the arguments after -- in the table "args": name=value under its name, and the others by position.
 
-A task or command that may change a host is shown first and needs approval. Without a terminal, such as in CI, use --auto-approve.
---check shows what would change and changes nothing.
+A task or command that may change a host is shown first and needs approval. Without a terminal, such as in CI, use
+--auto-approve.
 
 Ctrl-C and "pxrun resume" work as they do for "pxrun apply". A completed step("name", …) is not repeated.
 
-To schedule or rehearse the script, or to run it on several clusters, declare the script as a runbook in the site:
-runbook "patch" { script = "patch.lua" }
+To schedule or rehearse the script, or to run it on several clusters, declare it in the site:
+
+  runbook "patch" { script = "patch.lua" }
 
   pxrun run patch.lua -i . --lab --auto-approve
   pxrun run patch.lua -i . --check -- pve1 reboot=no`, exitOK, exitFailed, exitChanges, exitUnreachable, exitPartly, exitRefused, exitInterrupted),

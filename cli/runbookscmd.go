@@ -18,8 +18,8 @@ func newRunbooksCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "runbooks", Short: "List the runbooks and their arguments",
-		Long: long(`Lists the runbooks of the site, followed by the built-in runbooks. You can run a runbook with "pxrun apply NAME", or use
-it as a task in your own runbook.
+		Long: long(`Lists the site's runbooks and the built-in runbooks. Run one with "pxrun apply NAME", or use it as a task in your own
+runbook.
 
   pxrun runbooks args rolling_upgrade
   pxrun apply rolling_upgrade --arg containers=auto`, exitOK),
@@ -28,22 +28,21 @@ it as a task in your own runbook.
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List the runbooks",
-		Long: long("Lists the runbooks of the site, followed by the built-in runbooks. pxrun reads the site from -i PATH or the current folder.", exitOK),
+		Long: long("Lists the runbooks of the site in -i or the current folder, and the built-in runbooks.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRunbooksList(cmd.Context(), a, o) },
 	}
 	args := &cobra.Command{
 		Use: "args NAME", Short: "List the arguments of a runbook",
-		Long: long(`Lists the arguments of a built-in runbook or a runbook of the site. Required and commonly used arguments come first,
-followed by the remaining arguments by topic. On a terminal, a long list shows only the names of the remaining
-arguments. Add -v to see all descriptions.`, exitOK),
+		Long: long(`Lists the arguments of a runbook: first the required and common ones, then the others by topic. On a terminal, a long
+list describes the others only with -v.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRunbooksArgs(cmd.Context(), a, o, args[0]) },
 	}
 	show := &cobra.Command{
 		Use: "show NAME", Short: "Print the source of a built-in runbook",
-		Long: long(`Prints the source of a built-in runbook. To customize the runbook, copy the source into your site. Add -v to include older
-arguments that "accept" blocks have replaced. To see only the arguments, use "pxrun runbooks args NAME".`, exitOK),
+		Long: long(`Prints the source of a built-in runbook, which you can copy into your site and customize. -v includes older arguments
+that "accept" blocks have replaced. "pxrun runbooks args NAME" shows only the arguments.`, exitOK),
 		Args: checked(cobra.ExactArgs(1)),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return stock.Names(), cobra.ShellCompDirectiveNoFileComp

@@ -40,11 +40,11 @@ func (o *runOptions) flags(f *pflag.FlagSet) {
 }
 
 func (o *runOptions) argFlag(f *pflag.FlagSet) {
-	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; may be given more than once")
+	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument of the runbook: `NAME=VALUE`; can be repeated")
 }
 
 func (o *runOptions) onlyFlag(f *pflag.FlagSet) {
-	f.StringArrayVar(&o.Only, "only", nil, "select only this `TASK` or 'TASK[KEY]', and the tasks that it refers to; may be given more than once")
+	f.StringArrayVar(&o.Only, "only", nil, "select only this `TASK` or 'TASK[KEY]', and the tasks that it refers to; can be repeated")
 }
 
 func (o *runOptions) limitFlag(f *pflag.FlagSet) {

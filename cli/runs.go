@@ -21,7 +21,7 @@ func newRunsCommand(a *app) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use: "runs", Short: "List, show, follow or cancel runs",
-		Long: long(`Lists the runs in the state folder, newest first. With -i, it also lists the runs that are recorded on the site's nodes.
+		Long: long(`Lists the runs in the state folder, newest first. -i adds the runs that are recorded on the site's nodes.
 
 A terminal shows short IDs, which all commands accept. In a site's folder, or with -i, it shows only the runs of that site.
 With -v or in a pipe, the list has full IDs and all runs, and the column "site" marks the runs of other sites.
@@ -32,7 +32,7 @@ For the details of a run, use "pxrun runs show RUN".`, exitOK),
 	}
 	list := &cobra.Command{
 		Use: "list", Short: "List runs",
-		Long: long("Lists the runs in the state folder, newest first. With -i, it also lists the runs that are recorded on the site's nodes.", exitOK),
+		Long: long("Lists the runs in the state folder, newest first. -i adds the runs that are recorded on the site's nodes.", exitOK),
 		Args: checked(cobra.NoArgs),
 		RunE: cmd.RunE,
 	}
@@ -42,8 +42,8 @@ For the details of a run, use "pxrun runs show RUN".`, exitOK),
 events. The output of remote commands is in the run's folder, in one log file per host.
 A terminal shows a short form of an upgrade or a successful run, unless you add -v.
 
-RUN is a run ID, or the first or last characters of an ID. The default is the last run. In a site's folder, or
-with -i, that is the last run of this site.`, exitOK),
+RUN is a run ID, or the first or last characters of an ID. The default RUN is the last run; in a site's folder, or with
+-i, that site's last run.`, exitOK),
 		Args: checked(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			word := "last"

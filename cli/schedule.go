@@ -15,8 +15,8 @@ func newScheduleCommand(a *app) *cobra.Command {
 		Use: "schedule", Short: "Run runbooks unattended at scheduled times",
 		Long: long(`Manages the schedules of a site. A timer runs "pxrun schedule tick" every minute, so no daemon is needed.
 
-You can install the same site and timer on several machines. These machines coordinate through the cluster, so each
-scheduled run starts only once. See docs/guides/unattended.md.
+Several machines can have the same site and timer. They coordinate through the cluster, so each run starts only once.
+See docs/guides/unattended.md.
 
   pxrun schedule install -i .
   pxrun schedule list -i .
@@ -59,8 +59,7 @@ func (a *app) withOpened(open opener, o *runOptions, body scheduling) func(*cobr
 func newSchedulePlanCommand(a *app, o *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "plan NAME", Short: "Show what a schedule would change", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Shows the plan of a schedule's runbook. The plan uses the cluster and arguments that the schedule specifies.
-Nothing is changed.`, exitOK, exitFailed, exitUnreachable, exitRefused, exitInterrupted),
+		Long: long(`Shows the plan of a schedule's runbook, with the schedule's cluster and arguments. Nothing is changed.`, exitOK, exitFailed, exitUnreachable, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			found, err := s.Schedules(args[0])
 			if err != nil {
@@ -92,11 +91,11 @@ func newScheduleRunCommand(a *app, o *runOptions) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "run NAME", Short: "Run a schedule now", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Runs a schedule immediately, and starts its time window now. pxrun first shows the plan and asks for approval.
-The run is recorded under your name. The next scheduled run still takes place.
+		Long: long(`Shows a schedule's plan, asks for approval, and runs it under your name. Its window starts now. The next scheduled run
+still takes place.
 
---arg overrides an argument of the schedule. You can use this command to accept incidents (failures after an upgrade) on
-other clusters. These incidents stay accepted even if you then reject the plan.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
+--arg overrides an argument of the schedule. Incidents (failures after an upgrade) of other clusters that you accept
+here stay accepted, even if you reject the plan.`, exitOK, exitFailed, exitUnreachable, exitPartly, exitRefused, exitInterrupted),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			if u := s.NewScheduleUpgrade(args[0]); u != nil && !force {
 				return u.Apply(ctx, signals)
@@ -115,8 +114,8 @@ func newSchedulePauseCommand(a *app, o *runOptions) *cobra.Command {
 	var until, reason string
 	cmd := &cobra.Command{
 		Use: "pause NAME", Short: "Pause a schedule: its runs are skipped", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Pauses a schedule on all machines that run it. Scheduled runs are skipped until the time that you set with --until,
-or until you run "pxrun schedule resume". A run that is already in progress continues.`, exitOK, exitFailed, exitUnreachable),
+		Long: long(`Pauses a schedule on all machines, until the time in --until or until "pxrun schedule resume". A run in progress
+continues.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
 				return s.Pause(ctx, name, until, reason)
@@ -142,9 +141,8 @@ func newScheduleApproveCommand(a *app, o *runOptions) *cobra.Command {
 	var reject bool
 	cmd := &cobra.Command{
 		Use: "approve NAME", Short: "Approve a scheduled run that waits for approval", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Approves the next run of a schedule that has an "approval" block. The approval is recorded under your name. The run
-starts at its scheduled time. If that time has passed, the run starts when the timer next checks the
-schedules.`, exitOK, exitFailed, exitUnreachable, exitRefused),
+		Long: long(`Approves, under your name, the next run of a schedule that has an "approval" block. The run starts at its scheduled
+time, or at the next tick if that time has passed.`, exitOK, exitFailed, exitUnreachable, exitRefused),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, args []string, _ *controller.Interrupts) error {
 			return a.showEdited(s.Each(args[0], func(name string) (scheduler.Status, error) {
 				return s.Approve(ctx, name, !reject)

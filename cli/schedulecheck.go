@@ -19,16 +19,14 @@ func newScheduleCheckCommand(a *app, run *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Check that the schedules can run unattended", Args: checked(cobra.NoArgs),
 		Long: long(`Reads the files and secrets, logs in to the hosts, tests the stored state on this machine and on the clusters, and plans
-each enabled schedule. Nothing is applied, and no notification is sent. The check also warns if pxrun would currently refuse
-an update that needs a reboot. You get this warning even if no update is pending.
+each enabled schedule. Nothing is applied, and no notification is sent.
 
-Even if no update is pending, pxrun tests each gate and hook on every node where it would run. An error in a gate or
-hook fails the check. A gate that does not pass causes only a warning. The test of a hook stops before the hook's first
-change. Gates and hooks that could not be tested completely are listed as skipped, with the reason.
+Even if no update is pending, the check warns if pxrun would refuse an update that needs a reboot, and tests each gate
+and hook on its nodes. An error in a script fails the check, and a closed gate is a warning. The test of a hook stops
+before its first change. Gates and hooks that could not be tested completely are listed as skipped, with the reason.
 
-The check runs without your terminal, SSH agent and environment. With systemd, the check runs in a copy of the site's
-service, and requires root. With cron, the check runs in the environment of a cron job. To test other settings, use the
-same flags as for "pxrun schedule install".`, exitOK, exitFailed),
+The check runs without your terminal, SSH agent and environment: in a copy of the site's systemd service, which needs
+root, or in the environment of a cron job. To test other settings, use the flags of "pxrun schedule install".`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()

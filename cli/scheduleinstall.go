@@ -30,11 +30,11 @@ func newScheduleInstallCommand(a *app, run *runOptions) *cobra.Command {
 	var o installOptions
 	cmd := &cobra.Command{
 		Use: "install", Short: "Install the timer that runs the site's schedules", Args: checked(cobra.NoArgs),
-		Long: long(`Runs "pxrun schedule check", then installs a hardened systemd service and a timer for the site, and starts the timer. This needs root.
-If this machine has no systemd, or if you use --cron, the command prints a line to add to the user's crontab instead.
+		Long: long(`Runs "pxrun schedule check", then installs and starts a hardened systemd service and timer for the site. This needs
+root. Without systemd, or with --cron, the command prints a line for the user's crontab instead.
 
-You can repeat this command at any time, even during a run. If you omit a setting, its previous value is kept. You do not
-need to repeat the command after editing the site.`, exitOK, exitFailed),
+You can repeat this command even during a run, and omitted settings keep their values. An edit of the site needs no new
+installation.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := interruptible(cmd.Context(), a.Streams)
 			defer stop()

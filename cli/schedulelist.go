@@ -21,8 +21,8 @@ import (
 func newScheduleListCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "list [NAME...]", Short: "Show the state of the schedules",
-		Long: long(`Shows the state, the last run and the next run of each schedule, as recorded in its cluster. With NAME, it also shows
-the recent runs of that schedule. Undelivered notifications are listed under the first schedule of their cluster.`, exitOK, exitFailed, exitUnreachable),
+		Long: long(`Shows each schedule's state, last run and next run, as its cluster records them. NAME adds that schedule's recent runs.
+Undelivered notifications are listed under the first schedule of their cluster.`, exitOK, exitFailed, exitUnreachable),
 		RunE: a.withScheduler(o, func(ctx context.Context, s *scheduler.Scheduler, names []string, _ *controller.Interrupts) error {
 			all, err := s.List(ctx, names...)
 			if err != nil {
@@ -145,7 +145,7 @@ func newScheduleNextCommand(a *app, o *runOptions) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "next [NAME...]", Short: "Show when the schedules run next",
 		Long: long(`Shows the next runs of the enabled schedules, with their time windows and blackout dates. The command reads only the
-site files, so it does not take pauses into account.`, exitOK),
+site files, so it ignores pauses.`, exitOK),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			s, err := scheduler.Load(cmd.Context(), a.controller(o.network), o.request(a))
 			if err != nil {

@@ -27,7 +27,7 @@ type serviceOptions struct {
 
 func (o *serviceOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.user, "user", "", "the `USER` who runs the schedules (default: your own user, even with sudo)")
-	f.StringArrayVar(&o.credentials, "credential", nil, "a systemd credential, `NAME=FILE`; NAME is ssh-key, age-identity or secret.NAME; may be given more than once")
+	f.StringArrayVar(&o.credentials, "credential", nil, "a systemd credential, `NAME=FILE`; NAME is ssh-key, age-identity or secret.NAME; can be repeated")
 	f.StringArrayVar(&o.encrypted, "encrypted-credential", nil, "like --credential `NAME=FILE`, for a file that was created with systemd-creds encrypt")
 	f.StringVar(&o.envFile, "env-file", "", "a `FILE` with environment variables for the service")
 	f.BoolVar(&o.cron, "cron", false, "use cron even if this machine has systemd")

@@ -14,13 +14,11 @@ func newScheduleTickCommand(a *app, o *runOptions) *cobra.Command {
 	var t scheduler.Ticker
 	cmd := &cobra.Command{
 		Use: "tick", Short: "Start the schedules that are due; a timer runs this every minute", Args: checked(cobra.NoArgs),
-		Long: long(`Starts background processes and exits. A schedule gets a process if it is due, or if its run may have been interrupted.
-Another process sends the queued notifications. If nothing is due, pxrun does not connect to any host. The processes
-write their logs to the "schedules" folder in the state folder.
+		Long: long(`Starts a background process for each schedule that is due or may have been interrupted, and one for queued
+notifications. Their logs are in "schedules" in the state folder. If nothing is due, pxrun connects to no host.
 
-With --wait, the command shows the output of the processes and waits until they have finished. Meanwhile it checks for
-due schedules every minute. A systemd service needs --wait, because systemd stops the processes and removes the
-credentials when the service exits.`, exitOK, exitFailed),
+With --wait, the command shows their output until they finish, and checks for due schedules every minute. A systemd
+service needs --wait, because systemd stops the processes and removes the credentials when the service exits.`, exitOK, exitFailed),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.MaxRuns < 1 {
 				return invalid("--max-runs must be at least 1")
@@ -70,7 +68,7 @@ func inheritedFlags(cmd *cobra.Command) (words []string) {
 func newScheduleWorkCommand(a *app, o *runOptions) *cobra.Command {
 	return &cobra.Command{
 		Use: "work NAME", Short: "Run a schedule that is due (internal)", Hidden: true, Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Runs a schedule that is due. "pxrun schedule tick" starts this command. You do not need to run it yourself.`, exitOK, exitFailed),
+		Long: long(`Runs a schedule that is due. "pxrun schedule tick" starts this command for you.`, exitOK, exitFailed),
 		RunE: a.withOpened(scheduler.OpenOrOffline, o, func(ctx context.Context, s *scheduler.Scheduler, args []string, signals *controller.Interrupts) error {
 			a.still = true // several share one output
 			signals.HandsOver.Store(true)

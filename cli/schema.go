@@ -10,9 +10,8 @@ import (
 func newSchemaCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "schema", Short: "Print the JSON schema of site files, for editors",
-		Long: long(`Prints a JSON schema (2020-12) for inventories and runbooks, for use in editors, linters and generators. The schema
-describes every block and every module argument in HCL's JSON syntax. If your editor supports language servers, use
-"pxrun lsp".
+		Long: long(`Prints a JSON schema (2020-12) of every block and module argument in HCL's JSON syntax, for editors, linters and
+generators. If your editor supports language servers, use "pxrun lsp".
 
   pxrun schema > pxrun.schema.json`, exitOK),
 		Args: checked(cobra.NoArgs),

@@ -17,9 +17,9 @@ func newServeCommand(a *app) *cobra.Command {
 		Long: long(`Serves a web interface and a JSON API for a site or a folder of sites, and starts schedules that are due. Each run is a
 separate process, which continues if the server stops.
 
-By default, the server listens on the loopback address and prints a sign-in link. On any other address, it requires TLS
-and a sign-in method (tokens or OpenID Connect). TLS can be provided by the server or by a trusted proxy. Every action
-is recorded in an audit log. See docs/guides/serve.md.
+By default, the server listens on the loopback address and prints a sign-in link. Any other address needs a sign-in
+method (tokens or OpenID Connect), and TLS from the server or a trusted proxy. Every action is recorded in an audit log.
+See docs/guides/serve.md.
 
   pxrun serve -i sites/
   pxrun serve token create ada --role operate

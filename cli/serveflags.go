@@ -42,7 +42,7 @@ func (o *serveOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.OIDC.Issuer, "oidc-issuer", "", "the issuer `URL` of an OpenID Connect provider")
 	f.StringVar(&c.OIDC.ClientID, "oidc-client-id", "", "the client `ID` at the provider")
 	f.StringVar(&o.clientSecretFile, "oidc-client-secret-file", "", "`FILE` with the client secret; omit it for a public client")
-	f.StringArrayVar(&o.roleRules, "oidc-role", nil, "a `RULE` that assigns a role: ROLE=group:NAME or ROLE=email:ADDRESS; may be given more than once")
+	f.StringArrayVar(&o.roleRules, "oidc-role", nil, "a `RULE` that assigns a role: ROLE=group:NAME or ROLE=email:ADDRESS; can be repeated")
 	f.StringSliceVar(&c.OIDC.Scopes, "oidc-scope", nil, "`SCOPES` to request in addition to openid, profile and email")
 	f.StringVar(&c.OIDC.GroupsClaim, "oidc-groups-claim", "groups", "the `CLAIM` that lists a person's groups")
 }

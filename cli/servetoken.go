@@ -21,8 +21,8 @@ type tokenObject struct {
 func newTokenCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "token", Short: "Create, list and revoke the server's tokens", Args: checked(cobra.NoArgs),
-		Long: long(`People use tokens to sign in to the web interface. Programs use tokens to call the API. Run these commands as the user
-who runs the server, and with the server's state folder. Changes take effect immediately, without a server restart.`, exitOK),
+		Long: long(`Manages the tokens for the web interface and the API. Run these commands as the server's user, with its state folder.
+Changes take effect without a restart.`, exitOK),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newTokenCreateCommand(a), &cobra.Command{
@@ -31,8 +31,7 @@ who runs the server, and with the server's state folder. Changes take effect imm
 		RunE: func(*cobra.Command, []string) error { return a.listTokens() },
 	}, &cobra.Command{
 		Use: "revoke ID|PERSON", Short: "Revoke a token, or all tokens of a person", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Revokes a token, or all tokens of a person. The sessions and live views that use these tokens are closed. Runs that were
-already started continue.`, exitOK, exitFailed),
+		Long: long(`Revokes a token, or all tokens of a person, and closes their sessions and live views. Started runs continue.`, exitOK, exitFailed),
 		RunE: func(_ *cobra.Command, args []string) error { return a.revokeTokens(args[0]) },
 	})
 	return cmd
@@ -43,8 +42,7 @@ func newTokenCreateCommand(a *app) *cobra.Command {
 	var lifetime time.Duration
 	cmd := &cobra.Command{
 		Use: "create PERSON", Short: "Create a token and print it once", Args: checked(cobra.ExactArgs(1)),
-		Long: long(`Creates a token and prints it to standard output. Only a hash of the token is stored. All actions with the token are
-recorded under the name PERSON. The roles are:
+		Long: long(`Prints a new token, and stores only its hash. Its actions are recorded under the name PERSON. The roles are:
 
   look          can read everything except the audit log
   operate       can also create plans and control schedules, and can approve, reject, resume and cancel runs

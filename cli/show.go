@@ -19,9 +19,8 @@ func newShowCommand(a *app) *cobra.Command {
 	var markdown bool
 	cmd := &cobra.Command{
 		Use: "show PLAN", Short: "Show a saved plan, also as Markdown for a pull request",
-		Long: long(`Shows all changes in a plan that was saved with "pxrun plan --out". With -q, it shows only the summary. The command does
-not need the site, secrets or a connection. Markdown output is shortened to fit into a pull request comment, unless you
-add -v.
+		Long: long(`Shows a saved plan from "pxrun plan --out", or with -q its summary. The command needs no site, secrets or connection.
+Markdown output is shortened to fit into a pull request comment, unless you add -v.
 
   pxrun show site.plan
   pxrun show site.plan --markdown > plan.md`, exitOK),

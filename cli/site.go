@@ -20,8 +20,8 @@ type siteOptions struct {
 }
 
 func (o *siteOptions) flags(f *pflag.FlagSet) {
-	f.StringArrayVar(&o.vars, "var", nil, "set a variable: `NAME=VALUE`; may be given more than once")
-	f.StringArrayVar(&o.varFiles, "var-file", nil, "read variables from this `FILE`; may be given more than once")
+	f.StringArrayVar(&o.vars, "var", nil, "set a variable: `NAME=VALUE`; can be repeated")
+	f.StringArrayVar(&o.varFiles, "var-file", nil, "read variables from this `FILE`; can be repeated")
 }
 
 // loadForLab reads the secrets too if that is possible: the lab's users have the passwords that the site knows. A lab

@@ -54,15 +54,14 @@ func newSnapshotCommand(a *app) *cobra.Command {
 	var o snapshotOptions
 	cmd := &cobra.Command{
 		Use: "snapshot [USER@HOST[:PORT] | PATH...]", Short: "Save a description of a cluster to a file, for rehearsals",
-		Long: long(`Saves the data that "pxrun rehearse" needs to simulate a cluster. For each node, the snapshot contains versions,
-kernels, memory, CPUs, networks and disks. It also describes corosync, HA, storages, guests, Ceph, pending updates and
-repositories. On Proxmox VE 8, the command also runs pve8to9 and the other checks of major_upgrade.
+		Long: long(`Saves what "pxrun rehearse" needs to simulate a cluster: each node's versions, kernels, memory, CPUs, networks and
+disks, as well as corosync, HA, storages, guests, Ceph, pending updates and repositories. On Proxmox VE 8, the command
+also runs pve8to9 and the other checks of major_upgrade.
 
-To select the cluster, specify a site with -i, or a node as USER@HOST. With --lab, pxrun reads the cluster in the site's
-lab.
+Specify a site with -i, or a node as USER@HOST.
 
-Nothing is changed on the cluster. Only known, non-sensitive options are copied from configuration files. The snapshot
-never contains passwords, keys, comments or notes. See docs/guides/lab.md#rehearse-an-upgrade.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
+Nothing is changed on the cluster. The snapshot contains only known options, and never passwords, keys, comments or
+notes. See docs/guides/lab.md#rehearse-an-upgrade.`, exitOK, exitFailed, exitUnreachable, exitInterrupted),
 		Example: "  pxrun snapshot -i . -o tonight.json\n  pxrun snapshot root@192.0.2.11 -o tonight.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.arguments(args); err != nil {

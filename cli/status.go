@@ -38,23 +38,22 @@ func newStatusCommand(a *app) *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use: "status [PATH...]", Short: "Show cluster health, pending updates and missing backups",
-		Long: long(`Shows the health of a cluster without changing anything. The report covers membership, quorum, the number of node
-failures that the cluster tolerates, links, services, HA, Ceph, storages, guests, and temporary changes made by runs.
-For each problem, the report shows a name, a command to inspect the problem, and a fix.
+		Long: long(`Shows the health of a cluster without changing anything: membership, quorum, the number of node failures that the
+cluster tolerates, links, services, HA, Ceph, storages, guests, and temporary changes made by runs. Each problem has a
+name, a command to inspect it, and a fix.
 
 The report also lists routine maintenance: pending and security updates, required reboots, expiring certificates and
-subscriptions, and missing backups. The last section shows update readiness: whether pxrun could now install an update
-that needs a reboot. This section is shown even if no update is pending.
+subscriptions, and missing backups. It ends with the readiness: whether pxrun could now install an update that needs a
+reboot, even if none is pending.
 
 --failures shows instead what happens after the loss of each node, location, corosync link, shared storage and the
-QDevice. These predictions do not affect the exit status.
+QDevice.
 
 --updates shows instead which nodes, guests and other hosts are behind: their pending updates, the age of their package
 lists, a due restart, and when pxrun last patched them. Only this flag runs a command inside guests. It writes nothing.
 The exit status is then 2 if a machine is behind, and otherwise 4 if a machine is unknown. -v lists the packages.
 
---json prints the report as one object, --prometheus prints metrics, and --watch refreshes the report until you press
-Ctrl-C.
+--json prints the report as one object.
 
 For a site with several clusters, or a folder whose subfolders are sites, pxrun shows one line per cluster. --cluster
 takes names and patterns, such as 'prod-*' or '*,!test'.
@@ -62,8 +61,8 @@ takes names and patterns, such as 'prod-*' or '*,!test'.
 The exit status is 1 if a finding is critical (✗). Otherwise it is 7 if a node is out of service, maintenance is in
 effect, or any run has temporary changes in place. With several clusters, the worst result sets the exit status.
 
-Other warnings, routine maintenance, readiness and accepted problems do not affect the exit status. The exit status also
-ignores settings that pxrun has reported as "configured but not in effect".`, exitOK, exitFailed, exitChanges, exitUnreachable, exitLeft, exitInterrupted),
+The exit status ignores other warnings, routine maintenance, readiness, the predictions of --failures, accepted
+problems, and settings that are "configured but not in effect".`, exitOK, exitFailed, exitChanges, exitUnreachable, exitLeft, exitInterrupted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.site.paths = args
 			if o.watch && (o.prometheus || a.global.json) {

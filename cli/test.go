@@ -39,13 +39,13 @@ func newTestCommand(a *app) *cobra.Command {
 	var o testOptions
 	cmd := &cobra.Command{
 		Use: "test [PATH...]", Short: "Run the tests of a site on simulated clusters",
-		Long: long(`Runs Lua tests. A test builds a cluster in memory, injects faults, runs runbooks, modules and gates, and checks the
-result. Tests never contact real hosts. See docs/reference/testing.md.
+		Long: long(`Runs Lua tests of your runbooks, modules and gates on simulated clusters. Tests never contact real hosts. See
+docs/reference/testing.md.
 
 PATH is a test file, or a folder that is searched for *_test.lua files. The default is the folder of the site in -i, or
 the current folder.
 
-A failure shows the file and line, the actual and expected values, and the output of the last run.
+A failure shows its place, the actual and expected values, and the last run's output.
 
   pxrun test
   pxrun test gates -i . --run 'replica'

@@ -19,8 +19,8 @@ func newValidateCommand(a *app) *cobra.Command {
 	var o siteOptions
 	cmd := &cobra.Command{
 		Use: "validate [PATH...]", Short: "Check your files without connecting to a node",
-		Long: long(`Checks the site files without connecting to a host or reading secrets. It finds errors in syntax, names, types,
-references, module arguments and addresses. It also shows the next two runs of each schedule.
+		Long: long(`Checks the site's syntax, names, types, references, module arguments and addresses, without connecting to a host or
+reading secrets. It also shows the next two runs of each schedule.
 
 PATH is a file or folder of the site. The default is the value of -i, or the current folder. If all PATHs are Lua files,
 they are checked for syntax errors and undefined globals.`, exitOK),
