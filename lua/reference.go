@@ -71,7 +71,8 @@ the libraries ` + "`math`, `table` and `string`" + ` (with ` + "`find`, `match`,
 
 An undefined global is nil, so a misspelt name makes a condition false. pxrun warns about undefined globals before the script runs: in ` + "`run`, `test`, `validate`" + `,
 every command that reads a site, and the editor. The script still runs. A global is defined if the script or a required file assigns it
-anywhere, even through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names. For a global that may be missing, write ` + "`_G.name`" + `. A script that only a built-in runbook uses is checked in that runbook's plan.
+anywhere, even through ` + "`_G`" + `. If a script computes global names, pxrun reports only likely misspellings of known names.
+For a global that may be missing, write ` + "`_G.name`" + `. A script that only a built-in runbook uses is checked in that runbook's plan.
 
 ## Limits
 
