@@ -24,14 +24,14 @@ import (
 const typedEnv = "PAGE_TYPED"
 
 // localCommands reach no host.
-var localCommands = []string{"--help", "approve", "demo", "docs", "fmt", "lab", "modules", "runbooks", "runs", "show", "validate"}
+var localCommands = []string{"--help", "approve", "demo", "docs", "fmt", "lab", "modules", "runbooks", "runs", "show", "test", "validate"}
 
-// pageStep is a command of a page, a diff block, or an hcl block that begins with the comment "# NAME.hcl".
+// pageStep is a command of a page, a diff block, or a file: a block that begins with the comment "# NAME.hcl" or "-- NAME.lua".
 type pageStep struct {
 	text   string
 	isEdit bool
 	status string // with which the page says that the command exits; "" is 0
-	file   string // the name under which an hcl block is saved
+	file   string // the name under which a block is saved
 	shown  string // the output that the page shows after the command
 }
 
@@ -140,14 +140,14 @@ func checkShown(shown, printed string) error {
 func pageSteps(page string, spans bool) (steps []pageStep) {
 	code := regexp.MustCompile("(?ms)^( *)```(\\w*)\n(.*?)^ *```|`([^`]+)`")
 	exits := regexp.MustCompile(`exits with (\d+)`)
-	named := regexp.MustCompile(`^# ([\w-]+\.hcl)\n`)
+	named := regexp.MustCompile(`^(?:#|--) ([\w-]+\.(?:hcl|lua))\n`)
 	for _, m := range code.FindAllStringSubmatch(page, -1) {
 		indent, language, block, span := m[1], m[2], m[3], m[4]
 		lines := ""
 		switch {
 		case language == "diff":
 			steps = append(steps, pageStep{text: strings.ReplaceAll("\n"+block, "\n"+indent, "\n")[1:], isEdit: true})
-		case language == "hcl" && named.MatchString(block):
+		case (language == "hcl" || language == "lua") && named.MatchString(block):
 			steps = append(steps, pageStep{text: block, file: named.FindStringSubmatch(block)[1]})
 		case language == "text" && len(steps) > 0:
 			steps[len(steps)-1].shown += block

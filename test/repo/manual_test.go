@@ -24,7 +24,7 @@ func manualPages(t *testing.T) map[string]string {
 			pages[name] = text
 		}
 	})
-	require.Contains(t, pages, "docs/tutorial.md")
+	require.Contains(t, pages, "docs/guides/first-night.md")
 	return pages
 }
 
@@ -42,6 +42,16 @@ func TestTheManualStaysShort(t *testing.T) {
 	assert.Positive(t, min(forUsers, forDevelopers))
 	assert.LessOrEqual(t, forUsers, 120_000, "the users' words: docs/internals/style.md says what belongs in the manual")
 	assert.LessOrEqual(t, forDevelopers, 26_000, "the developers' words: a reason that concerns one place belongs in a comment there")
+}
+
+func TestTheFirstPagesStayShortAndTheREADMELeadsToThem(t *testing.T) {
+	pages := manualPages(t)
+	firstScreen, _, _ := strings.Cut(pages["README.md"], "\n## ")
+	for name, limit := range map[string]int{"docs/guides/first-night.md": 1000, "docs/guides/first-lua.md": 1500} {
+		require.Contains(t, pages, name)
+		assert.LessOrEqual(t, len(strings.Fields(pages[name])), limit, name)
+		assert.Contains(t, firstScreen, "("+name+")")
+	}
 }
 
 func TestEveryPageIsWithinTwoClicksOfTheREADME(t *testing.T) {

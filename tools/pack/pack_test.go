@@ -50,7 +50,7 @@ func TestPackagesHaveOnlyTheUsersPages(t *testing.T) {
 	files := tree{}
 	require.NoError(t, addDocs(t.Context(), files))
 	for name, isPacked := range map[string]bool{
-		"docs/tutorial.md": true, "docs/guides/choose-architecture.md": true, "docs/reference/modules/vm.md": true,
+		"docs/glossary.md": true, "docs/guides/choose-architecture.md": true, "docs/reference/modules/vm.md": true,
 		"docs/architecture.md": false, "docs/adr/README.md": false, "docs/internals/lab.md": false, "docs/nomanual.go": false,
 	} {
 		_, found := files[docDir+name]

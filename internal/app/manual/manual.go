@@ -42,7 +42,7 @@ var (
 	notInAnchor   = lazy.Compile(`[^\pL\pN_ -]`)
 	aroundName    = lazy.Compile(`^(.*docs/|[./]+)|\.md|[.,;:/)]+$`)
 	forDevelopers = lazy.Compile(`^(adr|internals|architecture)([/#]|$)`)
-	howTo         = lazy.Compile(`guides/|modules/|tutorial`)
+	howTo         = lazy.Compile(`guides/|modules/`)
 	wordPattern   = lazy.Compile(`[\pL\pN]+`)
 	link          = lazy.Compile(`\[([^\[\]]+)\]\(([\w./-]*)(#[\w-]+)?\)`)
 	html          = lazy.Compile(`(<!--.*-->|<a id="[^"]*"></a>)\n?`)
