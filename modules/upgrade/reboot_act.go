@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -143,7 +144,7 @@ var sendScript = guest.RunningFunc + `set -e
 [ ! -e ` + power.DeadlineFile + ` ] || { echo "the node is powering off under a deadline" >&2; exit 1; }
 guests=$(running_guests) || { echo "cannot tell which guests run on it" >&2; exit 1; }
 for g in $guests; do
-	case " $5 " in *" $g "*) ;; *) echo "$g has come to run on it" >&2; exit 1;; esac
+	case " $5 " in *" $g "*) ;; *) echo "$g has come to run on it" >&2; exit ` + strconv.Itoa(guestHasArrived) + `;; esac
 done
 umask 077
 mkdir -p ` + notesDir + `
@@ -156,18 +157,25 @@ rm -f ` + refusalFile + `
 systemctl is-active --quiet pxrun-reboot.timer || systemd-run --quiet --collect --unit=pxrun-reboot --on-active="$6" --timer-property=AccuracySec=100ms \
 	sh -c 'systemctl reboot 2>` + refusalFile + `.new || systemctl is-system-running | grep -q stopping || mv ` + refusalFile + `.new ` + refusalFile + `'`
 
+// guestHasArrived is the exit status of sendScript on a node that is no longer empty.
+const guestHasArrived = 75
+
 // refusalFile has systemd's words if it has refused the reboot, as it does while a program holds an inhibitor lock.
 const refusalFile = "/run/pxrun-reboot-refused"
 
 var errRebootRefused = errors.New("systemd refused the reboot")
 
 func send(ctx context.Context, t module.Target, host string, s start, expect string, stay []string, delay string) error {
-	err := runOn(ctx, t, host, "restart", transport.Command{
+	r, err := members.Try(ctx, t, host, transport.Command{
 		Script: sendScript, Argv: []string{s.BootID, t.Run(), s.Running, expect, strings.Join(stay, " "), delay, s.laterKernel()},
 		Mutates: true, Timeout: time.Minute,
 	})
 	if _, lost := errors.AsType[*transport.LostError](err); lost {
 		return nil // whether it restarts is seen from outside
+	}
+	if err = failureOf(host, "restart", r, err); r.Exit == guestHasArrived {
+		// The guest may still be on its way. The next attempt's gates wait for it.
+		return module.Untouched(&module.NeedsDrainError{Cause: err, EmptyAgain: true})
 	}
 	return err
 }

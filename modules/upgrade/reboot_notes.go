@@ -106,6 +106,11 @@ func kernelOf(f gates.Facts, run string) (v gates.Verdict, known bool) {
 // runOn runs a command on a host and tells what it printed last if it fails.
 func runOn(ctx context.Context, t module.Target, host, what string, c transport.Command) error {
 	r, err := members.Try(ctx, t, host, c)
+	return failureOf(host, what, r, err)
+}
+
+// failureOf is nil if a command has succeeded.
+func failureOf(host, what string, r transport.Result, err error) error {
 	if err != nil {
 		return fmt.Errorf("%s: %s: %w", host, what, err)
 	}
