@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,8 +26,8 @@ import (
 // file says how its drains treat each kind of damage:
 //
 //  1. A drained node has dropped out of the cluster: assume that the rollback brings it back.
-//  2. A node with running guests has dropped out: start its cluster services first. If they run, refuse, because
-//     its guests cannot migrate.
+//  2. A node with running guests has dropped out: start its cluster services first. If they run, and it has not just
+//     booted, refuse, because its guests cannot migrate.
 //  3. A node's HA agent has stopped: start it first.
 //  4. A node has an incident, or its Ceph daemons are down: roll that node back first.
 //
@@ -59,20 +60,24 @@ func (w *world) isStillDrained(node string) bool {
 	})
 }
 
-// findStoppedMembers returns the nodes that answer, and have left the cluster with their guests because a service has stopped.
+// findStoppedMembers returns the nodes that answer, and have left the cluster with their guests because a service has stopped,
+// or because they have only just booted.
 func (w *world) findStoppedMembers(ctx context.Context, t module.Target, nodes []string) []string {
 	if isStandalone := w.Quorate && w.Members != nil && w.Members.Cluster == nil; isStandalone { // Its corosync never runs.
 		return nil
 	}
-	ask := transport.Command{Argv: []string{"systemctl", "is-active", "pve-cluster", "corosync"}, Timeout: askTimeout}
+	ask := transport.Command{Script: stoppedOrBooting, Argv: []string{strconv.Itoa(int(rejoinLimit.Seconds()))}, Timeout: askTimeout}
 	return lists.Filter(nodes, func(node string) bool {
 		if n := w.answers[node]; n == nil || n.Err != nil || w.Members.Online(node) || w.isStillDrained(node) {
 			return false
 		}
 		r, _ := members.Try(ctx, t, node, ask)
-		return lists.Overlap(strings.Fields(r.Out()), []string{"inactive", "failed"})
+		return lists.Overlap(strings.Fields(r.Out()), []string{"inactive", "failed", "booting"})
 	})
 }
+
+const stoppedOrBooting = `systemctl is-active pve-cluster corosync
+read -r up _ </proc/uptime && [ "${up%.*}" -lt "$1" ] && echo booting`
 
 // assumeRestarted is assumeRejoined for the nodes whose cluster services the first drain will start.
 func (w *world) assumeRestarted(ctx context.Context, t module.Target, r module.Roll) {
