@@ -355,6 +355,7 @@ func (e emptying) move(t module.Target, g guest.Guest, p rolling.Plan) module.Ch
 		Recurs: true, // a guest that was skipped as stopped may run again
 		Apply: func(ctx context.Context, t module.Target) error {
 			m := mover{emptying: e, guest: g, to: p.To, options: p.Options()}
+			m.options.RemovesUID = e.old != nil // The guest has come to a drained node.
 			m.options.Ignore, m.options.Overcommit = e.args.IgnoreOptions, e.args.Overcommit
 			return m.run(ctx, t)
 		},

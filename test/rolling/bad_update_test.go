@@ -112,6 +112,9 @@ var keptWithOwners = []uint64{
 	21078, // A container ends on a node without the update, and then on one with it.
 	22003, // Corosync crashes on the canary while containers arrive.
 	23198, // An owner stops a VM twice, once during its backup, and migrates it.
+	24083, // A rollback begins just after a fenced node has booted.
+	24122, // An owner migrates a VM to a node whose OSDs have stopped for the reboot.
+	24155, // An owner migrates a container to the only node that has 9.3, which is still drained.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -126,7 +126,7 @@ var (
 	deadLock = regexp.MustCompile(`(?:no migration is running: the guest's last migration was interrupted.*\s+next: .* then,|` +
 		`is paused on \w+, and is locked \(migrate\)(?s:.*?)fix the cause, and run) on (\w+): (.*)`)
 	toAccept   = regexp.MustCompile(`--accept ([\w:.+@/-]+)`)
-	onNewerOut = regexp.MustCompile(`fix: stop the VM until \w+ is finished(?s:.*?)guests ?=.*?"(\d+)\\?" ?= ?\\?"shutdown`)
+	onNewerOut = regexp.MustCompile(`fix: stop the guest until \w+ is finished(?s:.*?)guests ?=.*?"(\d+)\\?" ?= ?\\?"shutdown`)
 )
 
 // accept resumes with the override that a run has printed.

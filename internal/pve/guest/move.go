@@ -104,8 +104,8 @@ type Options struct {
 	Ignore []string
 	// Returning says that the guest goes back to its own node, so an option that binds it to one is no reason.
 	Returning bool
-	// RollsBack says that the move is part of a rollback. Such a move, and a return, first remove a uid that the target cannot read.
-	RollsBack bool
+	// RemovesUID lets the move first remove a uid that the target cannot read, as a return always does.
+	RemovesUID bool
 	// Released says that the end of the target's maintenance has been requested.
 	Released bool
 	// Allowance is the memory that may be committed on the target even if it has less, in bytes.

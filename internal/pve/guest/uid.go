@@ -32,7 +32,7 @@ func (d *decision) uid() {
 	case d.g.Kind == CT && d.running && len(d.g.Pending) > 0:
 		d.no(OlderTarget, "the container's pending changes give it a uid as it stops; "+older, "a container without pending changes",
 			fmt.Sprintf("pct pending %d", d.g.ID), fmt.Sprintf("apply the changes with pct reboot %d, or upgrade %s first", d.g.ID, d.to))
-	case hasUID && !d.o.Returning && !d.o.RollsBack:
+	case hasUID && !d.o.Returning && !d.o.RemovesUID:
 		d.no(OlderTarget, older, "a target with pve-manager "+uidSince+" or later", d.show()+"; pveversion", "upgrade "+d.to+" first")
 	case hasUID:
 		d.note(OlderTarget, "the migration first removes its uid, which "+d.to+" cannot read")

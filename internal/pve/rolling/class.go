@@ -134,7 +134,8 @@ func (m *sim) findObstacles(r *resident, to int, o guest.Options) guest.Move {
 	if r.transient() {
 		g.Managed.Service.State = "started"
 	}
-	o.Overcommit, o.Ignore, o.RollsBack = true, m.s.Policies.IgnoreOptions, m.s.Rollback
+	o.Overcommit, o.Ignore = true, m.s.Policies.IgnoreOptions
+	o.RemovesUID = m.s.Rollback || m.places[r.at].drained && !r.ByHA() // No target can be upgraded while a drained node is out.
 	move := m.x.CanMove(g, m.places[to].name, o)
 	if said, asked := m.s.Preconditions[r.ID]; asked && !(said.Refused != "" && r.Lock != "") {
 		if m.s.ejected[r.ID] || r.pruned {

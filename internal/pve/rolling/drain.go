@@ -286,7 +286,7 @@ func (m *sim) fall(l *leaving, blocks []Block) {
 		for _, b := range blocks {
 			if b.Code == guest.OlderTarget && m.places[r.at].drained {
 				// No other node can be upgraded first while this one is out.
-				b.Fix = "stop the VM until " + l.plan.From + " is finished"
+				b.Fix = "stop the guest until " + l.plan.From + " is finished"
 				b.offerOnlyShutdown()
 			}
 			b.temporary = !l.fixed && (len(m.foreign) > 0 || blocks[0].Code == guest.OlderTarget)

@@ -139,7 +139,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 		return ErrStopped
 	}
 	o := m.Options
-	o.RollsBack = t.Upgrade().RollsBack()
+	o.RemovesUID = o.RemovesUID || t.Upgrade().RollsBack()
 	o.Mine = UnderWay(ctx, t, []guest.Guest{g})[g.ID]
 	if m.Mine && !o.Mine && g.Lock == "migrate" { // the job may have ended between the two reads
 		m.Mine = false
@@ -154,7 +154,7 @@ func (m *Move) attempt(ctx context.Context, t module.Target) error {
 		}
 		return refusals
 	}
-	if goesBack := o.Returning || o.RollsBack; goesBack && !m.Mine {
+	if goesBack := o.Returning || o.RemovesUID; goesBack && !m.Mine {
 		if err := RemoveUIDFor(ctx, t, site, g, m.Target); err != nil {
 			return err
 		}
