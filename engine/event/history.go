@@ -154,6 +154,7 @@ type Folding struct {
 	hooks   map[Owed]HookState
 	stages  map[string]any
 	byKey   map[string]bool
+	scripts map[string]string // by their ScriptReference
 
 	imperative []Completed // since the run last ended
 
@@ -166,7 +167,7 @@ type Folding struct {
 func (f *Folding) Add(e Event) {
 	if f.open == nil {
 		f.open, f.pending, f.takings, f.owed = map[changeKey]Unfinished{}, map[undoKey]Pending{}, map[changeKey]Taking{}, map[Owed]bool{}
-		f.stages, f.byKey = map[string]any{}, map[string]bool{}
+		f.stages, f.byKey, f.scripts = map[string]any{}, map[string]bool{}, map[string]string{}
 	}
 	h := &f.h
 	h.Run, h.Last = cmp.Or(e.Run, h.Run), e.Time
@@ -261,7 +262,7 @@ func (f *Folding) Add(e Event) {
 	case module.Census:
 		h.Censuses = append(h.Censuses, b)
 	case UndoRegistered:
-		p := Pending{Run: e.Run, Step: e.Step, ID: b.ID, Since: e.Time, Undo: b.Undo}
+		p := Pending{Run: e.Run, Step: e.Step, ID: b.ID, Since: e.Time, Undo: f.withScript(b).Undo}
 		if was, updates := f.pending[undoKey{e.Host, b.ID}]; updates && b.Undo.Origin != nil {
 			p.Updated = e.Time
 			p.Since = was.Since // the undo of a script keeps its place in the order

@@ -395,7 +395,11 @@ func (e emptying) stalledBack(g guest.Guest, back *module.Undo) *module.Undo {
 		return &module.Undo{Host: e.node, Summary: fmt.Sprintf("start %s, if it was shut down", g), Command: start, Apart: true, Guest: e.startedHere(g)}
 	}
 	c := back.Command
-	c.Script = `if [ -e "` + stoppedNotes + `vm:$2" ]; then ` + "\n\tset -- \"$1\" \"$2\" \"vm:$2\" \"\" \"\" " + shutDownUnit(e.node, g) + "\n" + startScript + "\texit 0\nfi\n" + c.Script
+	c.Stdin = []byte(shutDownUnit(e.node, g) + "\n") // All guests then have the same script, which the journal stores once.
+	c.Script = `if [ -e "` + stoppedNotes + `vm:$2" ]; then
+	read -r unit
+	set -- "$1" "$2" "vm:$2" "" "" "$unit"
+` + startScript + "\n\texit 0\nfi\n" + c.Script
 	return &module.Undo{Host: e.node, Summary: back.Summary, Command: c, Apart: true, Guest: back.Guest} // its notes lie on the node
 }
 

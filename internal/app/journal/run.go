@@ -46,6 +46,7 @@ type Run struct {
 	failed  error // a journal that could not be written once is not trusted again
 	closed  bool
 	waits   openWaits
+	repeats repeats
 	exit    int
 
 	before    *restorePoint // nil unless this is a resume that has announced no change
@@ -100,7 +101,7 @@ func (s *Store) open(m Meta) (*Run, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("journal: run %s: %w", m.ID, err), file.Close(), lock.Close())
 	}
-	r := &Run{store: s, id: m.ID, size: size, meta: m, lock: lock, file: file, waits: openWaits{}, hosts: newHostLogs(filepath.Join(dir, "hosts"))}
+	r := &Run{store: s, id: m.ID, size: size, meta: m, lock: lock, file: file, waits: openWaits{}, repeats: repeats{}, hosts: newHostLogs(filepath.Join(dir, "hosts"))}
 	r.flushed = sync.NewCond(&r.mu)
 	return r, nil
 }
@@ -198,7 +199,7 @@ func (r *Run) Handle(_ context.Context, e event.Event) error {
 	if registered, ok := e.Body.(event.UndoRegistered); ok && r.failed == nil {
 		r.failed = r.ensureUndoMarker(registered.Undo)
 	}
-	err := r.appendEvent(e)
+	err := r.appendEvent(r.repeats.shorten(e))
 	if started, ok := e.Body.(undo.Started); ok && err != nil {
 		return errors.Join(err, r.store.markUnrecordedUndo(cmp.Or(started.Of, r.id)))
 	}
