@@ -189,23 +189,36 @@ func guestMatches(fields, filter map[string]Value) bool {
 	return true
 }
 
+// GuestFinder is a Cluster that can find a guest without reading all others.
+type GuestFinder interface {
+	// FindGuests returns some results of Guests, among them all with an ID or name. If it cannot tell, it returns none.
+	FindGuests(ctx context.Context, which Value) []map[string]Value
+}
+
 func clusterGuest() Func {
 	return Func{
-		Name: "guest", Doc: "Finds a guest by ID or name. To read many guests, call cluster:guests once instead.",
+		Name: "guest", Doc: "Finds a guest by ID or name.",
 		Params:  []Param{{Name: "which", Type: typeNumber + "|" + typeText, Doc: "the guest's ID or name"}},
 		Returns: []Param{{Name: "guest", Type: typeGuest, Doc: "the guest"}},
 		Errors:  "no node can be read; no guest matches, or several guests match", Example: `print(cluster():guest("db").node)`,
 		Call: func(ctx context.Context, args []Value) ([]Value, error) {
 			c, which := args[0].(clusterObject), Show(args[1])
-			all, err := c.Guests(ctx)
-			if err != nil {
-				return nil, err
+			matches := func(fields map[string]Value) bool { return Show(fields["id"]) == which || fields["name"] == args[1] }
+			var all []map[string]Value
+			if finder, ok := c.Cluster.(GuestFinder); ok {
+				all = finder.FindGuests(ctx, args[1])
+			}
+			if !slices.ContainsFunc(all, matches) {
+				var err error
+				if all, err = c.Guests(ctx); err != nil {
+					return nil, err
+				}
 			}
 			var found []Value
 			var names []string
 			for _, fields := range all {
 				names = append(names, fields["name"].(string))
-				if Show(fields["id"]) == which || fields["name"] == args[1] {
+				if matches(fields) {
 					found = append(found, guestObject{c.Guest(fields)})
 				}
 			}

@@ -163,16 +163,13 @@ func (c *cluster) Backups(ctx context.Context, node, storage string) ([]lua.Valu
 
 func (c *cluster) Guests(ctx context.Context) ([]map[string]lua.Value, error) {
 	all, err := c.guests(ctx)
-	if err != nil {
-		return nil, err
-	}
-	guests := []map[string]lua.Value{}
-	for _, g := range all {
-		fields := told(g)
-		fields[replay.GuestIdentity] = cmp.Or(g.UUID, strings.Join(g.MACs, " "))
-		guests = append(guests, fields)
-	}
-	return guests, nil
+	return lists.Map(all, toldWithIdentity), err
+}
+
+func toldWithIdentity(g guest.Guest) map[string]lua.Value {
+	fields := told(g)
+	fields[replay.GuestIdentity] = cmp.Or(g.UUID, strings.Join(g.MACs, " "))
+	return fields
 }
 
 // guests asks the first node that answers and is quorate; what a node without quorum remembers may be long past.

@@ -2,6 +2,7 @@ package scripts
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/sourcegraph/conc"
@@ -39,17 +40,30 @@ func (c *cluster) askLive(ctx context.Context, node string) (*guest.Site, error)
 	}
 	for i, g := range site.Guests {
 		if r := reads[g.Node]; r != nil && site.Online(g.Node) {
-			site.Guests[i].Status = r.status(g)
+			<-r.done
+			site.Guests[i].Status = correctedStatus(g, r.running[g.ID] != "", r.err)
 		}
 	}
 	return site, nil
 }
 
-// status waits for the answer and corrects the cluster's status of a guest by it.
-func (r *runningRead) status(g guest.Guest) string {
-	<-r.done
-	switch _, runs := r.running[g.ID]; {
-	case r.err != nil:
+// liveStatus is the status that askLive would give one guest whose node is online.
+func (c *cluster) liveStatus(ctx context.Context, g guest.Guest) string {
+	if !slices.Contains(c.wanted.Nodes, g.Node) {
+		return g.Status
+	}
+	var runs bool
+	conn, err := c.connect(ctx, g.Node)
+	if err == nil {
+		runs, err = guest.Runs(ctx, conn, g)
+	}
+	return correctedStatus(g, runs, err)
+}
+
+// correctedStatus corrects the cluster's status of a guest by the answer of its node.
+func correctedStatus(g guest.Guest, runs bool, err error) string {
+	switch {
+	case err != nil:
 		return g.Status
 	case !runs:
 		return "stopped"

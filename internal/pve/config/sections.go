@@ -31,12 +31,16 @@ var (
 // ignored, one text for each line. It is never an error: a file that Proxmox can use, pxrun can use.
 func ParseSections(text []byte) (sections []Section, ignored []string) {
 	var open *Section
+	seen := map[string]bool{}
 	flush := func() {
 		if open == nil {
 			return
 		}
-		id := open.ID
-		sections = append(slices.DeleteFunc(sections, func(s Section) bool { return s.ID == id }), *open)
+		if seen[open.ID] {
+			sections = slices.DeleteFunc(sections, func(s Section) bool { return s.ID == open.ID })
+		}
+		seen[open.ID] = true
+		sections = append(sections, *open)
 		open = nil
 	}
 	number := 0

@@ -54,6 +54,18 @@ func File(name, path string) Read {
 	return Read{Name: name, Seconds: 10, Command: "cat " + path, Pmxcfs: true}
 }
 
+// Narrowed returns a read of a file in /etc/pve as a script that prints a part of that file. The script finds the path in $f, and
+// has the functions of ReadFile. It does not run if the file is absent.
+func (r Read) Narrowed(script string) Read {
+	r.Command = "sh -c " + shellescape.Quote(ReadFile+"f="+strings.TrimPrefix(r.Command, "cat ")+`; present "$f" || exit 0; `+script)
+	return r
+}
+
+// SectionsOf narrows the read of a section config to the sections of a guest, such as "vm: 100" or "local: 100-0".
+func (r Read) SectionsOf(guest int) Read {
+	return r.Narrowed(fmt.Sprintf(`sed -nE "/^[a-z]+:[[:space:]]*%d([^0-9]|\$)/,/^\$/p" "$f"`, guest))
+}
+
 // GuestSeconds is the time limit of a read that opens a file of each guest. pmxcfs serves them one at a time.
 const GuestSeconds = 60
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
-
+	"github.com/pxrun/pxrun/internal/base/memo"
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 )
 
@@ -17,6 +17,12 @@ const (
 	workerReads     = 100
 	// finishedStatus is the exit status of a worker that has made all its reads.
 	finishedStatus = firstReadStatus + workerReads
+)
+
+// A run sends the same few scripts hundreds of times.
+var (
+	inlinedCommands = memo.Of[inlined]{Limit: 256}
+	packedScripts   = memo.Of[string]{Limit: 256}
 )
 
 // packedHead defines c NAME SECONDS COMMAND…, which makes one read, and w SECONDS SCRIPT ARGUMENT…, which runs a worker
@@ -121,7 +127,7 @@ func workerScript(reads, bundled []Read) string {
 		if r.Pmxcfs {
 			tries = 3
 		}
-		inlined := inlinedCommands.get(r.Command, inline)
+		inlined := inlinedCommands.Get(r.Command, inline)
 		if strings.HasPrefix(r.Name, bundlePrefix) {
 			inlined = inlineBundle(bundled)
 		}

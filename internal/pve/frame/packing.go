@@ -30,7 +30,7 @@ func canPack(c transport.Command) bool {
 func packWithout(c transport.Command, known map[string]Answer) transport.Command {
 	l, _ := listingOf(c)
 	if len(known) == 0 {
-		c.Script = packedScripts.get(c.Script, func(string) string { return l.pack() })
+		c.Script = packedScripts.Get(c.Script, func(string) string { return l.pack() })
 	} else {
 		c.Script = l.without(known).pack()
 	}

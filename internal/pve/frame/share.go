@@ -60,7 +60,8 @@ func With(r transport.Result, answers map[string]Answer) transport.Result {
 	out := append(make([]byte, 0, size), marker+"begin\n"...)
 	for _, name := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[name]
-		out = fmt.Appendf(out, "%s%s\n%s\n%src %d\n", marker, name, a.Text, marker, a.RC)
+		out = append(fmt.Appendf(out, "%s%s\n", marker, name), a.Text...) // fmt would copy a long text twice
+		out = fmt.Appendf(out, "\n%src %d\n", marker, a.RC)
 	}
 	r.Stdout = append(out, body...)
 	return r

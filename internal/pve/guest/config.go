@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/memo"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/diskkey"
 )
@@ -322,39 +323,36 @@ func ParseSize(text string) int64 {
 	return int64(n * float64(int64(1)<<shift))
 }
 
-// confHeader is what stands before each config in the output of head.
-var confHeader = lazy.Compile(`^==> /etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf <==$`)
+// confHeader is the line before each config in the output of head, after its "==> ".
+var confHeader = lazy.Compile(`^/etc/pve/nodes/([^/]+)/(qemu-server|lxc)/(\d+)\.conf <==\r*$`)
 
-// ParseConfigs reads many configs as `head -v` prints them.
+// parsedConfigs spares an upgrade most of its parsing: it reads all configs around each migration, and few of them change.
+var parsedConfigs = memo.Of[*Guest]{Limit: 20_000}
+
+// ParseConfigs reads many configs as `head -v` prints them. The lists in the guests are shared, and must not be changed.
 func ParseConfigs(text []byte) []Guest {
-	var out []Guest
-	var body strings.Builder
-	var kind Kind
-	var id int
-	node := ""
-	flush := func() {
-		if node != "" {
-			out = append(out, Parse(kind, id, node, body.String()))
+	var found []*Guest
+	for part := range strings.SplitSeq("\n"+string(text), "\n==> ") {
+		if g := parsedConfigs.Get(part, parseHeaded); g != nil {
+			found = append(found, g)
 		}
-		body.Reset()
 	}
-	for line := range strings.Lines(string(text)) {
-		m := confHeader.FindStringSubmatch(strings.TrimRight(line, "\r\n"))
-		if m == nil {
-			body.WriteString(line)
-			continue
-		}
-		flush()
-		n, err := strconv.Atoi(m[3])
-		if err != nil {
-			node = ""
-			continue
-		}
-		node, id, kind = m[1], n, map[string]Kind{"qemu-server": VM, "lxc": CT}[m[2]]
+	slices.SortStableFunc(found, func(a, b *Guest) int { return a.ID - b.ID })
+	return lists.Map(found, func(g *Guest) Guest { return *g })
+}
+
+// parseHeaded returns nil for a file that is not the config of a guest.
+func parseHeaded(part string) *Guest {
+	header, body, _ := strings.Cut(part, "\n")
+	m := confHeader.FindStringSubmatch(header)
+	if m == nil {
+		return nil
 	}
-	flush()
-	slices.SortStableFunc(out, func(a, b Guest) int { return a.ID - b.ID })
-	return out
+	id, err := strconv.Atoi(m[3])
+	if err != nil {
+		return nil
+	}
+	return new(Parse(map[string]Kind{"qemu-server": VM, "lxc": CT}[m[2]], id, m[1], body))
 }
 
 // FormatBytes is a size for people: 32 GiB.

@@ -51,47 +51,48 @@ func (d Detail) Running() bool { return d.Status == "running" }
 // ErrNoGuest means that a quorate node has no config with the ID.
 var ErrNoGuest = errors.New("no such guest")
 
-// ReadDetail reads one guest in one round trip, without starting Perl.
+// ReadDetail reads one guest in one round trip, without starting Perl. The answer does not grow with the cluster.
 func ReadDetail(ctx context.Context, node string, conn transport.Conn, id int) (Detail, error) {
-	reads := slices.DeleteFunc(ha.Reads(), func(r frame.Read) bool {
-		return !slices.Contains([]string{"ha_quorate", "ha_resources", "ha_manager"}, r.Name)
-	})
-	configs := fmt.Sprintf(`for f in /etc/pve/nodes/*/qemu-server/%[1]d.conf /etc/pve/nodes/*/lxc/%[1]d.conf; do
-[ -e "$f" ] || continue; echo "==> $f <=="; sed /^cipassword:/d "$f" || exit; done; :`, id)
-	reads = append(reads,
-		frame.Read{Name: "config", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(configs)},
-		frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(listRunning)},
-		frame.InFamily(forms.Guests, pve.ReplicationFile.Read("replication"))[0],
-	)
-	answers, err := frame.Ask(ctx, conn, frame.Command(probeTimeout, reads...))
-	if err != nil {
-		return Detail{}, fmt.Errorf("%s: %w", node, err)
-	}
-	state, found := ha.Of(node, answers), ParseConfigs(answers.Get("config").Text)
-	switch unread := cmp.Or(state.Unread["resources"], state.Unread["manager"]); {
-	case !state.Quorate:
-		return Detail{}, fmt.Errorf("%s has no quorum", node)
-	case unread != "":
-		return Detail{}, fmt.Errorf("%s: cannot read the HA state: %s", node, unread)
-	case answers.Get("config").RC != 0 || len(found) > 1:
-		return Detail{}, fmt.Errorf("%s: cannot read the config", node)
-	case len(found) == 0:
-		return Detail{}, ErrNoGuest
-	}
-	d := ParseDetail(found[0], string(answers.Get("config").Text))
-	d.Jobs = lists.Filter(storage.ParseJobs(answers.Text("replication")), func(j Job) bool { return j.Guest == id })
-	if resource, ok := state.Resource(d.SID()); ok {
-		d.Managed.State = resource.State
-		d.Managed.Service, d.Managed.Known = state.Service(d.SID())
-	}
-	if d.Node != node {
-		return d, nil
+	list := listRunningOf([]Guest{{ID: id, Kind: VM}, {ID: id, Kind: CT}})
+	d, answers, err := readDetail(ctx, node, conn, id, frame.Read{Name: "running", Seconds: readSeconds, Command: "sh -c " + shellescape.Quote(list)})
+	if err != nil || d.Node != node {
+		return d, err
 	}
 	running, err := parseRunning(node, answers.Get("running").Text, answers.Get("running").RC)
 	if d.Status = "stopped"; running[id] != "" {
 		d.Status = "running"
 	}
 	return d, err
+}
+
+// readDetail reads a guest without its status. It also returns the answers to some more reads.
+func readDetail(ctx context.Context, node string, conn transport.Conn, id int, more ...frame.Read) (d Detail, _ frame.Answers, _ error) {
+	configs := fmt.Sprintf(`for f in /etc/pve/nodes/*/qemu-server/%[1]d.conf /etc/pve/nodes/*/lxc/%[1]d.conf; do
+[ -e "$f" ] || continue; echo "==> $f <=="; sed /^cipassword:/d "$f" || exit; done; :`, id)
+	more = append(more, frame.Read{Name: "config", Seconds: readSeconds, Pmxcfs: true, Command: "sh -c " + shellescape.Quote(configs)})
+	replication := frame.InFamily(forms.Guests, pve.ReplicationFile.Read("replication").SectionsOf(id))
+	answers, err := frame.Ask(ctx, conn, frame.Command(probeTimeout, slices.Concat(ha.ReadsOf(id), more, replication)...))
+	if err != nil {
+		return d, answers, fmt.Errorf("%s: %w", node, err)
+	}
+	state, found := ha.Of(node, answers), ParseConfigs(answers.Get("config").Text)
+	switch unread := cmp.Or(state.Unread["resources"], state.Unread["manager"]); {
+	case !state.Quorate:
+		return d, answers, fmt.Errorf("%s has no quorum", node)
+	case unread != "":
+		return d, answers, fmt.Errorf("%s: cannot read the HA state: %s", node, unread)
+	case answers.Get("config").RC != 0 || len(found) > 1:
+		return d, answers, fmt.Errorf("%s: cannot read the config", node)
+	case len(found) == 0:
+		return d, answers, ErrNoGuest
+	}
+	d = ParseDetail(found[0], string(answers.Get("config").Text))
+	d.Jobs = lists.Filter(storage.ParseJobs(answers.Text("replication")), func(j Job) bool { return j.Guest == id })
+	if resource, ok := state.Resource(d.SID()); ok {
+		d.Managed.State = resource.State
+		d.Managed.Service, d.Managed.Known = state.Service(d.SID())
+	}
+	return d, answers, nil
 }
 
 // ParseDetail adds what Parse leaves out of a config: all options, descriptions and pending changes.

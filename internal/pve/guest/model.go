@@ -110,7 +110,7 @@ const MissingDataForm = ` Its backup lacks ([a-z0-9, ]+)\.`
 const FinishFirst = "first apply the task that creates the guest. If the guest is already complete, remove pxrun's line from its notes instead"
 
 // SID is the guest's name in the HA manager: "vm:100".
-func (g Guest) SID() string { return fmt.Sprintf("%s:%d", g.Kind, g.ID) }
+func (g Guest) SID() string { return string(g.Kind) + ":" + strconv.Itoa(g.ID) }
 
 // Named is a guest of which only what the HA state has is known.
 func Named(g ha.Guest) Guest {

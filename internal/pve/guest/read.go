@@ -115,29 +115,23 @@ func (s *Site) join(replication []Job) {
 	for _, j := range replication {
 		jobs[j.Guest] = append(jobs[j.Guest], j)
 	}
-	seen := map[string]bool{}
+	bySID := make(map[string]*Guest, len(s.Guests))
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		seen[g.SID()] = true
+		bySID[g.SID()] = g
 		g.Pool, g.Jobs = pools[g.ID], jobs[g.ID]
-		if r, ok := s.HA.Resource(g.SID()); ok {
+	}
+	for _, r := range s.HA.Resources {
+		if g := bySID[r.SID]; g != nil {
 			g.Managed.State = r.State
-			g.Managed.Service, g.Managed.Known = s.HA.Service(g.SID())
+			g.Managed.Service, g.Managed.Known = s.HA.Service(r.SID)
 		}
 	}
-	status := map[string]ha.Guest{}
 	for _, known := range s.HA.Guests {
-		status[known.SID] = known
-		if !seen[known.SID] {
+		if g := bySID[known.SID]; g != nil {
+			g.Status, g.Name = known.Running, cmp.Or(g.Name, known.Name)
+		} else {
 			s.Unread["configs"] = known.SID + " was migrated or created while the guest configs were being read"
-		}
-	}
-	for i := range s.Guests {
-		g := &s.Guests[i]
-		known := status[g.SID()]
-		g.Status = known.Running
-		if g.Name == "" {
-			g.Name = known.Name
 		}
 	}
 }

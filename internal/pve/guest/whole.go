@@ -65,7 +65,7 @@ func splitConfigs(text []byte) map[int]string {
 	texts := map[int]string{}
 	for part := range strings.SplitSeq("\n"+string(text), "\n==> ") {
 		header, body, _ := strings.Cut(part, "\n")
-		if m := confHeader.FindStringSubmatch("==> " + header); m != nil {
+		if m := confHeader.FindStringSubmatch(header); m != nil {
 			if body == "" {
 				body = "\n"
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 )
@@ -160,28 +161,25 @@ func ParseLRM(text []byte) (LRM, error) {
 }
 
 // parseGuests joins .vmlist with what .rrd says of the guests.
-func parseGuests(vmlist, rrd []byte) ([]Guest, error) {
+func parseGuests(vmlist []byte, rows map[string][]string) ([]Guest, error) {
 	listed, err := pve.ParseGuests(vmlist)
 	if err != nil {
 		return nil, err
 	}
-	type load struct {
-		name, status string
-		template     bool
-	}
-	loads := map[string]load{}
-	for id, f := range pve.RRDGuests.Rows(string(rrd)) {
-		if len(f) >= 5 {
-			loads[id] = load{f[1], f[2], f[3] == "1"}
-		}
-	}
 	kinds := map[string]string{"qemu": "vm", "lxc": "ct"}
-	out := make([]Guest, 0, len(listed))
-	for _, g := range listed {
-		l := loads[g.ID]
-		out = append(out, Guest{SID: kinds[g.Type] + ":" + g.ID, Node: g.Node, Name: l.name, Running: l.status, Template: l.template})
+	return lists.Map(listed, func(listed pve.Guest) Guest {
+		g := ReportedGuest(rows[listed.ID])
+		g.SID, g.Node = kinds[listed.Type]+":"+listed.ID, listed.Node
+		return g
+	}), nil
+}
+
+// ReportedGuest is what a row of pve.RRDGuests says of its guest.
+func ReportedGuest(row []string) Guest {
+	if len(row) < 5 {
+		return Guest{}
 	}
-	return out, nil
+	return Guest{Name: row[1], Running: row[2], Template: row[3] == "1"}
 }
 
 // sortedKeys is for stable messages.

@@ -30,14 +30,22 @@ done`
 
 const lrmCommand = `sh -c '` + lrmScript + `'`
 
+const resourcesFile = "/etc/pve/ha/resources.cfg"
+
+var (
+	quorateRead   = frame.Read{Name: "ha_quorate", Seconds: readSeconds, Command: "stat -c %a /etc/pve/local", Pmxcfs: true}
+	resourcesRead = frame.File("ha_resources", resourcesFile)
+	managerRead   = pve.HAManagerFile.Read("ha_manager")
+)
+
 // reads are named apart from those of a node's own state, so that one script can hold both.
 var reads = []frame.Read{
 	frame.Read{Name: "ha_time", Seconds: readSeconds, Command: "date +%s"},
-	frame.Read{Name: "ha_quorate", Seconds: readSeconds, Command: "stat -c %a /etc/pve/local", Pmxcfs: true},
-	frame.File("ha_resources", "/etc/pve/ha/resources.cfg"),
+	quorateRead,
+	resourcesRead,
 	pve.HAGroupsFile.Read("ha_groups"),
 	pve.HARulesFile.Read("ha_rules"),
-	pve.HAManagerFile.Read("ha_manager"),
+	managerRead,
 	frame.File("ha_commands", "/etc/pve/ha/crm_commands"),
 	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: lrmCommand},
 	pve.GuestsFile.Read("ha_guests"),
@@ -46,6 +54,20 @@ var reads = []frame.Read{
 
 // Reads are the reads whose answers Of understands, for scripts that read more.
 func Reads() []frame.Read { return slices.Clone(reads) }
+
+// serviceScript prints the manager's status with only the service of one guest. If a guest under HA has no service in the usual
+// form, it prints the whole file, which may be damaged.
+const serviceScript = `if service=$(grep -oE '"(vm|ct):%[1]d":[{][^{}]*[}]' "$f"); then
+	printf '{"node_status":{},"service_status":{%%s}}' "$(printf %%s "$service" | tr '\n' ,)"
+else
+	grep -qE ':[[:space:]]*%[1]d[[:space:]]*$' ` + resourcesFile + ` 2>/dev/null || [ $? != 1 ] || exit 0
+	read_file "$f"
+fi`
+
+// ReadsOf is like Reads, for only the quorum and the resource and service of one guest. The answers do not grow with the cluster.
+func ReadsOf(guest int) []frame.Read {
+	return []frame.Read{quorateRead, resourcesRead.SectionsOf(guest), managerRead.Narrowed(fmt.Sprintf(serviceScript, guest))}
+}
 
 // ReadsBesideNode is like Reads, for a script that has pve.MembershipReads. Of then takes the time and the quorum from those.
 func ReadsBesideNode() []frame.Read {
@@ -108,10 +130,11 @@ func Of(node string, answers frame.Answers) *State {
 		}
 	}
 	s.lrms(string(text("lrm")))
-	vmlist, rrd := text("guests"), text("rrd")
-	s.NodeUsage, s.GuestUsage = parseUsage(string(rrd))
+	vmlist, rrd := text("guests"), string(text("rrd"))
+	rows := pve.RRDGuests.Rows(rrd)
+	s.NodeUsage, s.GuestUsage = parseUsage(pve.RRDNodes.Rows(rrd), rows)
 	if vmlist != nil {
-		if s.Guests, err = parseGuests(vmlist, rrd); err != nil {
+		if s.Guests, err = parseGuests(vmlist, rows); err != nil {
 			s.Unread["guests"] = err.Error()
 		}
 	}

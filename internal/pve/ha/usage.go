@@ -3,8 +3,6 @@ package ha
 import (
 	"math"
 	"strconv"
-
-	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // Load is an amount of processors and of memory in bytes.
@@ -14,14 +12,14 @@ type Load struct{ CPUs, Memory float64 }
 type Usage struct{ Max, Used Load }
 
 // parseUsage reads the columns of .rrd that the schedulers use (pve-ha-manager 5.2.0, Env/PVE2.pm, RRD_NODE_INDEX_* and RRD_VM_INDEX_*).
-func parseUsage(rrd string) (nodes map[string]Usage, guests map[int]Usage) {
-	nodes, guests = map[string]Usage{}, map[int]Usage{}
-	for name, f := range pve.RRDNodes.Rows(rrd) {
+func parseUsage(nodeRows, guestRows map[string][]string) (nodes map[string]Usage, guests map[int]Usage) {
+	nodes, guests = map[string]Usage{}, make(map[int]Usage, len(guestRows))
+	for name, f := range nodeRows {
 		if len(f) >= 9 {
 			nodes[name] = usageOf(f[4], f[5], f[7], f[8])
 		}
 	}
-	for name, f := range pve.RRDGuests.Rows(rrd) {
+	for name, f := range guestRows {
 		if id, err := strconv.Atoi(name); err == nil && len(f) >= 9 {
 			guests[id] = usageOf(f[5], f[6], f[7], f[8])
 		}
