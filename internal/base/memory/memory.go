@@ -9,12 +9,12 @@ import (
 )
 
 // How much garbage may lie about. A collection scans the stacks of all connections, so it is not worth less than minGarbage. A process that
-// collects often, such as one that receives a gigabyte of output, may have more each time. A large heap is collected earlier than
+// collects often, such as the upgrade of a large cluster, may have more each time. A large heap is collected earlier than
 // usual, so that a controller of many hosts stays small.
 const (
 	minGarbage  = 8 << 20
-	garbageStep = 64 << 10
-	maxGarbage  = 16 << 20
+	garbageStep = 256 << 10
+	maxGarbage  = 64 << 20
 	gcPercent   = 25
 )
 
@@ -24,28 +24,27 @@ const runtimeMinimum = 4 << 20
 // tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
 const tickPercent = 800
 
-// importPercent keeps the collector's share of an import the same at each size. It holds a whole site, and ends soon.
-const importPercent = 200
-
-// validateGarbage is how far the garbage of validate may grow with its heap. With a fixed amount, the number of collections
-// and the cost of each would both grow with the site.
-const validateGarbage = 40 << 20
+// How far the garbage of validate and import may grow with the heap, which holds a whole site. With a fixed amount, the number of
+// collections and the cost of each would both grow with the site.
+const (
+	sitePercent     = 200
+	validateGarbage = 40 << 20
+	importGarbage   = 96 << 20
+)
 
 // Tune suits the collector to the command.
 func Tune(args []string) {
-	if slices.Contains(args, "schedule") && slices.Contains(args, "tick") {
+	has := func(word string) bool { return slices.Contains(args, word) }
+	switch {
+	case has("schedule") && has("tick"):
 		debug.SetGCPercent(tickPercent)
-		return
+	case has("import"), has("init"):
+		keepSmall(growingTo(importGarbage))
+	case has("validate"):
+		keepSmall(growingTo(validateGarbage))
+	default:
+		keepSmall(percentFor)
 	}
-	if len(args) > 0 && slices.Contains([]string{"import", "init"}, args[0]) {
-		debug.SetGCPercent(importPercent)
-		return
-	}
-	if slices.Contains(args, "validate") {
-		keepSmall(percentForValidate)
-		return
-	}
-	keepSmall(percentFor)
 }
 
 // keepSmall sets the collector's percentage, and again after every collection.
@@ -73,9 +72,11 @@ func scanned() (bytes uint64) {
 	return bytes
 }
 
-// percentForValidate is percentFor with up to validateGarbage.
-func percentForValidate(scanned, collections uint64) int {
-	return max(percentFor(scanned, collections), min(importPercent, int(validateGarbage*100/max(scanned, runtimeMinimum))))
+// growingTo is percentFor with up to so many bytes of garbage.
+func growingTo(garbage uint64) func(scanned, collections uint64) int {
+	return func(scanned, collections uint64) int {
+		return max(percentFor(scanned, collections), min(sitePercent, int(garbage*100/max(scanned, runtimeMinimum))))
+	}
 }
 
 // percentFor is the percentage of the scanned bytes that allows the garbage due after so many collections.

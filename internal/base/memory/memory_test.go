@@ -14,11 +14,18 @@ func TestGarbageGrowsWithCollectionsAndLargeHeapsStaySmall(t *testing.T) {
 	}{
 		{0, 0, 200},
 		{8 * mib, 0, 100},
-		{8 * mib, 64, 150},
-		{8 * mib, 1_000_000, 200},
-		{0, 1_000_000, 400},
-		{110 * mib, 1_000_000, gcPercent},
+		{8 * mib, 16, 150},
+		{8 * mib, 1_000_000, 800},
+		{0, 1_000_000, 1600},
+		{110 * mib, 0, gcPercent},
+		{440 * mib, 1_000_000, gcPercent},
 	} {
 		require.Equal(t, c.want, percentFor(c.scanned, c.collections), "%+v", c)
 	}
+}
+
+func TestTheGarbageOfAnImportHasALimit(t *testing.T) {
+	percent := growingTo(importGarbage)
+	require.Equal(t, sitePercent, percent(importGarbage/4, 0))
+	require.Equal(t, 50, percent(2*importGarbage, 0))
 }

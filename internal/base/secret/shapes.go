@@ -24,7 +24,9 @@ var (
 	privateKey = lazy.Compile(`(?:BEGIN[ +A-Z0-9]+PRIVATE[ +]KEY[ +A-Z]*-+(?:\s+[\w-]+:.{0,80}?)*|` +
 		`Private-Lines: \d+|AGE-SECRET-KEY-1|` + bareOpenSSH + `)` +
 		`((?:[^A-Za-z0-9]*[A-Za-z0-9+/=]{40,})+(?:[\s,"']+[A-Za-z0-9+/=]{8,})?)`)
-	keyLine = lazy.Compile(`[A-Za-z0-9+/=]{8,}`)
+	// keyStarts has a part of each alternative of privateKey. That pattern is slow, and many scripts mention other keys.
+	keyStarts = []string{"PRIVATE", "Private-Lines", "AGE-SECRET", bareOpenSSH}
+	keyLine   = lazy.Compile(`[A-Za-z0-9+/=]{8,}`)
 	// encodedKey is "PRIVATE KEY---" in base64, from each of the three places at which a group of bytes can begin in it.
 	encodedKey   = []string{"UFJJVkFURSBLRVkt", "UklWQVRFIEtFWS0t", "SVZBVEUgS0VZLS0t"}
 	percentCodes = lazy.Compile(`(?:%[[:xdigit:]]{2})+`)
@@ -54,6 +56,9 @@ func keyLines(text string) (lines []string) {
 		plain, _ := url.PathUnescape(codes) // the pattern allows only valid codes
 		return plain
 	})
+	if !slices.ContainsFunc(keyStarts, func(start string) bool { return strings.Contains(text, start) }) {
+		return lines
+	}
 	for _, key := range privateKey.FindAllStringSubmatch(text, -1) {
 		lines = append(lines, keyLine.FindAllString(key[1], -1)...)
 	}

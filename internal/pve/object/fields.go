@@ -3,7 +3,9 @@ package object
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -37,8 +39,19 @@ type Field struct {
 type Fields []Field
 
 // FieldsOf reads the tags of A. It panics on a wrong one, which the test of all modules finds.
-func FieldsOf[A any]() (fields Fields) {
-	for _, sf := range reflect.VisibleFields(reflect.TypeFor[A]()) {
+func FieldsOf[A any]() Fields {
+	t := reflect.TypeFor[A]()
+	known, ok := fieldsByType.Load(t)
+	if !ok {
+		known, _ = fieldsByType.LoadOrStore(t, fieldsOf(t))
+	}
+	return slices.Clone(known.(Fields))
+}
+
+var fieldsByType sync.Map
+
+func fieldsOf(t reflect.Type) (fields Fields) {
+	for _, sf := range reflect.VisibleFields(t) {
 		tag, tagged := sf.Tag.Lookup("pve")
 		if !tagged {
 			continue

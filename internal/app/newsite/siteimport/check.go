@@ -40,15 +40,19 @@ type omission struct {
 
 // check leaves out one part after another, until the text holds no secret, loads, and plans to no changes.
 func (w *writer) check(ctx context.Context, text []byte, try Planner) ([]byte, error) {
-	text = w.omit(text, unwritableIn(text))
+	parts := partsOf(text)
+	out := unwritableIn(text, parts)
 	for {
+		if len(out) > 0 {
+			text = w.omit(text, out)
+			parts = partsOf(text)
+		}
 		plan, problems, err := try(ctx, text, w.env)
-		var out []omission
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("cannot plan the imported site: %w", err)
 		case problems.HasErrors():
-			if out = invalidIn(partsOf(text), problems); len(out) == 0 {
+			if out = invalidIn(parts, problems); len(out) == 0 {
 				return nil, fmt.Errorf("the imported site cannot be loaded, so nothing was written: %w", problems)
 			}
 		case w.Members != nil && w.Members.Cluster != nil && !bool(w.Members.Cluster.Quorate):
@@ -58,14 +62,13 @@ func (w *writer) check(ctx context.Context, text []byte, try Planner) ([]byte, e
 			return nil, guestsUnread(unreadIn(plan))
 		default:
 			var away []string
-			if out, away = unsettledIn(partsOf(text), plan); len(out) == 0 {
+			if out, away = unsettledIn(parts, plan); len(out) == 0 {
 				if len(away) > 0 {
 					w.note("these tasks are not checked, because a node cannot be reached: %s", strings.Join(away, ", "))
 				}
 				return text, nil
 			}
 		}
-		text = w.omit(text, out)
 	}
 }
 
@@ -116,7 +119,7 @@ func taskName(text []byte, b *hclsyntax.Block) string {
 }
 
 // unwritableIn finds the smallest parts that hold a secret, and the tasks that no file could hold.
-func unwritableIn(text []byte) (out []omission) {
+func unwritableIn(text []byte, parts []part) (out []omission) {
 	judged := map[string]bool{}                                           // by line, since a line belongs to several parts
 	plain := strings.NewReplacer(`\n`, "\n", "= true", "", "= false", "") // a switch holds no secret
 	isSecret := func(line string) bool {
@@ -126,7 +129,7 @@ func unwritableIn(text []byte) (out []omission) {
 		}
 		return judged[line]
 	}
-	for _, p := range partsOf(text) {
+	for _, p := range parts {
 		source := string(p.lines.SliceBytes(text))
 		switch {
 		case p.task != "" && len(source) > maxTaskSize:
@@ -216,9 +219,6 @@ func verdict(t engine.TaskPlan) (why string, changes, unreachable bool) {
 
 // omit takes parts out of a text, and notes each.
 func (w *writer) omit(text []byte, out []omission) []byte {
-	if len(out) == 0 {
-		return text
-	}
 	lines, done := bytes.SplitAfter(text, []byte("\n")), map[hcl.Range]bool{}
 	for _, o := range out {
 		if done[o.lines] {

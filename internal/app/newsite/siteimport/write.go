@@ -79,6 +79,7 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.highAvailability()
 	w.replication()
 	w.objects(false)
+	w.root, w.book = nil, nil // The tree takes fifty times the memory of its text.
 	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
 	w.noteFreeText()
 	w.rest()
