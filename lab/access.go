@@ -40,6 +40,9 @@ var ErrNoLab = errors.New("no lab is running here")
 
 const accessFile = "lab.json"
 
+// IdentityName is the name of Access.IdentityFile in its folder.
+const IdentityName = "id_ed25519"
+
 // LoadAccess reads what a lab of another process has left in a folder. Without a lab it returns ErrNoLab.
 func LoadAccess(dir string) (Access, error) {
 	data, err := os.ReadFile(filepath.Join(dir, accessFile))
@@ -174,7 +177,7 @@ func (l *Lab) Access(dir string) (Access, error) {
 		return Access{}, err
 	}
 	a := Access{
-		Dir: dir, IdentityFile: filepath.Join(dir, "id_ed25519"), KnownHosts: filepath.Join(dir, "known_hosts"),
+		Dir: dir, IdentityFile: filepath.Join(dir, IdentityName), KnownHosts: filepath.Join(dir, "known_hosts"),
 		SSHConfig: filepath.Join(dir, "ssh_config"), PID: os.Getpid(), Spec: l.Spec(), Listen: map[string]string{},
 		StandIns: l.StandIns(),
 	}

@@ -66,8 +66,9 @@ func IDs(state string) (ids []string) {
 	labs := filepath.Join(state, "lab")
 	folders, _ := os.ReadDir(labs) // it is missing until the first lab starts
 	for _, folder := range folders {
-		if access, err := lab.LoadAccess(filepath.Join(labs, folder.Name())); err == nil {
-			ids = append(ids, idOf(access.IdentityFile))
+		// A list of runs asks for each run, so this does not read the lab's large description.
+		if id := idOf(filepath.Join(labs, folder.Name(), lab.IdentityName)); id != "" {
+			ids = append(ids, id)
 		}
 	}
 	return ids
