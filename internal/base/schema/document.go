@@ -8,18 +8,11 @@ import (
 // Markdown documents arguments: a table for each body, those of nested blocks after that of their parent.
 func (b *Body) Markdown() string {
 	var out strings.Builder
-	b.document(&out, "", "", true)
+	b.document(&out, "", "")
 	return out.String()
 }
 
-// OutputsMarkdown documents what a module gives: the same tables without what one may leave out.
-func (b *Body) OutputsMarkdown() string {
-	var out strings.Builder
-	b.document(&out, "", "", false)
-	return out.String()
-}
-
-func (b *Body) document(out *strings.Builder, heading, outer string, written bool) {
+func (b *Body) document(out *strings.Builder, heading, outer string) {
 	if heading != "" {
 		fmt.Fprintf(out, "\n### %s\n\n", heading)
 	}
@@ -27,17 +20,9 @@ func (b *Body) document(out *strings.Builder, heading, outer string, written boo
 		out.WriteString("None.\n")
 		return
 	}
-	if written {
-		out.WriteString("| name | type | | description |\n|---|---|---|---|\n")
-	} else {
-		out.WriteString("| name | type | description |\n|---|---|---|\n")
-	}
+	out.WriteString("| name | type | | description |\n|---|---|---|---|\n")
 	for _, f := range b.fields {
-		fmt.Fprintf(out, "| `%s` | %s | ", f.Name, f.Type)
-		if written {
-			out.WriteString(f.need() + " | ")
-		}
-		out.WriteString(cell(f.explain()) + " |\n")
+		fmt.Fprintf(out, "| `%s` | %s | %s | %s |\n", f.Name, f.Type, f.need(), cell(f.explain()))
 	}
 	for _, f := range b.fields {
 		if f.Body == nil {
@@ -51,7 +36,7 @@ func (b *Body) document(out *strings.Builder, heading, outer string, written boo
 		case f.Type == "object":
 			what = "Object `" + place + "`"
 		}
-		f.Body.document(out, what, place+".", written)
+		f.Body.document(out, what, place+".")
 	}
 }
 
