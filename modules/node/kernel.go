@@ -156,13 +156,7 @@ func kernelSettings() module.Module {
 }
 
 func kernelProbe(want kernel.Want) transport.Command {
-	var modules []string
-	for k := range want.Values {
-		if name := k.Module(); name != "" {
-			modules = append(modules, name)
-		}
-	}
-	return frame.Command(time.Minute, kernel.Read(lists.SortedSet(modules)...))
+	return frame.Command(time.Minute, kernel.Read(want))
 }
 
 func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (kernel.State, error) {
@@ -170,7 +164,7 @@ func readKernel(ctx context.Context, conn transport.Conn, want kernel.Want) (ker
 	if err != nil {
 		return kernel.State{}, fmt.Errorf("cannot read the kernel settings: %w", err)
 	}
-	return kernel.Parse(answers.Get(kernel.Read().Name))
+	return kernel.Parse(answers.Get(kernel.Read(want).Name))
 }
 
 var disablesIPv6 = lazy.Compile(`adds argument ipv6\.disable(_ipv6)? 1`)

@@ -96,6 +96,13 @@ func (s State) refuseArgument(k Setting, value string) *module.Diagnosis {
 				Fix: "change net.ifnames and /etc/network/interfaces manually, while you have console access to the node",
 			}
 		}
+	case namingScheme.Name:
+		if s.has("renamed") {
+			return &module.Diagnosis{
+				Saw: "this naming scheme renames " + strings.Join(s.facts["renamed"], ", ") + ", so the node could boot without its network",
+				Fix: "first give these NICs fixed names in .link files, as pve-network-interface-pinning generate does, and reboot",
+			}
+		}
 	case "modprobe.blacklist", "module_blacklist":
 		for _, name := range strings.FieldsFunc(Canonical(value), func(r rune) bool { return strings.ContainsRune(" =,", r) }) {
 			if nic := s.drives(name); nic != "" {

@@ -40,15 +40,28 @@ var stateFile string
 //go:embed ask.sh
 var askScript string
 
-// Read is the read that Parse takes. It also looks at some modules that the files may not name yet.
-func Read(modules ...string) frame.Read {
-	words := append([]string{"sh", "-c", script + loaderScript + askScript, "sh"}, modules...)
+//go:embed naming.sh
+var namingScript string
+
+// namingScheme selects the rules by which udev names NICs.
+var namingScheme = Setting{Argument, "net.naming_scheme"}
+
+// Read is the read that Parse takes. It also looks at what is wanted: modules that the files may not name yet, and the
+// effect of a naming scheme.
+func Read(want Want) frame.Read {
+	text := script + loaderScript + askScript
+	value, changes := want.Values[namingScheme]
+	if changes || slices.ContainsFunc(want.Without, func(a string) bool { return ArgumentOf(a) == namingScheme }) {
+		text = "scheme=" + shellescape.Quote(value[strings.LastIndexByte(value, '=')+1:]) + "\n" + shellfile.Fill(namingScript) + "\n" + text
+	}
+	modules := lists.Without(lists.Map(want.Values.Sorted(), Setting.Module), "")
+	words := append([]string{"sh", "-c", text, "sh"}, lists.SortedSet(modules)...)
 	return frame.Read{Name: "boot_settings", Seconds: 20, Command: shellescape.QuoteCommand(words)}
 }
 
 // NotedRead is Read for a node on which pxrun has set something. On any other it prints nothing.
 func NotedRead() frame.Read {
-	r := Read()
+	r := Read(Want{})
 	r.Command = "sh -c " + shellescape.Quote("[ -e "+noteFile+" ] || exit 0\n"+script+"exit 0")
 	r.EmptyIf = "[ ! -e " + noteFile + " ]"
 	return r
