@@ -31,6 +31,7 @@ func runFlock(ctx context.Context, p *Proc) int {
 		if file = p.files.get(fd); file == nil || file.path == "" {
 			return p.Fail(65, "%d: Bad file descriptor", fd)
 		}
+		file.path = p.absolute(file.path) // the lock belongs to the file, whichever link led to it
 	} else {
 		f, err := p.Open(rest[0], os.O_RDWR|os.O_CREATE, 0o666)
 		if err != nil {
