@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/engine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -27,5 +28,30 @@ func TestALineWaitsForTheGuestsNextStart(t *testing.T) {
 		require.Contains(t, apply("args: -no-hpet"), waits)
 		s.shell("qm stop 300; qm start 300")
 		require.NotContains(t, apply("args: -no-hpet"), waits)
+	})
+}
+
+func TestALineRespectsTheLocksOfAGuest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSiteOf(t, 0, 2)
+		defer s.close()
+		const config = "/etc/pve/nodes/pve1/qemu-server/300.conf"
+		apply := func(exit int, more ...string) string {
+			return s.tasks(exit, "apply", taskOf("line", "l", append(more, "hosts = [cluster.lab.pve2]", `path = "`+config+`"`)...))
+		}
+		// As Proxmox VE does, this writer reads the file under the lock, and writes it later.
+		s.shell(`qm create 300 --memory 128; mkdir -p /var/lock/qemu-server
+			systemd-run -q flock /var/lock/qemu-server/lock-300.conf sh -c 'old=$(cat $0); sleep 40; printf "%s\nlock: backup\n" "$old" >$0' ` + config)
+		require.Contains(t, apply(engine.ExitFailed, `line = "onboot: 1"`), "changed meanwhile")
+		apply(0, `line = "onboot: 1"`)
+		s.shell("grep -qx 'lock: backup' " + config + " && grep -qx 'onboot: 1' " + config)
+
+		s.shell("sed -i s/backup/clone/ " + config)
+		require.Contains(t, apply(engine.ExitFailed, `line = "tags: a"`), "locked (clone)")
+		apply(0, `match = "^lock:"`, `ensure = "absent"`)
+		s.shell(`printf '\n[old]\nlock: snapshot\n' >>` + config)
+		apply(0, `line = "tags: a"`)
+		s.shell("qm config 300 | grep -x 'tags: a'")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -18,13 +19,29 @@ import (
 //go:embed edit.sh
 var editScript string
 
+//go:embed lock.sh
+var lockScript string
+
+// ReplaceConfig replaces the config file of a guest, unless somebody has changed the old text that has the digest. The lock
+// excludes only the writers on host, which should be the guest's node. first, if given, runs just before the write.
+func ReplaceConfig(ctx context.Context, t module.Target, host, file, digest, text string, first transport.Command) error {
+	script := safefile.Script("replace a guest's config", lockScript+`lock_of "$1" && {
+	flock -w 60 9 || { echo "another task holds the lock $lock" >&2; exit 1; }
+	[ "$(sha1sum <"$1")" = "$2  -" ] || { echo "the config has changed meanwhile: plan again" >&2; exit 1; }
+	(shift 3; sh -c "$@") </dev/null && replace "$1" "$3"
+} 9>>"$lock"`)
+	argv := append([]string{file, digest, fmt.Sprint(len(text)), first.Script, "sh"}, first.Argv...)
+	_, err := members.Run(ctx, t, host, "replace "+file, transport.Command{Script: script, Argv: argv, Stdin: []byte(text)})
+	return err
+}
+
 // editConfigs runs a program of sed over those configs of a node that match a pattern, and returns their IDs. No guests means all.
 func editConfigs(ctx context.Context, t module.Target, node, pattern, program string, guests ...guest.Guest) ([]string, error) {
 	argv := []string{pattern, program}
 	for _, g := range guests {
 		argv = append(argv, guest.ConfigFile(node, g))
 	}
-	r, err := members.Exec(ctx, t, node, transport.Command{Script: editScript, Argv: argv, Mutates: true, Timeout: 5 * time.Minute})
+	r, err := members.Exec(ctx, t, node, transport.Command{Script: lockScript + editScript, Argv: argv, Mutates: true, Timeout: 5 * time.Minute})
 	return strings.Fields(r.Out()), err
 }
 

@@ -3,13 +3,7 @@ pattern=$1 program=$2
 shift 2
 [ $# -gt 0 ] || set -- /etc/pve/local/qemu-server/*.conf /etc/pve/local/lxc/*.conf
 for conf in $(grep -ls "$pattern" "$@"); do
-	id=${conf##*/}
-	id=${id%.conf}
-	case $conf in
-	*/lxc/*) lock=/run/lock/lxc/pve-config-$id.lock ;;
-	*) lock=/var/lock/qemu-server/lock-$id.conf ;;
-	esac
-	mkdir -p "${lock%/*}" || exit 1
+	lock_of "$conf" || exit 1
 	flock -w 10 "$lock" sh -c 'sed -E "$2" "$1" >"$1.tmp.$$" && mv "$1.tmp.$$" "$1" || { rm -f "$1.tmp.$$"; exit 1; }' sh "$conf" "$program" || exit 1
 	echo "$id"
 done
