@@ -44,11 +44,14 @@ var storedAsIs = lazy.Compile(`^[!-~]([ -~]*[!-~])?$`)
 func holdsSecret(ctx context.Context, s *reconcile.Session, a args, step reconcile.Step, field string) (bool, error) {
 	value, collection, id := a.Secrets[field], path.Dir(a.Path), path.Base(a.Path)
 	file, content, isStoragePassword := storage.SecretFile(step.Have["type"], field, id, value.Reveal())
+	keyOption, keyFile := storage.KeyFile(step.Have["type"], id)
 	switch have := step.Have[field]; {
 	case field == "encryption-key" && holdsKey(have, value):
 		return true, nil
 	case have != "":
 		return have == value.Reveal(), nil
+	case collection == "/storage" && field == keyOption:
+		return s.FileHolds(ctx, keyFile, value)
 	case !storedAsIs.MatchString(value.Reveal()):
 	case path.Dir(collection) == "/cluster/notifications/endpoints" && (field == "token" || field == "password"):
 		return notification.HoldsSecret(ctx, s, id, field, []secret.String{value})
@@ -58,8 +61,8 @@ func holdsSecret(ctx context.Context, s *reconcile.Session, a args, step reconci
 		return s.FileHolds(ctx, file, secret.New(content))
 	}
 	r, err := applied.Read(ctx, s.Target, s.Node, recordName(a))
-	// Without a record, the secret becomes the baseline. One that a record lacks was added to the task since.
-	return r.Empty() || r.Compare(secretArgument(a, field)) == applied.Same, err
+	// A secret that pxrun has not written may differ from the object's, so it is written once.
+	return r.Compare(secretArgument(a, field)) == applied.Same, err
 }
 
 // reviewCreation reports the edits of "create", and records the baseline of an object that has none.

@@ -19,7 +19,11 @@ func TestTheKeyOfAStorageStays(t *testing.T) {
 		"another option":  {Args: `values = { port = 8008 }`, Plans: "change port"},
 		"no key":          {Args: absent, Given: plain, Plans: "remove"},
 		"only a file":     {Args: absent, Given: plain, Then: canned.Fails("far.enc", ""), Fails: refusal},
-		"external Ceph":   {Args: absent, Given: canned.Says("/storage/far", `{"type":"rbd","monhost":"a"}`), Refused: refusal},
+		"the same keyring": {
+			Args:  `secrets = { keyring = secret.other }`,
+			Given: canned.All(canned.Says("/storage/far", `{"type":"rbd","monhost":"a"}`), canned.Says("far.keyring", ""), canned.Says("pxrun-applied", "")),
+		},
+		"external Ceph": {Args: absent, Given: canned.Says("/storage/far", `{"type":"rbd","monhost":"a"}`), Refused: refusal},
 	}.Run(t, apiObject(), `path = "/storage/far"`, canned.Says("vzdump.conf", ""),
 		canned.Says("/storage/far", `{"type":"pbs","encryption-key":"aa:bb"}`))
 	require.True(t, holdsKey("aa:bb", secret.New(`{"data":"eA==", "fingerprint":"AA:BB"}`)))

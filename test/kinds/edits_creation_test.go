@@ -214,6 +214,21 @@ func TestScenarioEditsAfterCreation(t *testing.T) {
 	onCreatedSite(t, "objects", objectsToEdit, func(_ *testing.T, s *editedSite) { s.play(objectEdits) })
 }
 
+func TestAnUnreadableSecretOfAnExistingObjectIsWrittenOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		// Proxmox VE encodes this token, so pxrun cannot compare it with the file.
+		const endpoint = "/cluster/notifications/endpoints/gotify"
+		s := newCreatedSite(t, taskOf("api_object", "push", `path = "`+endpoint+`/phone"`, `key = "name"`,
+			`values = { server = "https://gotify.example.com" }`, `secrets = { token = "é${secret.one}" }`))
+		s.shell("pvesh set " + endpoint + "/phone --token leaked; rm -r /etc/pve/priv/pxrun-applied")
+		s.requireDrift("token")
+		s.apply(0)
+		s.shell("grep -q first-s3cret /etc/pve/priv/notifications.cfg")
+		s.requireSettled()
+	})
+}
+
 func (s *editedSite) requireDrift(text string) {
 	s.t.Helper()
 	require.Contains(s.t, s.expect(engine.ExitChanges, "drift", "-i", s.dir), text)
