@@ -126,7 +126,7 @@ func deletePool(c call) (any, error) {
 	}
 	c.config.remove("pool", "poolid", id)
 	if !strings.Contains(id, "/") { // Proxmox does not find those of a nested pool
-		c.config.remove("acl", "path", "/pool/"+id)
+		c.config["acl"] = slices.DeleteFunc(c.config["acl"], func(e entry) bool { return strings.HasPrefix(e["path"]+"/", "/pool/"+id+"/") })
 	}
 	return nil, nil
 }

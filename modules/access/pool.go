@@ -78,7 +78,7 @@ func (a *poolArgs) Members(task string) (pool string, guests []int) {
 
 func pool() module.Module {
 	return reconcile.Define(module.Spec{Summary: "Declare a resource pool and its members", Doc: poolDoc}, reconcile.Kind[poolArgs]{
-		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls, Review: reviewBackups,
+		Collection: pools, Lost: "its ACL entries", Check: checkPool, Calls: poolCalls, Review: reviewPool,
 		Import: alsoUnset(
 			object.Arg{Name: "guests", Value: cty.EmptyTupleVal},
 			object.Arg{Name: "storages", Value: cty.EmptyTupleVal},
@@ -91,13 +91,43 @@ func pool() module.Module {
 			}
 			return o
 		},
-		Describe: func(_ poolArgs, step reconcile.Step, c *module.Change) {
+		Describe: func(_ poolArgs, _ reconcile.Step, c *module.Change) {
 			c.Impact.Access = []string{"vms", "storage"} // the ACL entries of a pool hold for its members
-			if step.Action == module.Delete && strings.Contains(step.Want.Key, "/") {
-				c.Final = "the removal of pool " + step.Want.Key // Proxmox VE keeps the ACL entries of a nested one
-			}
 		},
 	})
+}
+
+// reviewPool deletes the ACL entries of a nested pool, which Proxmox VE would keep for the next pool of that name
+// (delete_pool_acl in AccessControl.pm). They go first, so that an interruption leaves none without its pool.
+func reviewPool(ctx context.Context, s *reconcile.Session, a poolArgs, changes []module.Change) ([]module.Change, error) {
+	if id := cmp.Or(a.ID, s.Target.Task()); len(changes) > 0 && changes[0].Action == module.Delete && strings.Contains(id, "/") {
+		node, remove := s.Node, changes[0].Apply
+		changes[0].Apply = func(ctx context.Context, t module.Target) error {
+			if err := revokeAll(ctx, t, node, "/pool/"+id); err != nil {
+				return err
+			}
+			return remove(ctx, t)
+		}
+	}
+	return reviewBackups(ctx, s, a, changes)
+}
+
+// revokeAll deletes the ACL entries on and below a path. The API cannot delete those of a user or group that no longer exists.
+func revokeAll(ctx context.Context, t module.Target, node, path string) error {
+	s, err := reconcile.OpenOn(ctx, t, node, "ACL entries on "+path)
+	if err != nil {
+		return err
+	}
+	all, err := listACL(ctx, s)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		if g := parseGrant(key); err == nil && strings.HasPrefix(g.path+"/", path+"/") {
+			var subject object.Values
+			if subject, err = s.Find(ctx, subjects[g.kind], g.subject); subject != nil {
+				err = s.Do(ctx, g.call("delete", "1"), nil)
+			}
+		}
+	}
+	return err
 }
 
 // reviewBackups names what new members do to backups: a job that selects a pool also prunes the backups of its guests.
