@@ -2,7 +2,7 @@ package forms
 
 const (
 	activeState     = `^ActiveState=(active|inactive|failed|activating|deactivating|reloading|refreshing|maintenance)$`
-	journalSearches = "i_boots i_units i_containers i_ends i_scopes i_starved i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise"
+	journalSearches = "i_boots i_units i_containers i_ends i_scopes i_starved i_kernel i_nics i_iommu i_hardware i_controllers i_requests i_noise i_corrected"
 )
 
 // systemForms are those of the kernel, systemd and Debian's tools.

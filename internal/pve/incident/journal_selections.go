@@ -1,6 +1,7 @@
 package incident
 
 import (
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 )
 
@@ -18,6 +20,8 @@ import (
 const (
 	journalLines = 2000
 	fromKernel   = "_TRANSPORT=kernel"
+	// harmless names the selection that has no incident, and whose floods can be too long to read.
+	harmless = "i_corrected"
 	// anyPrefix anchors a text that follows the name of a driver or device. Without an anchor, journalctl tries every
 	// alternative at every position. The prefix ends early in the KEY=VALUE lines of AppArmor and the firewall.
 	anyPrefix = `^[^=]*?`
@@ -45,18 +49,29 @@ var selections = sync.OnceValue(func() []selection {
 		of("i_hardware", anyOf(hardwareMessages, anyDisk), fromKernel),
 		of("i_controllers", anyOf(deviceMessages, anyDisk)+"|"+hostAdded+"|"+diskAdded, fromKernel),
 		of("i_requests", anyOf(slices.Concat(requestMessages, poolMessages), otherDisks), fromKernel),
-		of("i_noise", anyOf(slices.Concat(requestMessages, correctedMessages), virtualDisks)+"|"+oopsPlace, fromKernel),
+		of("i_noise", anyOf(requestMessages, virtualDisks)+"|"+oopsPlace, fromKernel),
+		of(harmless, anyOf(correctedMessages, anyDisk), fromKernel),
 	}
 })
 
+//go:embed journal_flood.awk
+var floodFilter string
+
 // journalReads returns the reads of some parts of the journal from a time on, which is a shell word for --since.
-func journalReads(parts []selection, from string) []frame.Read {
+// A flood of harmless messages must not hide an older fault. With newestOnly it may: that suits a new baseline, which
+// then only excuses less, and spares it a whole day of the flood.
+func journalReads(parts []selection, from string, newestOnly bool) []frame.Read {
 	return lists.Map(parts, func(s selection) frame.Read {
-		script := fmt.Sprintf("exec journalctl -q --no-pager -r -n %d --since %s -o json ", journalLines, from) +
+		search := "-q --no-pager -r --since " + from + " -o json " +
 			"--output-fields=MESSAGE,MESSAGE_ID,_TRANSPORT,SYSLOG_IDENTIFIER,_CMDLINE,UNIT,UNIT_RESULT "
 		if s.pattern != nil {
-			script += "-g " + shellescape.Quote(s.pattern.String()) + " "
+			search += "-g " + shellescape.Quote(s.pattern.String()) + " "
 		}
-		return shell(s.name, script+strings.Join(s.fields, " + "))
+		search += strings.Join(s.fields, " + ")
+		if newestOnly || s.name == harmless {
+			return shell(s.name, fmt.Sprintf("exec journalctl -n %d %s", journalLines, search))
+		}
+		filter := fmt.Sprintf("awk -v lines=%d %s", journalLines, shellescape.Quote(shellfile.Fill(floodFilter)))
+		return shell(s.name, "{ journalctl "+search+` 2>&1; echo "exit $?"; } | `+filter)
 	})
 }

@@ -86,7 +86,7 @@ func lifeSelections() []selection {
 
 // ReadLives reads the traces since a time, each node in one round trip. It needs neither quorum nor /etc/pve.
 func ReadLives(ctx context.Context, hosts []string, connect health.Connector, since time.Time) Lives {
-	probe := frame.Command(2*time.Minute, append(journalReads(lifeSelections(), "@"+strconv.FormatInt(since.Unix(), 10)),
+	probe := frame.Command(2*time.Minute, append(journalReads(lifeSelections(), "@"+strconv.FormatInt(since.Unix(), 10), false),
 		shell("i_tasks", tasksScript(since.Add(-lookBack).Unix())),
 		shell("i_packages", packagesScript(earliestLocalDay(since))),
 		shell("i_uptime", uptimeScript),

@@ -110,9 +110,9 @@ func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 		early, from = fmt.Sprint("@", tasksFrom), fmt.Sprint("@", mark.Add(-endsWithin).Unix())
 		firstDay = earliestLocalDay(mark.Add(-lookBack))
 	}
-	journal := journalReads(selections(), from)
+	journal := journalReads(selections(), from, mark.IsZero())
 	if oldFaults {
-		journal = append(journalReads(selections(), early), bootErrorsRead(since.Boot))
+		journal = append(journalReads(selections(), early, mark.IsZero()), bootErrorsRead(since.Boot))
 	}
 	if !mark.IsZero() {
 		journal = append(journal, shell("i_backup_jobs", backupJobsScript(tasksFrom)))
