@@ -166,6 +166,9 @@ func TestAnObjectOfTheAPIIsProvedUnderTheFirewall(t *testing.T) {
 		s.tasks(0, "apply", set("accept", `policy_in = "ACCEPT"`)+on)
 		s.tasks(engine.ExitRefused, "plan", drop)
 		s.shell(`for n in pve1 pve2; do printf '[OPTIONS]\nnftables: 1\n' >/etc/pve/nodes/$n/host.fw; done`)
+		const unproved = `allow_closed = ["unproved"]`
+		require.Contains(t, s.tasks(engine.ExitRefused, "plan", set("out", `policy_out = "ACCEPT"`)), unproved)
+		drop = set("drop", `policy_in = "DROP"`, unproved)
 		s.tasks(engine.ExitRefused, "plan", drop)
 		s.tasks(0, "apply", command("sed -i /local_network/d /etc/pve/firewall/cluster.fw")+drop)
 	})

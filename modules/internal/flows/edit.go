@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -45,8 +46,21 @@ func ClosedByEdit(ctx context.Context, t module.Target, earlier, edit func(Files
 	}), err
 }
 
+// lostByAPI also counts the flows of each node with nftables whose files change. A pass by the rules of iptables does not
+// prove them: proxmox-firewall has no built-in rules for outgoing cluster traffic, or for the ports of a migration.
+func (r Reading) lostByAPI(before, after fw.State) (losses []fw.Loss) {
+	shared := !reflect.DeepEqual(before.Cluster, after.Cluster)
+	for _, l := range r.Losses(before, after) {
+		if node := l.Flow.Node; l.Old && l.Verdict.OnNftables() && (shared || !reflect.DeepEqual(before.Nodes[node], after.Nodes[node])) {
+			l.Old = false
+			losses = append(losses, l)
+		}
+	}
+	return append(losses, r.lostByEdit(before, after)...)
+}
+
 // lostByEdit leaves out the web interface, which pxrun reaches through SSH. A node that stays with nftables is judged
-// by the rules of iptables, which that back end is meant to match.
+// by the rules of iptables, which that back end mostly matches.
 func (r Reading) lostByEdit(before, after fw.State) []fw.Loss {
 	for node, file := range after.Nodes {
 		if old := before.Nodes[node]; before.Cluster.Enabled() && old.Option("nftables") == "1" {

@@ -68,3 +68,20 @@ func TestCephsOwnPortsAreProvedAndOpened(t *testing.T) {
 	s.Cluster = s.Cluster.AllowCluster(s.Topology)
 	require.Empty(t, fw.Losses(fw.State{}, s))
 }
+
+func TestAnEditByTheAPIIsUnprovedOnlyWhereItConcernsNftables(t *testing.T) {
+	const cluster, nftables, option = "[OPTIONS]\nenable: 1\npolicy_in: ACCEPT\n", "[OPTIONS]\nnftables: 1\n", "nosmurfs: 0\n"
+	state := func(cluster, first, second string) (s fw.State) {
+		s.Cluster = fw.Parse(fw.Cluster, cluster)
+		s.Nodes = map[string]fw.File{"10.0.3.1": fw.Parse(fw.Node, first), "10.0.3.2": fw.Parse(fw.Node, second)}
+		for own := range s.Nodes {
+			address := netip.MustParseAddr(own)
+			s.Hosts = append(s.Hosts, fw.Host{Name: own, Address: address, Addresses: []fw.Address{{Prefix: netip.PrefixFrom(address, 24)}}})
+		}
+		return s
+	}
+	unproved := func(after fw.State) bool { return len(Reading{}.lostByAPI(state(cluster, nftables, ""), after)) > 0 }
+	require.True(t, unproved(state(cluster+"policy_out: ACCEPT\n", nftables, "")))
+	require.True(t, unproved(state(cluster, nftables+option, "")))
+	require.False(t, unproved(state(cluster, nftables, "[OPTIONS]\n"+option)))
+}
