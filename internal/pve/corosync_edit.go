@@ -67,6 +67,8 @@ type LinkEdit struct {
 	// Addrs are its addresses by node. Of a link that is removed there are none.
 	Addrs    map[string]string
 	Priority int // knet_link_priority, 0 for none
+	// Former, if set, is an older configuration from which the link gets its other settings.
+	Former *CorosyncConf
 }
 
 // WithLink returns the configuration with one link made so, its version raised by one. Every node must have an address.
@@ -95,6 +97,9 @@ func (c *CorosyncConf) WithLink(e LinkEdit) (*CorosyncConf, error) {
 	})
 	if len(e.Addrs) > 0 {
 		iface := totem.ifaceOf(e.Link)
+		if e.Former != nil {
+			*iface = *e.Former.Root.Sub("totem").clone().ifaceOf(e.Link)
+		}
 		delete(iface.Settings, "knet_link_priority")
 		if e.Priority != 0 {
 			iface.Settings["knet_link_priority"] = strconv.Itoa(e.Priority)
@@ -112,9 +117,8 @@ func (c *CorosyncConf) MoveLink(e LinkEdit) ([]*CorosyncConf, error) {
 	if err != nil {
 		return nil, err
 	}
-	base := *c
-	base.Version = without.Version
-	moved, err := base.WithLink(e)
+	e.Former = c
+	moved, err := without.WithLink(e)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/shellfile"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // confTimeout bounds replacing corosync.conf: a lock that a killed holder left is free after two minutes.
@@ -55,13 +56,22 @@ func applyLink(ctx context.Context, t module.Target, args corosyncLinkArgs, w li
 	if len(v.refusals) > 0 {
 		return v.refusals
 	}
+	if w.kind == linkAdd {
+		if w.edit.Former, err = v.beforeInterruptedMove(ctx, t, w.edit.Link); err != nil {
+			return err
+		}
+	}
 	edits, err := v.edits(w)
 	if err != nil {
 		return err
 	}
 	sum := v.members[0].ConfSum
 	for i, next := range edits {
-		if err := v.activate(ctx, t, sum, next); err != nil {
+		backup := fmt.Sprintf("%s/corosync.conf.%d", confBackups, next.Version-1)
+		if i == 0 && w.kind == linkChange {
+			backup = moveBackup(next.Version, w.edit.Link)
+		}
+		if err := v.activate(ctx, t, sum, backup, next); err != nil {
 			if i > 0 {
 				return fmt.Errorf("link %d was removed and has not been added again; fix the cause and apply again: %w", w.edit.Link, err)
 			}
@@ -72,15 +82,30 @@ func applyLink(ctx context.Context, t module.Target, args corosyncLinkArgs, w li
 	return nil
 }
 
+// moveBackup keeps the configuration before the version that lacks a link only to give it other addresses. corosync
+// rejects the settings of a link without addresses, so they cannot stay in corosync.conf meanwhile.
+func moveBackup(version, link int) string {
+	return fmt.Sprintf("%s/corosync.conf.%d.link%d", confBackups, version-1, link)
+}
+
+// beforeInterruptedMove returns the configuration from which an interrupted run has removed a link; nil if there is none.
+func (v *linkView) beforeInterruptedMove(ctx context.Context, t module.Target, link int) (*pve.CorosyncConf, error) {
+	read := transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{moveBackup(v.conf.Version, link)}}
+	r, err := members.Exec(ctx, t, v.members[0].Host, read)
+	if err != nil || len(r.Stdout) == 0 {
+		return nil, err
+	}
+	return pve.ParseCorosyncConf(r.Stdout)
+}
+
 func confSum(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])
 }
 
 // activate replaces the configuration that has the digest oldSum, and waits until all nodes run the next one.
-func (v *linkView) activate(ctx context.Context, t module.Target, oldSum string, next *pve.CorosyncConf) error {
+func (v *linkView) activate(ctx context.Context, t module.Target, oldSum, backup string, next *pve.CorosyncConf) error {
 	host := v.members[0].Host
-	backup := fmt.Sprintf("%s/corosync.conf.%d", confBackups, next.Version-1)
 	if err := replaceConf(ctx, t, host, oldSum, next.Text(), backup, next.Version); err != nil {
 		return err
 	}

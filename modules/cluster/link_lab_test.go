@@ -196,6 +196,41 @@ func TestLabLinksAfterARunThatWasCutOff(t *testing.T) {
 	})
 }
 
+func TestLabAnInterruptedMoveKeepsTheSettingsOfALink(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const settings = "grep -c 'knet_pong_count: 4' /etc/pve/corosync.conf || :"
+		target := newLinkLab(t)
+		target.wantLinks(1, 2)
+		target.Converge(corosyncLink(), ``)
+		target.on("pve1", `cd /etc/pve; sed 's/linknumber: 1/&\n    knet_pong_count: 4/; s/config_version: .*/config_version: 9/' corosync.conf >next
+			mv next corosync.conf; sleep 10`)
+		target.wantLinks(1, 3)
+		changes, err := target.Plan(corosyncLink(), ``)
+		require.NoError(t, err)
+		run := target.OnDetach
+		target.OnDetach = func(host string, j module.Job) (transport.Result, error) {
+			target.OnDetach = func(string, module.Job) (transport.Result, error) { return transport.Result{Exit: 1}, nil }
+			return run(host, j)
+		}
+		require.ErrorContains(t, target.Apply(changes), "link 1 was removed")
+		require.Equal(t, "0", target.on("pve1", settings))
+		target.OnDetach = run
+		require.Equal(t, []string{"add link 1 to corosync"}, target.Converge(corosyncLink(), ``))
+		require.Equal(t, "1", target.on("pve1", settings))
+
+		target.wantLinks(1, 2)
+		target.Converge(corosyncLink(), ``)
+		require.Equal(t, "1", target.on("pve1", settings), "a move without an interruption")
+
+		target.wantLinks(1)
+		target.Converge(corosyncLink(), `remove = true`)
+		target.wantLinks(1, 2)
+		target.Converge(corosyncLink(), ``)
+		require.Equal(t, "0", target.on("pve1", settings), "a link that was removed on purpose starts anew")
+	})
+}
+
 func TestLabWithoutAClusterThereAreNoLinksToChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
