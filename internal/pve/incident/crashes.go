@@ -133,7 +133,7 @@ func (s search) stoppedByBackup(c candidate) bool {
 	plausible := c.end.quiet || !s.mark.ran(c.end.guest)
 	return plausible && slices.ContainsFunc(c.node.tasks, func(t task) bool {
 		// A failed backup is judged as such. It explains only the end of a QEMU that ran no guest.
-		return c.end.duringBackup(t) && (!t.Failed() || s.neverRan(c.end.guest))
+		return c.node.mayExplain(t, c.end) && (!t.Failed() || s.neverRan(c.end.guest))
 	})
 }
 
@@ -177,11 +177,6 @@ func (e end) ranAgainAfter(earlier task, all []task) bool {
 		started := t.starts() && t.guest() == e.guest && t.Ended() && !t.Failed()
 		return started && !t.Start.Before(earlier.End) && !t.End.After(e.at)
 	})
-}
-
-// A backup of several guests has no ID.
-func (e end) duringBackup(t task) bool {
-	return t.Kind == "vzdump" && (t.ID == "" || t.ID == e.guest[2:]) && e.during(t)
 }
 
 func (e end) during(t task) bool {

@@ -64,8 +64,6 @@ type life struct {
 	node
 	// notes are the times at which pxrun has begun to shut guests down, by names such as "vm100".
 	notes map[string]time.Time
-	// stoppedForBackup are the IDs of the containers whose latest backup has shut them down.
-	stoppedForBackup []string
 }
 
 var (
@@ -92,8 +90,7 @@ func ReadLives(ctx context.Context, hosts []string, connect health.Connector, si
 		shell("i_uptime", uptimeScript),
 		shell("i_now", "date +%s.%N"),
 		shell("i_stop_notes", "grep -sH . "+pve.StopNotes+"*; true"),
-		// Unlike for a VM, that shutdown has no task (pve-manager 9, VZDump.pm).
-		shell("i_backup_stops", "grep -ls 'INFO: stopping virtual guest' /var/log/vzdump/lxc-*.log; true"),
+		backupStopsRead(),
 	)...)
 	return Lives{wait.All(hosts, 64, func(host string) life {
 		conn, err := connect(ctx, host)
@@ -120,9 +117,7 @@ func parseLife(host string, answers frame.Answers) life {
 			n.notes[part[0]+part[1]], _ = pve.ParseUnixTime(strings.TrimSpace(part[2])) // a damaged note is long ago
 		}
 	}
-	for _, path := range strings.Fields(string(answers.Text("i_backup_stops"))) {
-		n.stoppedForBackup = append(n.stoppedForBackup, strings.TrimSuffix(path[strings.LastIndexByte(path, '-')+1:], ".log"))
-	}
+	n.stoppedForBackup = parseBackupStops(answers)
 	return n
 }
 
@@ -328,7 +323,7 @@ func (n node) stopsWithNode(t task) bool {
 }
 
 func (n node) backupAt(e end) string {
-	return lists.First(n.tasks, func(t task) bool { return e.duringBackup(t) && (t.Ended() || t.Start.After(n.booted)) }).UPID
+	return lists.First(n.tasks, func(t task) bool { return n.mayExplain(t, e) && (t.Ended() || t.Start.After(n.booted)) }).UPID
 }
 
 // addJournal adds the starts and ends that no task explains.

@@ -99,6 +99,8 @@ func TestEventsAtTheEndOfAVM(t *testing.T) {
 	})
 }
 
+func stoppedForBackup(w *world) { w.pve1.text["i_backup_stops"] = "/var/log/vzdump/lxc-200.log\n" }
+
 func TestEventsAtTheEndOfAContainer(t *testing.T) {
 	lives := func(seconds int) func(*world) { return func(w *world) { w.pve1.lives(100, seconds) } }
 	starves := func(at, id int) func(*world) {
@@ -129,6 +131,12 @@ func TestEventsAtTheEndOfAContainer(t *testing.T) {
 				w.pve1.container(97, unitStarted)
 				w.pve1.container(98, unitEnded)
 			}),
+		},
+		{name: "in a backup of all guests", want: "pve1 started@96, pve1 ended@160", happens: inOrder(lives(60), runs(150, "vzdump:", ""))},
+		{name: "a backup stops it", want: "pve1 started@96, pve1 ended@160 in a backup", happens: inOrder(lives(60), runs(150, "vzdump:", ""), stoppedForBackup)},
+		{
+			name: "a backup whose log is gone restarts it", want: "pve1 started@96, pve1 ended@160 in a backup, pve1 started@300 in a backup",
+			happens: inOrder(lives(60), runs(150, "vzdump:", ""), func(w *world) { w.pve1.container(300, unitStarted) }),
 		},
 		{name: "a reboot from inside", want: "pve1 started@96, pve1 started@161", happens: inOrder(lives(60), func(w *world) { w.pve1.container(161, unitStarted) })},
 	})

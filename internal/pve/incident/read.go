@@ -60,6 +60,8 @@ type node struct {
 	running, agents []string
 	backupLogs      map[string]backupLog
 	backupJobs      map[string]backupJob
+	// stoppedForBackup are the IDs of the containers whose latest backup has shut them down.
+	stoppedForBackup []string
 
 	containerDevices containerDevices
 }
@@ -125,6 +127,7 @@ func reads(since NodeBaseline, oldFaults bool) []frame.Read {
 		shell("i_running", guest.RunningScript),
 		shell("i_agents", agentsScript),
 		shell("i_backups", backupsScript(oldFaults)),
+		backupStopsRead(),
 		shell("i_replication", replicationScript),
 		shell("i_uptime", uptimeScript),
 		containerDevicesRead(mark.IsZero()),
@@ -158,6 +161,7 @@ func nodeOf(state pve.NodeState, answers frame.Answers) node {
 	n.containerDevices = parseContainerDevices(answers.Get("i_ct_devices"))
 	n.backupLogs = parseBackupLogs(text("i_backups", "the backup logs"))
 	n.backupJobs = parseBackupJobs(string(answers.Text("i_backup_jobs"))) // without them, fewer failures are explained
+	n.stoppedForBackup = parseBackupStops(answers)
 	n.kernel = state.Kernel
 	n.replication, n.replicated = parseReplication(text("i_replication", "the replication state"))
 	n.readUptime(answers)
