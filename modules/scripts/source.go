@@ -43,14 +43,21 @@ func (o origin) compile(script schema.Path) (*lua.Script, error) {
 	return compiled, nil
 }
 
-// folderOf is the folder of what a script requires: lua/ beside the script's folder, or else beside the script.
+// folderOf is the folder of what a script requires: lua/ beside the script's folder, or else beside the script. A script
+// beside the site's files prefers the site's own folder. The result does not depend on whether the path is relative.
 func folderOf(script schema.Path) string {
 	dir := filepath.Dir(string(script))
-	above := filepath.Join(filepath.Dir(dir), "lua")
-	if info, err := os.Stat(above); err == nil && info.IsDir() {
+	own, above := filepath.Join(dir, "lua"), filepath.Join(dir, "..", "lua")
+	siteFiles, _ := fs.Glob(os.DirFS(dir), "*.hcl") // the pattern is valid
+	if isFolder(above) && (len(siteFiles) == 0 || !isFolder(own)) {
 		return above
 	}
-	return filepath.Join(dir, "lua")
+	return own
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 // source reads a script of the site, or a built-in one, and returns its path for errors.
