@@ -25,7 +25,7 @@ several, pxrun asks, or with --auto-approve takes the newest. A run that stopped
 The run keeps its pending approvals, rejections, remaining soak time and package versions. --arg applies to the rest of
 the run, and --accept adds to its acceptances.
 
-pxrun lists the site files that have changed since the approval. If the run crashed or its window ended, --auto-approve
+A resume lists the site files changed since the approval. If the run crashed or its window ended, --auto-approve
 needs --accept-changes to continue with these files.
 
 With -i, you can resume another machine's run from its record on the nodes. pxrun first verifies that the original
