@@ -115,6 +115,8 @@ var keptWithOwners = []uint64{
 	24083, // A rollback begins just after a fenced node has booted.
 	24122, // An owner migrates a VM to a node whose OSDs have stopped for the reboot.
 	24155, // An owner migrates a container to the only node that has 9.3, which is still drained.
+	24335, // Containers end while backups in the mode "snapshot" read them.
+	24370, // A rollback begins while the HA master, which was reset, waits for its lock.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -14,8 +14,8 @@ import (
 // stale is the age from which the word of an HA daemon counts as old: they write every ten seconds.
 const stale = 30 * time.Second
 
-// takeover is how long another CRM may need to become the master.
-const takeover = 3 * time.Minute
+// Takeover is how long another CRM may need to become the master.
+const Takeover = 3 * time.Minute
 
 // highAvailability judges what the HA manager does.
 func (r *Report) highAvailability(s *ha.State, members []pve.NodeState) {
@@ -61,7 +61,7 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 		r.add(pve.Finding{
 			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not updated its status for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
 			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "if the HA master is down, another node takes over within two minutes",
-			Fault: pve.HAProblem("master"), Passing: s.Now.Sub(s.Manager.Time) < takeover,
+			Fault: pve.HAProblem("master"), Passing: s.Now.Sub(s.Manager.Time) < Takeover,
 		})
 	}
 	for _, m := range members {

@@ -34,6 +34,16 @@ func loseSecondLink(f *Facts, id int) {
 	}
 }
 
+func silenceMaster(f *Facts, age time.Duration) {
+	f.Clocks = map[string]time.Time{"pve1": f.HA.Now}
+	f.HA.Resources, f.HA.Manager = []ha.Resource{{SID: "vm:100"}}, &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-age)}
+}
+
+func TestAPlanIsRefusedForAnHAMasterThatStaysSilent(t *testing.T) {
+	f := cluster(5, 0, func(f *Facts) { silenceMaster(f, 4*time.Minute) })
+	assert.Equal(t, []string{"ha:master"}, stoppedBy(Preview(f, Options{})))
+}
+
 func TestAProblemIsPreviewedAndAcceptedByItsName(t *testing.T) {
 	for name, c := range map[string]struct {
 		cause   func(*Facts)
@@ -49,6 +59,7 @@ func TestAProblemIsPreviewedAndAcceptedByItsName(t *testing.T) {
 		"ha:vm100": {cause: func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "error"}}}
 		}, another: "offline:pve1"},
+		"ha:master": {cause: func(f *Facts) { silenceMaster(f, 100*time.Second) }, another: "offline:pve1", passing: true},
 		"busy:pve2:vzdump": {
 			cause: func(f *Facts) { f.Workers = []Worker{{Node: "pve2", Type: "vzdump"}} }, another: "busy:pve1:vzdump", passing: true,
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
 
@@ -295,10 +296,12 @@ func (f Facts) ha(o Options) Verdict {
 // managerFaults are those that the status of the HA master shows.
 func (f Facts) managerFaults(o Options) (bad faults) {
 	m := f.HA.Manager
-	if why := silence(f.age(m.Master, m.Time), managerAge); len(f.HA.Resources) > 0 && why != "" {
+	age := f.age(m.Master, m.Time)
+	if why := silence(age, managerAge); len(f.HA.Resources) > 0 && why != "" {
 		_, answers := f.Clocks[m.Master] // otherwise another node is about to take over
 		present := answers && !slices.Contains(f.namesIn(o.Away), m.Master)
-		bad.add(pve.HAProblem("master"), "the HA master "+m.Master+" "+why).standing = present
+		awaitsLock := age > 0 && age < health.Takeover // as after a reset, which the node's own lock outlasts
+		bad.add(pve.HAProblem("master"), "the HA master "+m.Master+" "+why).standing = present && !awaitsLock
 	}
 	if m.Disarmed != "" {
 		bad.add(pve.HAProblem("disarmed"), "HA is disarmed ("+m.Disarmed+")").standing = true
