@@ -98,6 +98,7 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 		return err
 	}
 	if err := s.showAndApprovePlan(ctx, plan); err != nil {
+		run.DiscardAttempt() // A failed run stays failed if its resume is declined.
 		return err
 	}
 	if err := s.recordApprovedPlan(ctx, run, plan); err != nil {
