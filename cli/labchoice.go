@@ -21,9 +21,6 @@ func (a *app) chooseLab(cmd *cobra.Command, args []string) error {
 	if flags.Lookup("lab") == nil || a.practice != nil {
 		return nil
 	}
-	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
-		a.labBehindDash = slices.ContainsFunc(args[dash:], hasLabFlag)
-	}
 	if heedsLabVariable(cmd) {
 		switch strings.ToLower(a.Env(labVariable)) {
 		case "", "0", "false", "no", "off":
@@ -35,6 +32,10 @@ func (a *app) chooseLab(cmd *cobra.Command, args []string) error {
 		default: // a typo must not lead to the real hosts
 			return invalid("invalid value of %s: use 1 for the lab, or 0 for the real hosts", labVariable)
 		}
+	}
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 && !flags.Changed("lab") && slices.ContainsFunc(args[dash:], hasLabFlag) {
+		return invalid("--lab comes after --, so this command would connect to the real hosts.\n" +
+			"For the lab, put --lab before --. For the real hosts, put --lab=false there.")
 	}
 	lab, err := flags.GetBool("lab")
 	a.onLab.Store(lab)
@@ -57,13 +58,9 @@ func hasLabFlag(arg string) bool {
 	})
 }
 
-// noteUnusedLab warns a person who may have forgotten --lab, and also a script that has misplaced it.
+// noteUnusedLab warns a person who may have forgotten --lab.
 func (a *app) noteUnusedLab(ctx context.Context, doc *runbooks.Document) {
-	switch {
-	case a.labBehindDash && a.labRuns(ctx, doc):
-		a.warn("--lab comes after --, so pxrun does not read --lab as its own flag. This command connects to the REAL hosts.")
-		a.warn("To use the running lab, put --lab before --, or set " + labVariable + "=1.")
-	case a.ErrTerminal && a.labRuns(ctx, doc):
+	if a.ErrTerminal && a.labRuns(ctx, doc) {
 		a.note("A lab of this site is running, but without --lab this command connects to the real hosts.")
 	}
 }

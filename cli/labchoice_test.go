@@ -10,8 +10,8 @@ import (
 
 func TestTheEnvironmentChoosesTheLab(t *testing.T) {
 	for _, tt := range []struct {
-		value, line          string
-		lab, behind, invalid bool
+		value, line  string
+		lab, invalid bool
 	}{
 		{value: "1", line: "apply", lab: true},
 		{value: "TRUE", line: "runs cancel", lab: true},
@@ -27,8 +27,11 @@ func TestTheEnvironmentChoosesTheLab(t *testing.T) {
 		{value: "1", line: "import --ansible hosts"},
 		{value: "l", line: "apply", invalid: true},
 		{value: "l", line: "validate"},
-		{line: "exec all -- uptime --lab", behind: true},
-		{line: "run a.lua -- --lab=true", behind: true},
+		{line: "exec all -- uptime --lab", invalid: true},
+		{line: "run a.lua -- --lab=true", invalid: true},
+		{line: "exec all --lab=false -- pxrun plan --lab"},
+		{line: "exec all --lab -- pxrun plan --lab", lab: true},
+		{value: "1", line: "exec all -- uptime --lab", lab: true},
 		{line: "exec all -- blkid --label root"},
 	} {
 		s, _, _ := quietStreams(t, labVariable+"="+tt.value)
@@ -38,6 +41,5 @@ func TestTheEnvironmentChoosesTheLab(t *testing.T) {
 		require.NoError(t, cmd.ParseFlags(words))
 		require.Equal(t, tt.invalid, a.chooseLab(cmd, cmd.Flags().Args()) != nil, tt)
 		require.Equal(t, tt.lab, a.look().Lab, tt)
-		require.Equal(t, tt.behind, a.labBehindDash, tt)
 	}
 }

@@ -52,7 +52,6 @@ type app struct {
 	// onLab says that the command works on the site's lab: by its flag, or because its plan or run belongs there.
 	onLab         atomic.Bool
 	labByVariable bool // the environment has set --lab
-	labBehindDash bool // --lab is among the words that are passed on
 	// plannedIn is the site folder of the saved plan that is applied. Its lab serves a checkout that has none.
 	plannedIn string
 	scope     commandScope
