@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -111,8 +112,8 @@ runbook "r" {
 }
 `
 
-func TestScenarioARehearsalLeavesOutWhatARunSends(t *testing.T) {
-	w := newOutsideWorld(t, map[string]string{
+func sendingFiles() map[string]string {
+	return map[string]string{
 		"site.hcl":  sendingSite,
 		"asks.lua":  `if json.decode(http.get(URL).body).id == "7" then pass() end`,
 		"posts.lua": `if http.post(URL, "").body ~= "" then pass() end retry("not yet")`,
@@ -123,7 +124,31 @@ func TestScenarioARehearsalLeavesOutWhatARunSends(t *testing.T) {
 			apply = function(host) host:write("/tmp/enrolled", http.patch(URL, "").body) end,
 			verify = function(host) return host:read("/tmp/enrolled") end,
 		}`,
-	})
+	}
+}
+
+func TestScenarioTheLabChangesNoServerElsewhere(t *testing.T) {
+	files := sendingFiles()
+	files["r.lua"] = `http.get(URL) http.delete(URL) print(http.post(URL, "").body)`
+	for name, text := range files { // This address would reach the same server, but does not count as loopback.
+		files[name] = regexp.MustCompile(`(post|put|patch|delete)\(URL`).ReplaceAllString(text, `$1(((URL):gsub("127.0.0.1", "0.0.0.0"))`)
+	}
+	w := newOutsideWorld(t, files)
+	for command, skipped := range map[string][]string{
+		"apply r":          {"POST", "PUT", "PATCH", "hook.lua from line 2", "the check that the change took effect"},
+		"run r.lua --http": {"DELETE", "POST", "r.lua from line 1"},
+	} {
+		out, got := w.run(exitOK, "", command+" --lab --auto-approve")
+		require.Regexp(t, `^GET( GET| message)*$`, got)
+		_, list, _ := strings.Cut(out, "Skipped, because")
+		for _, what := range skipped {
+			require.Contains(t, list, what, out)
+		}
+	}
+}
+
+func TestScenarioARehearsalLeavesOutWhatARunSends(t *testing.T) {
+	w := newOutsideWorld(t, sendingFiles())
 	out, got := w.run(exitOK, "", "plan r --lab")
 	require.Equal(t, "GET", got)
 	require.Equal(t, 4, strings.Count(out, "may send HTTP requests"), out)

@@ -57,6 +57,8 @@ type Config struct {
 	Unattended bool
 	// Rehearsal keeps the run to its hosts: it sends nothing, and leaves the files of the controller alone.
 	Rehearsal bool
+	// Simulated says that the hosts are simulated. The run then sends no request that may change a server on another machine.
+	Simulated bool
 	// Parallelism is how many hosts are worked on at once. Default 32.
 	Parallelism int
 	// Limit keeps the run to these hosts; empty means all.

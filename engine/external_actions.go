@@ -3,12 +3,14 @@ package engine
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/loopback"
 	"github.com/pxrun/pxrun/internal/plan/outside"
 	"github.com/pxrun/pxrun/internal/plan/preview"
 )
@@ -18,9 +20,10 @@ import (
 // target.Send for an action within a task, and Series.Send for one that a Lua script performs between tasks.
 //
 // A rehearsal is a whole run that is confined to its simulated hosts. Unlike a plan, it skips even the actions that only read.
+// Any other run on simulated hosts skips the requests that may change a server, such as the load balancer of the real nodes.
 
 // outsideLog lists the run's external actions, such as HTTP requests and messages, which do not go to its hosts. sent
-// has the actions that were performed, and skipped those that a rehearsal has left out.
+// has the actions that were performed, and skipped those that a simulation has left out.
 type outsideLog struct {
 	begun atomic.Int64 // numbers the actions, to make their change IDs unique
 
@@ -55,10 +58,26 @@ func (e *Engine) LeaveOut(step, what string) bool {
 	return e.cfg.Rehearsal
 }
 
-// LeaveOut implements outside.Door.
-func (t *target) LeaveOut(what string) bool { return t.e.LeaveOut(t.n.task.Path, what) }
+// withholds reports whether an action is skipped because the hosts are simulated. A server on this machine counts as a mock.
+func (e *Engine) withholds(a outside.Action, planning bool) bool {
+	changesServer := a.Kind == outside.Request && !a.Reads && !loopback.Is((&url.URL{Host: a.To}).Hostname())
+	return e.cfg.Rehearsal || e.cfg.Simulated && changesServer && !planning
+}
 
-// Incomplete implements outside.Door. It reports whether a rehearsal has skipped an external action of this task.
+// LeaveOut implements outside.Door. It also skips the work that follows a skipped action of the task.
+func (t *target) LeaveOut(what string) bool {
+	skips := t.e.cfg.Rehearsal || t.Incomplete()
+	if skips {
+		t.listAsSkipped(what)
+	}
+	return skips
+}
+
+func (t *target) listAsSkipped(what string) {
+	t.e.outside.add(&t.e.outside.skipped, outside.Entry{Step: t.n.task.Path, What: what})
+}
+
+// Incomplete implements outside.Door. It reports whether a simulation has skipped an external action of this task.
 func (t *target) Incomplete() bool {
 	_, skipped := t.e.outside.lists()
 	return slices.ContainsFunc(skipped, func(e outside.Entry) bool { return e.Step == t.n.task.Path })
@@ -66,12 +85,14 @@ func (t *target) Incomplete() bool {
 
 // Send implements outside.Door.
 func (t *target) Send(ctx context.Context, a outside.Action, send func(context.Context) error) error {
+	planning := t.isPlanning() || t.e.cfg.Command == "plan"
 	switch {
-	case t.LeaveOut(a.String()): // A rehearsal only lists the action.
+	case t.e.withholds(a, planning):
+		t.listAsSkipped(a.String())
 		return &outside.LeftOutError{Door: t}
 	case a.Reads: // The action changes nothing, so it needs no journal entry.
 		return send(ctx)
-	case t.isPlanning() || t.e.cfg.Command == "plan":
+	case planning:
 		return fmt.Errorf("a plan does not %s", a)
 	}
 	c := outsideChange(t.Host().Name, a)
@@ -111,7 +132,7 @@ func (r *run) sendExternal(ctx context.Context, n *node, c module.Change, a outs
 // does not fail the series.
 func (s *Series) Send(ctx context.Context, path string, a outside.Action, approve Look, send func(context.Context) error) error {
 	door := s.ownTarget()
-	if s.e.cfg.Rehearsal {
+	if s.e.withholds(a, s.previews) {
 		return door.Send(ctx, a, send)
 	}
 	c := outsideChange(a.To, a)

@@ -19,24 +19,28 @@ func TestWhatASeriesSendsOutside(t *testing.T) {
 	for name, c := range map[string]struct {
 		action               outside.Action
 		command              string
-		rehearsal            bool
+		rehearsal, simulated bool
 		answer, failure      error
 		calls, sent, leftOut int
 		partly               bool
 	}{
-		"approved":  {action: post, calls: 1, sent: 1, partly: true},
-		"declined":  {action: post, answer: errors.New("no")},
-		"planned":   {action: post, command: "plan"},
-		"rehearsed": {action: post, rehearsal: true, leftOut: 1},
-		"read":      {action: outside.HTTP("GET", "lb", false), rehearsal: true, leftOut: 1},
-		"no server": {action: post, failure: refused, calls: 1},
-		"no answer": {action: post, failure: errors.New("too late"), calls: 1, sent: 1, partly: true},
-		"message":   {action: message, calls: 1, sent: 1},
+		"approved":    {action: post, calls: 1, sent: 1, partly: true},
+		"declined":    {action: post, answer: errors.New("no")},
+		"planned":     {action: post, command: "plan"},
+		"rehearsed":   {action: post, rehearsal: true, leftOut: 1},
+		"read":        {action: outside.HTTP("GET", "lb", false), rehearsal: true, leftOut: 1},
+		"lab":         {action: post, simulated: true, leftOut: 1},
+		"lab mock":    {action: outside.HTTP("POST", "[::1]:80", true), simulated: true, calls: 1, sent: 1, partly: true},
+		"lab message": {action: message, simulated: true, calls: 1, sent: 1},
+		"no server":   {action: post, failure: refused, calls: 1},
+		"no answer":   {action: post, failure: errors.New("too late"), calls: 1, sent: 1, partly: true},
+		"message":     {action: message, calls: 1, sent: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld("a")
 			g := w.engine(t, func(cfg *engine.Config) {
 				cfg.Command, cfg.Rehearsal, cfg.Locker = c.command, c.rehearsal, &locker{w: w}
+				cfg.Simulated = c.simulated
 			})
 			s, calls := g.Begin(t.Context(), w.runbook()), 0
 			look := func(context.Context, *engine.Plan) error { return c.answer }

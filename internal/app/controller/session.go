@@ -241,6 +241,7 @@ func (s *session) setEngineServices(cfg *engine.Config) {
 // setEngineOptions passes the options of the request on to the engine.
 func (s *session) setEngineOptions(cfg *engine.Config) {
 	cfg.Rehearsal = s.req.Rehearsal
+	cfg.Simulated = s.req.Lab || s.c.InTest
 	cfg.BeginBy = s.req.BeginBy
 	cfg.Accepted = s.acceptances()
 	cfg.Invocation = s.describeInvocation(cfg.Command)

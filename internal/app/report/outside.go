@@ -11,12 +11,12 @@ func sentText(sent []outside.Entry) string {
 	return Count(all, "change") + " outside the hosts"
 }
 
-// leftOut lists what a rehearsal did not do.
+// leftOut lists what a rehearsal or a run in the lab did not do.
 func (t transcript) leftOut(entries []outside.Entry) []string {
 	if len(entries) == 0 {
 		return nil
 	}
-	lines := []string{"", "Skipped, because a rehearsal does not contact external services:"}
+	lines := []string{"", "Skipped, because the hosts are simulated:"}
 	for _, e := range entries {
 		task := ""
 		if e.Step != "" {

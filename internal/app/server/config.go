@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/base/loopback"
 )
 
 // Defaults of Config.
@@ -48,7 +49,7 @@ type exposure struct {
 
 // local reports whether the server is meant for this machine only.
 func (e exposure) local() bool {
-	return e.listen.Addr().IsLoopback() && len(e.proxies) == 0 && (e.public == nil || access.IsLoopback(e.public.Hostname()))
+	return e.listen.Addr().IsLoopback() && len(e.proxies) == 0 && (e.public == nil || loopback.Is(e.public.Hostname()))
 }
 
 // https reports whether browsers use TLS.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pxrun/pxrun/internal/app/server/access"
+	"github.com/pxrun/pxrun/internal/base/loopback"
 )
 
 // contentPolicy allows nothing inline and nothing from other servers.
@@ -48,7 +48,7 @@ func (s *Server) checkDestination(r *http.Request) *refusal {
 // isOwnName ignores ports, which an SSH tunnel changes.
 func (s *Server) isOwnName(host string) bool {
 	return s.exposure.public != nil && strings.EqualFold(host, s.exposure.public.Hostname()) ||
-		s.exposure.local() && access.IsLoopback(host) ||
+		s.exposure.local() && loopback.Is(host) ||
 		s.certificate != nil && s.certificate.current().Leaf.VerifyHostname(host) == nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/app/server/access"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/loopback"
 )
 
 // Server guards and serves an App. Call New, Mount, Listen and Serve in that order.
@@ -85,7 +86,7 @@ func (s *Server) URL(l net.Listener) string {
 	host, port, _ := net.SplitHostPort(l.Addr().String())
 	names := s.certificate.names()
 	if s.exposure.local() { // the sign-in link must not lead to another machine
-		names = slices.DeleteFunc(names, func(name string) bool { return !access.IsLoopback(name) })
+		names = slices.DeleteFunc(names, func(name string) bool { return !loopback.Is(name) })
 	}
 	if len(names) > 0 {
 		host = names[0]
