@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/loopback"
 	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
@@ -31,6 +32,12 @@ func ValidatePing(address secret.String) error {
 	}
 	_, err := pingURL(address)
 	return err
+}
+
+// PingsThisMachine reports whether a monitor's URL is on loopback.
+func PingsThisMachine(address secret.String) bool {
+	u, err := pingURL(address)
+	return err == nil && loopback.Is(u.Hostname())
 }
 
 func pingURL(address secret.String) (*url.URL, error) {

@@ -154,6 +154,10 @@ func (w *worker) ping(ctx context.Context, signal, text string) {
 		return
 	}
 	if w.siteRequest.Lab {
+		if !notify.PingsThisMachine(*url) { // a success would hide that the real controller is dead
+			w.controller.View.Info(fmt.Sprintf("schedule %s: the lab does not send the ping for the %s", w.sch.Name, signal))
+			return
+		}
 		text = "[lab] " + text
 	}
 	if err := w.controller.Ping(ctx, *url, signal, text); err != nil {
