@@ -83,6 +83,10 @@ func (s *session) planAndApply(ctx context.Context, run *journal.Run) error {
 		run.DiscardAttempt()
 		return err
 	}
+	if err := s.inheritBlockedVersions(ctx); err != nil {
+		s.engine.Abandon(ctx, "the blocked versions of other clusters could not be copied")
+		return err
+	}
 	plan, err := s.planWithObligations(ctx) // Obligations are what earlier runs have left open, such as a soak.
 	if err == nil {
 		err = resume.RejectDoubts(plan.Resume)

@@ -62,6 +62,9 @@ func (c *Controller) planAndSave(ctx context.Context, r Request, signals *Interr
 			return nil, stateError(err)
 		}
 	}
+	if err := s.inheritBlockedVersions(ctx); err != nil {
+		return nil, err
+	}
 	s.startPlanEngine(signals)
 	plan, err := s.plan(ctx)
 	if err != nil {

@@ -110,6 +110,8 @@ type Request struct {
 	// BeginBy is the end of the schedule's window. Work on a host starts only if it is expected to finish by then. The time is
 	// not recorded, so it does not bind a person who resumes.
 	BeginBy time.Time
+	// InWave says that the scheduler follows the waves for this request, and has copied their blocked versions.
+	InWave bool `json:"-"`
 	// Tested, if set, makes a new run install the package versions that another cluster has tested.
 	Tested *module.TestedPackages `json:"-"`
 

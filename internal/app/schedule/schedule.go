@@ -130,3 +130,11 @@ const TimeLayout = "Mon 2006-01-02 15:04 MST"
 
 // Stamp formats a time in the schedule's time zone.
 func (s Schedule) Stamp(t time.Time) string { return t.In(s.Location).Format(TimeLayout) }
+
+// WaitsForSoakOf reports whether incidents on the cluster of predecessor keep s from running.
+func (s Schedule) WaitsForSoakOf(predecessor Schedule) bool {
+	follows := s.After != nil && s.After.Schedule == predecessor.Name
+	bothMakeChanges := !predecessor.Drift && !s.Drift // a drift check only plans
+	onOtherCluster := predecessor.Cluster != "" && predecessor.Cluster != s.Cluster
+	return follows && bothMakeChanges && onOtherCluster
+}

@@ -62,7 +62,7 @@ func (w *worker) checkAfterBlock(ctx context.Context) (reason, notifyEvent strin
 	if w.afterHold.Exists() {
 		return w.afterHold.Reason, event.MomentAttention
 	}
-	if waitsForSoakOf(w.sch, sch) {
+	if w.sch.WaitsForSoakOf(sch) {
 		if down := w.controller.DescribeGuestsDown(ctx, w.net, w.doc, w.Request(sch), false); down != "" {
 			return "schedule " + state.Name + ": " + down, event.MomentAttention
 		}
@@ -108,7 +108,7 @@ func problemWithLastRun(state schedule.Member) string {
 //
 // It also stores the incidents on the predecessor's cluster, and returns the record of that cluster's last upgrade.
 func (w *worker) holdOnIncidents(ctx context.Context, predecessor *worker, state schedule.Member) (soak.Record, error) {
-	if !waitsForSoakOf(w.sch, predecessor.sch) { // Both use the same cluster, or one only checks for drift.
+	if !w.sch.WaitsForSoakOf(predecessor.sch) { // Both use the same cluster, or one only checks for drift.
 		return soak.Record{}, nil
 	}
 	lastUpgrade, err := predecessor.readSoakRecord(ctx, state, readWrite)

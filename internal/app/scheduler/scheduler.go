@@ -105,7 +105,7 @@ func (s *Scheduler) requestOn(cluster string) controller.Request {
 func (s *Scheduler) Request(sch schedule.Schedule) controller.Request {
 	r := s.siteRequest
 	r.Runbook, r.Cluster = sch.Runbook, sch.Cluster
-	r.Limit = sch.Limit
+	r.Limit, r.InWave = sch.Limit, sch.Wave != nil
 	if s.manualApplyClusters == nil {
 		// Errors and advice about these arguments must point to the schedule block, not to --arg.
 		r.Arguments, r.ArgumentsInFile = slices.Concat(sch.Arguments, r.Arguments), true

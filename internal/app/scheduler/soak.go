@@ -24,18 +24,10 @@ import (
 // matches, the record's full list decides, because some differences are harmless, such as a newly installed editor or a node
 // that was offline during the upgrade.
 
-// waitsForSoakOf reports whether incidents on the cluster of predecessor keep sch from running.
-func waitsForSoakOf(sch, predecessor schedule.Schedule) bool {
-	follows := sch.After != nil && sch.After.Schedule == predecessor.Name
-	bothMakeChanges := !predecessor.Drift && !sch.Drift // a drift check only plans
-	onOtherCluster := predecessor.Cluster != "" && predecessor.Cluster != sch.Cluster
-	return follows && bothMakeChanges && onOtherCluster
-}
-
 // followers returns the schedules whose after block waits for this schedule's soak.
 func (w *worker) followers() (all []schedule.Schedule) {
 	for _, d := range w.doc.Schedules {
-		if waitsForSoakOf(d.Schedule, w.sch) {
+		if d.Schedule.WaitsForSoakOf(w.sch) {
 			all = append(all, d.Schedule)
 		}
 	}

@@ -173,7 +173,7 @@ func (s *Scheduler) awaitingSoak(sch schedule.Schedule) (all []schedule.Schedule
 			reachedOwnSchedule = true
 		}
 		laterWave := reachedOwnSchedule && d.Family == sch.Family && d.Wave != sch.Wave
-		if (laterWave && ownWaveSoaks) || waitsForSoakOf(d.Schedule, sch) {
+		if (laterWave && ownWaveSoaks) || d.Schedule.WaitsForSoakOf(sch) {
 			all = append(all, d.Schedule)
 		}
 	}
@@ -190,7 +190,7 @@ func (s *Scheduler) soakEnd(m schedule.Member) time.Time {
 	var latest time.Time
 	for _, next := range s.awaitingSoak(m.Schedule) {
 		var end time.Time
-		if waitsForSoakOf(next, m.Schedule) {
+		if next.WaitsForSoakOf(m.Schedule) {
 			end = next.Ready(*successfulRuns) // the end of its after block's waiting period
 		} else {
 			end = m.SoakEnd() // the end of the wave's soak
