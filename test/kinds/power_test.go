@@ -406,3 +406,19 @@ func TestScenarioPowerRunsAreCutOff(t *testing.T) {
 		})
 	}
 }
+
+func TestScenarioAStopIsNotResumedAfterTheOutage(t *testing.T) {
+	onPlant(t, 2, nil, func(p *plant) {
+		p.apply(engine.ExitPartly, "cluster_stop", "shutdown_within=5s") // The guests need longer.
+		for _, n := range p.nodes {
+			p.lab.Machine(n).PowerOff()
+		}
+		p.switchOn(p.nodes...)
+		p.pass(2 * time.Minute)
+		p.apply(0, "cluster_start")
+		require.Contains(p.t, p.expect(engine.ExitInvalid, "resume", "-i", p.dir, "--auto-approve"), "has booted since")
+		p.pass(time.Minute)
+		require.Equal(p.t, p.nodes, p.powered())
+		p.asBefore()
+	})
+}

@@ -179,6 +179,9 @@ func (s *session) attemptResume(ctx context.Context, store *journal.Store, known
 	if err := s.refuseOvertakenRun(store, known, newest); err != nil {
 		return err
 	}
+	if err := s.refuseOutdatedPowerOff(ctx, store, known.ID); err != nil {
+		return err
+	}
 	run, record, err := store.Resume(known.ID)
 	if err != nil {
 		return WithJournalExitCode(err)
