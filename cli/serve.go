@@ -45,7 +45,11 @@ func (a *app) serve(ctx context.Context, cmd *cobra.Command, o serveOptions) err
 	}
 	out := &serveOutput{app: a}
 	config.Warn, a.logger = out.warn, out.logger(a.logger)
-	if !o.noLink && !a.writesToSystemLog() {
+	switch {
+	case o.noLink:
+	case a.outputMayBeShared():
+		out.warn("no sign-in link is printed, because other users may be able to read the output")
+	default:
 		config.ShowLink, config.LinkPerson = out.link, cmp.Or(a.person(), "local")
 	}
 	s, err := server.New(config)

@@ -119,6 +119,29 @@ func TestServeSignsInByItsLinkAndStopsOnASignal(t *testing.T) {
 	require.Contains(t, warnings.String(), "cannot be loaded")
 }
 
+func TestServePrintsNoLinkWhereOthersMayReadIt(t *testing.T) {
+	open := func(path string, mode os.FileMode) *os.File {
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, mode)
+		require.NoError(t, err)
+		t.Cleanup(func() { file.Close() })
+		return file
+	}
+	shared, private := open(filepath.Join(t.TempDir(), "log"), 0o600), open(filepath.Join(t.TempDir(), "log"), 0o600)
+	require.NoError(t, shared.Chmod(0o640))
+	reader, pipe, err := os.Pipe()
+	require.NoError(t, err)
+	defer reader.Close()
+	defer pipe.Close()
+	for i, c := range []struct {
+		out          *os.File
+		json, shared bool
+	}{{shared, false, true}, {shared, true, true}, {private, false, false}, {pipe, false, true}, {pipe, true, false}, {open(os.DevNull, 0), false, false}} {
+		a := &app{Streams: Streams{Out: c.out}}
+		a.global.json = c.json
+		require.Equal(t, c.shared, a.outputMayBeShared(), i)
+	}
+}
+
 func TestServePrintsNoLinkIntoTheSystemLog(t *testing.T) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	require.NoError(t, err)

@@ -37,7 +37,7 @@ func (o *serveOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.KeyFile, "tls-key", "", "PEM `FILE` with the certificate's private key")
 	f.StringSliceVar(&c.Proxies, "trusted-proxy", nil, "accept requests only from reverse proxies at these `ADDRESSES` or networks; the proxies must provide TLS")
 	f.DurationVar(&c.SessionLifetime, "session-lifetime", server.DefaultSessionLifetime, "how long a browser stays signed in")
-	f.BoolVar(&o.noLink, "no-link", false, "do not print a sign-in link; use this if the output is logged")
+	f.BoolVar(&o.noLink, "no-link", false, "do not print a sign-in link")
 
 	f.StringVar(&c.OIDC.Issuer, "oidc-issuer", "", "the issuer `URL` of an OpenID Connect provider")
 	f.StringVar(&c.OIDC.ClientID, "oidc-client-id", "", "the client `ID` at the provider")

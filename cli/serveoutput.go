@@ -12,14 +12,23 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )
 
-// writesToSystemLog reports whether systemd may be collecting the output, where a sign-in link must not appear.
-func (a *app) writesToSystemLog() bool {
+// outputMayBeShared reports whether other users may read the output, where a sign-in link must not appear. A pipe or a socket
+// mostly ends in a log, unless a program has asked for JSON.
+func (a *app) outputMayBeShared() bool {
 	file, ok := output.Bare(a.Out).(*os.File)
-	if !ok || a.Env("JOURNAL_STREAM") == "" {
+	if !ok {
 		return false
 	}
-	info, err := file.Stat() // terminals of a desktop inherit the variable
-	return err != nil || info.Mode().Type() == os.ModeSocket
+	switch info, err := file.Stat(); {
+	case err != nil:
+		return true
+	case info.Mode().IsRegular():
+		return info.Mode()&0o044 != 0
+	case info.Mode().Type() == os.ModeSocket && a.Env("JOURNAL_STREAM") != "":
+		return true
+	default:
+		return info.Mode()&os.ModeCharDevice == 0 && !a.global.json
+	}
 }
 
 // serveOutput writes the server's messages, which come from many goroutines.
