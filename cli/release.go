@@ -54,7 +54,7 @@ site's scripts and secrets. If you have cleaned up manually, discard them with -
 	o.network.flags(f)
 	acceptFlag(f, &o.Accept)
 	f.BoolVar(&all, "all", false, "revert all listed changes")
-	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service even if a package installation on them is unfinished")
+	f.StringSliceVar(&unfinished, "allow-unfinished", nil, "return these `HOSTS` to service even if an installation or manual work is unfinished")
 	f.BoolVar(&forget, "forget", false, "discard the pending cleanup actions of hooks and scripts without running them")
 	f.StringArrayVar(&o.Arguments, "arg", nil, "set an argument that is missing from the run record: `NAME=VALUE`; can be repeated")
 	f.StringVar(&o.Script.File, "script", "", "path of the run's Lua runbook `FILE` on this machine")

@@ -134,6 +134,31 @@ func TestScenarioMaintenanceOutlivesItsRun(t *testing.T) {
 	})
 }
 
+func TestScenarioAReleaseDoesNotEndManualWork(t *testing.T) {
+	for _, end := range []string{"repaired", "dead"} {
+		t.Run(end, func(t *testing.T) {
+			inWorkshop(t, three(withCeph), func(t *testing.T, w workshop) {
+				ended := w.handOver("")
+				w.c.interrupt()
+				require.Contains(t, <-ended, "exit 130\n")
+				require.Contains(t, w.c.expect(refused, "release", "--all"), "reserved the node for manual work")
+				w.requireOut()
+				if end == "repaired" {
+					w.c.expect(done, "release", "pve1")
+					w.requireBack()
+					return
+				}
+				w.lab.Machine("pve1").PowerOff()
+				w.must("pve2", "sleep 60")
+				require.Contains(t, w.c.expect(refused, "release", "pve1"), "--allow-unfinished pve1")
+				require.Contains(t, w.must("pve2", "ceph osd dump -f json"), "noout")
+				_, out := w.c.run("release", "pve1", "--allow-unfinished", "pve1")
+				require.NotContains(t, w.must("pve2", "ceph osd dump -f json"), "noout", out)
+			})
+		})
+	}
+}
+
 func TestScenarioMaintenanceIsTakenOver(t *testing.T) {
 	inWorkshop(t, three(), func(t *testing.T, w workshop) {
 		ended := w.handOver("")

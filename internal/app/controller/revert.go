@@ -30,7 +30,7 @@ import (
 type Selection struct {
 	RunsAndHosts []string // the command's arguments: run IDs and host names
 	All          bool
-	// Unfinished are the hosts that may return to service in the middle of an installation.
+	// Unfinished are the hosts that may return to service in the middle of an installation or of manual work.
 	Unfinished []string
 	// Forget discards the pending undos of hooks and scripts without running them.
 	Forget bool
@@ -283,7 +283,7 @@ func (s *session) revertScope(ctx context.Context, store *journal.Store, selecti
 	if selection.Forget { // --forget only discards the undos, so no node has to be fit
 		return s.runUndos(ctx, selection, scope, nil)
 	}
-	unfit, err := s.findUnfit(ctx, store, scope, selection.Unfinished)
+	unfit, err := s.findUnfit(ctx, store, scope, selection)
 	if err != nil {
 		return nil, err
 	}

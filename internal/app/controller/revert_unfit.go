@@ -44,8 +44,8 @@ type unfitNode struct {
 
 type unfitNodes []unfitNode
 
-// findUnfit checks the nodes of a release. allowed are the nodes of --allow-unfinished.
-func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope releaseScope, allowed []string) (unfitNodes, error) {
+// findUnfit checks the nodes of a release.
+func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope releaseScope, selection Selection) (unfitNodes, error) {
 	var events []event.Event
 	for _, id := range runsOf(scope.undos) {
 		record, err := store.Load(id)
@@ -59,13 +59,36 @@ func (s *session) findUnfit(ctx context.Context, store *journal.Store, scope rel
 		return scope.drains(node) || slices.Contains(subjectsOf(scope.undos), node)
 	})
 	checked := wait.All(nodes, 64, func(node string) unfitNode {
-		n := s.checkFitness(ctx, node, events, allowed)
+		if n := s.checkManualWork(ctx, node, scope, selection); n.isRefused() {
+			return n
+		}
+		n := s.checkFitness(ctx, node, events, selection.Unfinished)
 		if n.isRefused() {
 			s.adviseRollback(ctx, store, n)
 		}
 		return n
 	})
 	return lists.Filter(checked, unfitNode.isRefused), nil
+}
+
+// checkManualWork refuses a node that is reserved for manual work, unless the command names the node or its run, and the node
+// responds. Otherwise Ceph would move the data of a node that is off, or guests would return to a node that is about to lose power.
+func (s *session) checkManualWork(ctx context.Context, node string, scope releaseScope, selection Selection) unfitNode {
+	hold, reserved := lists.Find(scope.undos, func(p event.Pending) bool { return p.ID == upgrade.HoldID(node) })
+	if !reserved || slices.Contains(selection.Unfinished, node) {
+		return unfitNode{}
+	}
+	saw := "run " + hold.Run + " has reserved the node for manual work"
+	if _, err := s.net.Conn(ctx, node); err != nil {
+		saw += ", and the node is not responding"
+	} else if !selection.All {
+		return unfitNode{}
+	}
+	return unfitNode{name: node, refusals: module.Refusals{{
+		Host: node, Gate: "return " + node + " to service", Saw: saw, Want: "finished work", Look: "pxrun runs show " + hold.Run,
+		Fix:      "when the work is done and the node is up: pxrun resume " + hold.Run + s.c.Hint(s.req),
+		Override: allowUnfinishedFlag(selection.Unfinished, node),
+	}}}
 }
 
 // checkFitness checks a node's installation, and then its API and tools. events are those of the runs being reverted.
@@ -155,7 +178,7 @@ func (s *session) adviseRollback(ctx context.Context, store *journal.Store, n un
 func (s *session) checkInstallation(ctx context.Context, node string, events []event.Event, allowed []string) unfitNode {
 	refusal := &module.Refusal{
 		Host: node, Gate: "return " + node + " to service", Want: "no unfinished installation", Look: major.UnfinishedLook,
-		Override: "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), node), ","),
+		Override: allowUnfinishedFlag(allowed, node),
 	}
 	conn, err := s.net.Conn(ctx, node)
 	if err != nil {
@@ -174,6 +197,10 @@ func (s *session) checkInstallation(ctx context.Context, node string, events []e
 		n.permits = startsGuest
 	}
 	return n
+}
+
+func allowUnfinishedFlag(allowed []string, node string) string {
+	return "--allow-unfinished " + strings.Join(append(slices.Clone(allowed), node), ",")
 }
 
 // checkInstallationInJournals judges a node that does not respond, and completes refusal if the node is unfit. Such a
