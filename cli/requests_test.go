@@ -75,7 +75,7 @@ func TestARequestOfALuaRunbookIsAChange(t *testing.T) {
 		{flags: "--check", got: "GET", says: "send a DELETE request", code: exitChanges},
 		{typed: "n\n", got: "GET", says: "not approved", code: exitFailed},
 		{typed: "y\n", got: "GET DELETE", says: "Done. 1 change outside the hosts."},
-		{got: "GET DELETE", says: "sent without approval"},
+		{got: "GET", says: "no terminal to ask for approval", code: exitFailed},
 		{flags: "--auto-approve --json", got: "GET DELETE", says: `"sent":[{"step":"r.lua/delete","kind":"request"`},
 	} {
 		out, got := w.run(c.code, c.typed, "run r.lua --http "+c.flags)

@@ -69,9 +69,8 @@ type scriptPass struct {
 
 	binding sync.Mutex // serializes bindBlocks
 
-	asking         sync.Mutex // serializes the prompts for approval
-	approvedAll    bool       // the user has approved all further tasks
-	warnUnapproved sync.Once  // warns of HTTP requests that are sent without approval
+	asking      sync.Mutex // serializes the prompts for approval
+	approvedAll bool       // the user has approved all further tasks
 }
 
 func (s *session) newScriptRun(series *engine.Series) *scriptRun {

@@ -66,25 +66,12 @@ func (s *scriptRun) runExternalAction(ctx context.Context, a outside.Action, sen
 // approveSending returns nil if the action may be sent.
 func (s *scriptRun) approveSending(ctx context.Context, a outside.Action, p *engine.Plan) error {
 	hasApprovedPlan := s.approvedPlan != nil
-	canGetApproval := hasApprovedPlan || s.c.Prompter != nil || s.req.AutoApprove
-	switch {
-	case hasApprovedPlan && a.Kind.Informs(): // A report or message depends on results that the plan may lack.
+	canGetApproval := s.c.Prompter != nil || s.req.AutoApprove
+	// A report or message depends on results that the plan may lack, and cron jobs that change nothing do not pass --auto-approve.
+	if a.Kind.Informs() && (hasApprovedPlan || !canGetApproval) {
 		return nil
-	case canGetApproval:
-		return s.approveChanges(ctx, p, replay.CallOf(ctx))
-	case a.Kind.Informs():
-		return nil
-	default: // Allow the request, because cron jobs that change no host do not pass --auto-approve.
-		return s.warnOnceOfUnapprovedRequests(ctx)
 	}
-}
-
-func (s *scriptRun) warnOnceOfUnapprovedRequests(ctx context.Context) (err error) {
-	s.warnUnapproved.Do(func() {
-		const text = "requests are sent without approval, since there is no terminal; use --auto-approve, or --check to preview them"
-		err = s.bus.Emit(ctx, "", "", event.Warning{Text: text})
-	})
-	return err
+	return s.approveChanges(ctx, p, replay.CallOf(ctx))
 }
 
 // recordForTakeover starts to copy the run's journal to its hosts. Without that copy, another controller that takes the run
