@@ -183,23 +183,27 @@ func (w *worker) finish(ctx context.Context, d Delivery) {
 	}
 	w.cfg.Log.Log(ctx, level, "a push was handled", "site", w.hook.Site, "commit", d.Commit, "state", d.State, "reason", d.Reason)
 	w.warnUnrecorded(errors.Join(w.cfg.Audit.Record(w.entry(d, outcome)), w.history.update(d)))
-	if d.State == Failed && d.Run == "" { // a run sends its own messages
-		w.reportFailure(ctx, d)
+	if d.State == Held || d.State == Failed && d.Run == "" { // a run sends its own messages
+		w.reportUnapplied(ctx, d)
 	}
 }
 
-// reportFailure sends one message for each commit and cause.
-func (w *worker) reportFailure(ctx context.Context, d Delivery) {
-	what := "was not updated from git"
+// reportUnapplied sends one message for each commit and cause.
+func (w *worker) reportUnapplied(ctx context.Context, d Delivery) {
+	what, outcome := "was not updated from git", "failed"
 	effect := "Schedules continue with the old files."
 	if w.checkout.precedes(ctx, d.Commit, "HEAD") {
 		what = "was updated from git, but the push failed"
 		effect = "Schedules use the new files. Runbook " + w.hook.Runbook + " was not applied."
 	}
+	if d.State == Held {
+		what, outcome = "was updated from git, but its plan needs an administrator", "is held"
+		effect += " Review and apply its plan on the web page."
+	}
 	w.cfg.Fleet.Notify(ctx, w.hook.Site, notify.Message{
 		ID: fmt.Sprintf("push/%s/%.8x", d.Commit, sha256.Sum256([]byte(d.Reason))), Event: event.MomentAttention,
 		Subject: "pxrun: site " + w.hook.Site + " " + what,
-		Body:    fmt.Sprintf("The push of commit %.12s failed: %s\n%s", d.Commit, d.Reason, effect),
+		Body:    fmt.Sprintf("The push of commit %.12s %s: %s\n%s", d.Commit, outcome, d.Reason, effect),
 	})
 }
 

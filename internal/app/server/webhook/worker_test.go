@@ -274,6 +274,16 @@ func TestAFolderThatCannotBeWrittenIsNamed(t *testing.T) {
 	require.ErrorContains(t, writable("/proc"), "ReadWritePaths=/proc") // not even root can write there
 }
 
+func TestScenarioAHeldPlanIsNotified(t *testing.T) {
+	inWorld(t, ActionApply, func(t *testing.T, w *world) {
+		w.write(filepath.Join(w.origin, "north", "notify.hcl"), "secret \"hook\" { env = \"HOOK\" }\nnotify \"ops\" { url = secret.hook }\n")
+		w.push(w.commit("path = \"/etc/greeting\"\nstate = \"absent\""), Unchanged, "")
+		require.Zero(t, w.messages.Load())
+		w.push(w.commit("path = \"/etc/debian_version\"\nstate = \"absent\""), Held, "cannot be undone")
+		require.EqualValues(t, 1, w.messages.Load())
+	})
+}
+
 func TestScenarioAFailedUpdateIsNotifiedOnce(t *testing.T) {
 	inWorld(t, ActionPlan, func(t *testing.T, w *world) {
 		w.write(filepath.Join(w.origin, "north", "notify.hcl"), "secret \"hook\" { env = \"HOOK\" }\nnotify \"ops\" { url = secret.hook }\n")
