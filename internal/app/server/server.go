@@ -4,6 +4,7 @@ package server
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"log"
 	"net"
@@ -25,6 +26,7 @@ type Server struct {
 	certificate *certificate // nil without TLS
 	limits      *limits
 	crossOrigin http.CrossOriginProtection
+	cookieKey   string
 
 	audit    *access.Audit
 	tokens   *access.Tokens
@@ -39,7 +41,7 @@ type Server struct {
 
 // New checks the configuration, and opens the tokens, the audit log and the certificate.
 func New(c Config) (s *Server, err error) {
-	s = &Server{config: c, limits: newLimits(), stopping: make(chan struct{})}
+	s = &Server{config: c, limits: newLimits(), cookieKey: rand.Text(), stopping: make(chan struct{})}
 	if s.audit, err = access.OpenAudit(c.Dir); err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		s.link = access.NewLink(s.config.LinkPerson, func(secret string) { s.config.ShowLink(base + secret) })
 	}
 	server := &http.Server{
-		Handler: s, ConnState: s.limitConnections, ErrorLog: log.New(httpLog{s}, "", 0), MaxHeaderBytes: maxHeaderBytes,
+		Handler: s, ConnContext: withPeerUser, ConnState: s.limitConnections, ErrorLog: log.New(httpLog{s}, "", 0), MaxHeaderBytes: maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		HTTP2: &http.HTTP2Config{WriteByteTimeout: writeTimeout},
 	}
