@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +38,23 @@ func (d *Document) Sources(rb *engine.Runbook, salt string) map[string]string {
 		h := hmac.New(sha256.New, []byte(salt))
 		_, _ = h.Write(content) // a hash does not fail
 		prints[name] = hex.EncodeToString(h.Sum(nil)[:8])
+	}
+	return prints
+}
+
+// SourcesToStore is Sources for a run's record, which is copied to hosts. A file with a secret gets a checkout.SlowSum of its
+// fingerprint, so that guessing the secret is expensive. redact shows which texts hold a secret.
+func (d *Document) SourcesToStore(rb *engine.Runbook, salt string, redact func(string) string) map[string]string {
+	prints := d.Sources(rb, salt)
+	for path := range d.reads {
+		path = d.locate(path)
+		name := checkout.PathFrom(d.folder(), path)
+		if info, err := os.Stat(path); prints[name] == "" || err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if text, err := os.ReadFile(path); err != nil || redact(string(text)) != string(text) {
+			prints[name] = checkout.SlowSum(name, prints[name])
+		}
 	}
 	return prints
 }

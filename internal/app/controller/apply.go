@@ -172,7 +172,8 @@ func (s *session) recordApprovedPlan(ctx context.Context, run *journal.Run, plan
 		s.req.guests.recordIn(m)
 		s.guestIdentities.recordIn(m)
 		if s.req.Script.File == "" {
-			m.Arguments, m.Withheld, m.Sources = s.publicArguments(), s.withheld(), s.doc.Sources(s.book, m.ID)
+			m.Arguments, m.Withheld = s.publicArguments(), s.withheld()
+			m.Sources = s.doc.SourcesToStore(s.book, m.ID, s.c.Secrets.Redact)
 		}
 	}); err != nil {
 		s.engine.Abandon(ctx, "the arguments could not be recorded")

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/suggest"
+	"github.com/pxrun/pxrun/internal/plan/checkout"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 )
 
@@ -401,7 +402,7 @@ func changedSources(approved, now map[string]string, ignoredVars []string) []str
 	ignored := lists.Map(ignoredVars, func(assignment string) string { return "var." + assignedName(assignment) })
 	names := lists.SortedSet(slices.Collect(maps.Keys(approved)), slices.Collect(maps.Keys(now)))
 	return slices.DeleteFunc(names, func(name string) bool {
-		return approved[name] == now[name] || slices.Contains(ignored, name)
+		return approved[name] == now[name] || checkout.IsSlowSumOf(approved[name], name, now[name]) || slices.Contains(ignored, name)
 	})
 }
 

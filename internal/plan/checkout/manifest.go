@@ -63,6 +63,14 @@ func (m *Manifest) sum(method, name, content string) string {
 	return fmt.Sprintf("%s:%x", method, sum)
 }
 
+// SlowSum fingerprints a file that has a secret, for a record without a manifest. content must include a salt.
+func SlowSum(name, content string) string { return new(Manifest).sum(slowMethod, name, content) }
+
+// IsSlowSumOf reports whether sum is the SlowSum of a content.
+func IsSlowSumOf(sum, name, content string) bool {
+	return strings.HasPrefix(sum, slowMethod+":") && sum == SlowSum(name, content)
+}
+
 func (m *Manifest) matches(sum, name, content string) bool {
 	method, _, ok := strings.Cut(sum, ":")
 	return ok && m.sum(method, name, content) == sum
