@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -70,10 +71,28 @@ func (o *Outbox) Items(m Message, to []Target) []outbox.Item {
 		items = append(items, outbox.Item{
 			ID: m.ID, To: t.Name, Moment: m.Event, Subject: o.redact(m.Subject),
 			Body:    characters.fit(o.redact(o.Pages.LinkedBody(m)), outbox.MaxBody),
-			Created: o.Now(), Expires: m.Expires, Claim: m.Claim,
+			Created: o.Now(), Expires: m.Expires, Claim: m.Claim, Destination: t.destination(), Origin: digest(o.File),
 		})
 	}
 	return items
+}
+
+// destination tells blocks of the same name apart. It is short and omits the login, so that it is of no use for guessing a secret.
+func (t Target) destination() string {
+	u, err := url.Parse(strings.TrimSpace(t.URL.Reveal()))
+	if err != nil || t.URL.Empty() {
+		return "" // a controller that has a valid URL must send the item
+	}
+	u.User = nil
+	return digest(u.String())[:4]
+}
+
+// isForeign reports whether an item is for another site's block of the same name. But the controllers of one site may differ in their
+// URL too, so an abandoned item is sent anyway.
+func (o *Outbox) isForeign(item outbox.Item, now time.Time) bool {
+	own, found := lists.Find(o.Targets, func(t Target) bool { return t.Name == item.To })
+	goesElsewhere := found && item.Destination != "" && item.Destination != own.destination()
+	return goesElsewhere && item.Origin != digest(o.File) && now.Before(item.AbandonedAt()) && !item.Stale(now)
 }
 
 // route gives each target the first of some alternatives that it asks for.
@@ -258,9 +277,19 @@ func (o *Outbox) share(ctx context.Context, change func(*outbox.Box, time.Time))
 	var look time.Time
 	err := o.Shared(ctx, func(b *outbox.Box, now time.Time) {
 		b.Merge(mine)
+		foreign := outbox.Box{Waiting: lists.Filter(b.Waiting, func(i outbox.Item) bool { return o.isForeign(i, now) })}
+		b.Remove(foreign)
 		change(b, now)
 		b.Trim(now)
-		if look = o.next(b, now); !look.IsZero() {
+		look = o.next(b, now)
+		for _, item := range foreign.Waiting {
+			if at := item.AbandonedAt(); look.IsZero() || at.Before(look) {
+				look = at
+			}
+		}
+		b.Add(foreign.Waiting...)
+		b.Trim(now)
+		if !look.IsZero() {
 			look = o.Now().Add(look.Sub(now)) // from the nodes' clock to this one
 		}
 	})

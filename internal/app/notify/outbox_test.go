@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -134,6 +135,34 @@ func TestAnotherControllerDeliversWhatOneCouldNot(t *testing.T) {
 		s.tick(ann, time.Minute, 5*time.Minute)
 		require.Equal(t, []string{"pager: one"}, s.got)
 	})
+}
+
+func TestAnotherURLGetsAMessageOnlyFromItsOwnSiteOrIfItIsAbandoned(t *testing.T) {
+	withURL := func(process func() *notify.Outbox, to string) func() *notify.Outbox {
+		return func() *notify.Outbox {
+			o := process()
+			o.Targets[0].URL = secret.New("token@" + to)
+			return o
+		}
+	}
+	for _, end := range []string{"pager", "corrected", "other"} {
+		inSite(t, func(t *testing.T, s *site) {
+			ann, bob := s.machine("ann"), withURL(s.machine("bob"), "other")
+			s.refuse = down("pager")
+			s.page(ann(), "one")
+			s.page(bob(), "two")
+			for range 60 {
+				s.tick(ann, time.Minute, time.Minute)
+				s.page(bob())
+			}
+			s.got = slices.DeleteFunc(s.got, func(m string) bool { return strings.HasPrefix(m, "chat") })
+			require.Equal(t, []string{"other: two"}, s.got)
+
+			s.refuse = nil
+			s.tick(map[string]func() *notify.Outbox{"pager": ann, "corrected": withURL(ann, end), "other": bob}[end], time.Minute, time.Hour)
+			require.Equal(t, []string{"other: two", end + ": one"}, s.got)
+		})
+	}
 }
 
 func TestAMessageThatItsServiceRefusesBlocksNoOther(t *testing.T) {

@@ -26,6 +26,10 @@ type Item struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Claim is set in the last message of a scheduled run: the token of the claim that its process held. See Supersede.
 	Claim string `json:"claim,omitempty"`
+	// Destination and Origin are short digests of the block's URL, and of the site's place on the machine that made the item. Items of
+	// earlier releases have neither, and belong to every site.
+	Destination string `json:"destination,omitempty"`
+	Origin      string `json:"origin,omitempty"`
 
 	Tries int    `json:"tries,omitempty"`
 	Error string `json:"error,omitempty"` // of the last try
@@ -64,6 +68,7 @@ const (
 	minPause, maxPause = 15 * time.Second, 30 * time.Minute
 	// firstTryWithin is how long a question that was answered at once is still sent.
 	firstTryWithin = time.Minute
+	abandonedAfter = 10 * time.Minute
 
 	// Limits that keep a box far below the size of a file in /etc/pve.
 	maxPerBlock = 30
@@ -148,6 +153,11 @@ func (i Item) Stale(now time.Time) bool {
 		return age > KeepFor
 	}
 	return !now.Before(i.Expires) && (i.Tries > 0 || age > firstTryWithin)
+}
+
+// AbandonedAt is when an item's own controllers count as gone, because none has tried to send it.
+func (i Item) AbandonedAt() time.Time {
+	return wallclock.Later(i.Created, wallclock.Later(i.Retry, i.Held)).Add(abandonedAfter)
 }
 
 // holds reports whether an item keeps the controllers off its block. It may be stale: a question can be answered while
