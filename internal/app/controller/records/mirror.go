@@ -56,16 +56,17 @@ type Mirror struct {
 	running conc.WaitGroup
 	warning sync.Once
 
-	mu      sync.Mutex
-	keepers map[string]*keeper
-	groups  map[string][]string // candidates by cluster
-	pinned  []string            // hosts without a cluster that have a temporary change
-	steps   map[string][]string // hosts of the tasks under way
-	atWork  map[string]bool     // hosts in their turn of a rolling block
-	version version
-	header  header // revision 0 until the mirror has started
-	settled bool
-	encoded encoded // for the latest write
+	mu          sync.Mutex
+	keepers     map[string]*keeper
+	groups      map[string][]string // candidates by cluster
+	pinned      []string            // hosts without a cluster that have a temporary change
+	steps       map[string][]string // hosts of the tasks under way
+	atWork      map[string]bool     // hosts in their turn of a rolling block
+	scriptUndos map[string]bool     // the IDs of the undos of hooks and scripts
+	version     version
+	header      header // revision 0 until the mirror has started
+	settled     bool
+	encoded     encoded // for the latest write
 	// Sizes of the journal: up to barrier it must be on the nodes before a change begins, up to due within linger.
 	barrier, due int64
 	superseded   bool
@@ -80,7 +81,7 @@ func NewMirror(cfg Config) *Mirror {
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Mirror{
 		cfg: cfg, wake: make(chan struct{}, 1), stop: stop, keepers: map[string]*keeper{}, groups: map[string][]string{},
-		steps: map[string][]string{}, atWork: map[string]bool{}, unsettled: map[string]version{},
+		steps: map[string][]string{}, atWork: map[string]bool{}, scriptUndos: map[string]bool{}, unsettled: map[string]version{},
 	}
 	m.running.Go(func() { m.beat(ctx) })
 	return m
@@ -140,6 +141,7 @@ func (m *Mirror) start() error {
 	}
 	for _, p := range m.cfg.Run.History().Pending {
 		m.coverUndo(p.Undo.Host)
+		m.scriptUndos[p.ID] = p.Undo.Origin != nil
 	}
 	meta := m.cfg.Run.Meta()
 	m.version, m.header = versionOf(meta), header{Revision: 1, Meta: m.cfg.Export(meta)}
@@ -175,6 +177,7 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 	case event.UndoRegistered:
 		m.coverUndo(e.Host)
 		if b.Undo.Origin != nil { // a script makes its change without a further announcement
+			m.scriptUndos[b.ID] = true
 			m.soon()
 			m.barrier = m.due
 			return m.start()
@@ -196,7 +199,10 @@ func (m *Mirror) Handle(_ context.Context, e event.Event) error {
 			return m.start()
 		}
 	case event.UndoDone:
-		if m.soon(); len(m.cfg.Run.Meta().Resumed) == 0 { // a resumed run needs the lease first
+		if m.soon(); b.ByChange && m.scriptUndos[b.ID] { // a successor must not revert work that has succeeded
+			m.barrier = m.due
+		}
+		if len(m.cfg.Run.Meta().Resumed) == 0 { // a resumed run needs the lease first
 			m.cover(e.Host)
 			return m.start()
 		}
