@@ -247,7 +247,9 @@ func (r clusterRestore) onbootSteps() []module.Change {
 		restore := func(ctx context.Context, g guest.Guest) error { return r.restoreOnbootOrShutDown(ctx, t, g) }
 		return onlyWarn(ctx, t, forGuestsByNode(ctx, guests, restore))
 	}
-	return []module.Change{r.newStep("onboot", summary, restoreAll)}
+	step := r.newStep("onboot", summary, restoreAll)
+	step.Impact.Stops = stopsOf(unwanted).Stops
+	return []module.Change{step}
 }
 
 // onlyWarn makes a failure a warning, unless the run must end.
