@@ -55,6 +55,19 @@ func (s *session) skippedResponseTable(l *lua.LState, r skippedResponse) (lua.LV
 	return response, s.meter.alloc(2*tableCost + objectCost + int64(len(r.request)))
 }
 
+// storableResults replaces a skippedResponse, which cannot be recorded, with its status. A resume in the lab needs that.
+func storableResults(l *lua.LState, results []Value, converted []lua.LValue) []lua.LValue {
+	if len(results) != 1 {
+		return converted
+	}
+	if _, skipped := results[0].(skippedResponse); !skipped {
+		return converted
+	}
+	response := l.CreateTable(0, 1)
+	response.RawSetString("status", lua.LNumber(http.StatusOK))
+	return []lua.LValue{response}
+}
+
 // tolerateSkippedRequests reports a script as skipped if its result or error may be due to a missing response. Errors
 // from hosts and exceeded limits are returned unchanged.
 func (s *session) tolerateSkippedRequests(result Result, err error) (Result, error) {

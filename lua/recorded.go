@@ -185,7 +185,7 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 	}
 
 	if scope.IsRecording() { // A plan records nothing.
-		outcome := s.outcomeOf(scope, name, args, luaResults, err)
+		outcome := s.outcomeOf(scope, name, args, storableResults(l, results, luaResults), err)
 		// A resume compares each read with the present state. Lua's wait() polls, so its reads are expected to change.
 		if insideWait := s.waits[l] != 0; !insideWait {
 			outcome.ListsGuests = name == "cluster:guests"
