@@ -133,7 +133,8 @@ func maskedFields(t reflect.Type) (fields []maskedField) {
 		case !f.IsExported(), slices.Contains(identifiers, f.Name), slices.Contains(identifiers, "*"):
 		case t == reflect.TypeFor[module.Showing]() && f.Name == "Data":
 			fields = append(fields, maskedField{i, func(v reflect.Value, redact func(string) string) { setAny(v, redactLarge(v.Interface(), redact)) }})
-		case f.Type.Kind() == reflect.Interface && f.Tag.Get("json") == "-": // a Go value that only the sender uses
+		// Only the sender uses these Go values. A sink that kept a change's functions would keep the cluster's state of that time.
+		case f.Type.Kind() == reflect.Func, f.Type.Kind() == reflect.Interface && f.Tag.Get("json") == "-":
 			fields = append(fields, maskedField{i, func(v reflect.Value, _ func(string) string) { v.SetZero() }})
 		default:
 			fields = append(fields, maskedField{i, mask})

@@ -94,7 +94,7 @@ func (f Family) uses(e entry) bool { return e.family == anyFamily || e.family ==
 func (f Family) Judge(read string, exit int, answer []byte) (clean []byte, found List) {
 	for _, e := range byRead()[read] {
 		answered := exit == 0 || exit == e.exit
-		if !answered || !f.uses(e) || e.isFlawless(answer) {
+		if !answered || !f.uses(e) || e.shape.isFlawless(e.flawless, answer) {
 			continue
 		}
 		text, unknown := e.shape(string(answer))

@@ -33,10 +33,10 @@ func (m *memo) recall(hash uint64, judge func() bool) bool {
 	return verdict
 }
 
-// isFlawless reports whether an answer has the entry's form, and has no warnings to remove.
-func (e entry) isFlawless(answer []byte) bool {
-	return e.flawless.recall(maphash.Bytes(memoSeed, answer), func() bool {
-		text, unknown := e.shape(string(answer))
+// isFlawless reports whether an answer has the shape, and has no warnings to remove. known has the shape's earlier verdicts.
+func (s shape) isFlawless(known *memo, answer []byte) bool {
+	return known.recall(maphash.Bytes(memoSeed, answer), func() bool {
+		text, unknown := s(string(answer))
 		return unknown == "" && len(text) == len(answer)
 	})
 }

@@ -116,12 +116,15 @@ func all(shapes ...shape) shape {
 
 // sections judges each part that follows a line with the prefix start, up to a line with the prefix end.
 func sections(start, end string, s shape) shape {
+	var known memo // Between two reads, few parts change.
 	return func(text string) (string, string) {
 		for _, part := range strings.Split("\n"+text, "\n"+start)[1:] {
 			part, _, _ = strings.Cut(part, "\n"+end)
 			_, part, _ = strings.Cut(part, "\n")
-			if _, unknown := s(part); unknown != "" {
-				return "", unknown
+			if !s.isFlawless(&known, []byte(part)) {
+				if _, unknown := s(part); unknown != "" {
+					return "", unknown
+				}
 			}
 		}
 		return text, ""

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/memo"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -98,6 +99,9 @@ func Parse(node string, result transport.Result) (*State, error) {
 	return Of(node, answers), nil
 }
 
+// parsedResources spares the polls of a drain the parsing of a long file that seldom changes.
+var parsedResources = memo.Of[[]Resource]{Limit: 16}
+
 // Of makes a state of answers. A file that is there and makes no sense is an entry of Unread: a gate that rests on it
 // counts as closed.
 func Of(node string, answers frame.Answers) *State {
@@ -118,7 +122,8 @@ func Of(node string, answers frame.Answers) *State {
 		}
 		s.Quorate = strings.TrimSpace(string(text("quorate"))) == "755"
 	}
-	s.Resources, s.Groups, s.Rules = ParseResources(text("resources")), ParseGroups(text("groups")), ParseRules(text("rules"))
+	s.Resources = slices.Clone(parsedResources.Get(string(text("resources")), func(text string) []Resource { return ParseResources([]byte(text)) }))
+	s.Groups, s.Rules = ParseGroups(text("groups")), ParseRules(text("rules"))
 	if t := text("manager"); len(strings.TrimSpace(string(t))) > 0 {
 		if s.Manager, err = ParseManager(t); err != nil {
 			s.Unread["manager"] = err.Error()
