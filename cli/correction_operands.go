@@ -46,7 +46,10 @@ func (c *correction) correctOperands() {
 	typed := c.words
 	c.words = nil
 	for i, word := range typed {
-		runbook := c.site.runbookFor(word)
+		var runbook string
+		if !exists(word) { // The search loads the site again, which takes as long as its refusal did.
+			runbook = c.site.runbookFor(word)
+		}
 		switch {
 		case isYAML(word):
 			c.block("pxrun runs runbooks in HCL or Lua, not playbooks. See docs/guides/from-ansible.md.")

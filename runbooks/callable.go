@@ -195,7 +195,7 @@ func (bu *builder) expand(called *hcl.Block, b *hcl.Block, p position) ([]engine
 	}
 	inner.objectPrefix, inner.plainNames = bu.objectPrefix, l.plainNames(called, content)
 	if bu.plainNames == nil || !*bu.plainNames {
-		inner.objectPrefix += strings.NewReplacer("[", ".", "]", "").Replace(label) + "." // web[a] is an item
+		inner.objectPrefix += strings.ReplaceAll(strings.ReplaceAll(label, "[", "."), "]", "") + "." // web[a] is an item
 	}
 	inner.env = l.newEnvironment(called.DefRange.Filename, bu.cluster)
 	inner.passed = bu.passedBy(b)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/engine"
@@ -61,17 +62,32 @@ func (a *arguments) namedAfterTask() bool {
 
 // nameArgument is the argument of a module whose default is the task's name; "" if it has none.
 func nameArgument(m module.Module) string {
-	// Look for an optional field that identifies the object in Proxmox VE, which the option "key" of its pve tag says.
-	if t := reflect.TypeOf(m.NewArgs()); t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
+	t := reflect.TypeOf(m.NewArgs())
+	key, known := optionalKeys.Load(t)
+	if !known {
+		key, _ = optionalKeys.LoadOrStore(t, optionalKey(t))
+	}
+	if key != "" {
+		return key.(string)
+	}
+	if _, has := m.Args().Field(namedBy[m.Spec().Name]); has {
+		return namedBy[m.Spec().Name]
+	}
+	return ""
+}
+
+// optionalKeys has the results of optionalKey. Nested calls of runbooks ask for each task many times.
+var optionalKeys sync.Map
+
+// optionalKey finds an optional field that identifies the object in Proxmox VE, which the option "key" of its pve tag says.
+func optionalKey(t reflect.Type) string {
+	if t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
 		for _, f := range reflect.VisibleFields(t.Elem()) {
 			name, optional := strings.CutSuffix(f.Tag.Get("hcl"), ",optional")
 			if optional && strings.Contains(f.Tag.Get("pve"), ",key") {
 				return name
 			}
 		}
-	}
-	if _, has := m.Args().Field(namedBy[m.Spec().Name]); has {
-		return namedBy[m.Spec().Name]
 	}
 	return ""
 }

@@ -24,12 +24,13 @@ const runtimeMinimum = 4 << 20
 // tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
 const tickPercent = 800
 
-// How far the garbage of validate and import may grow with the heap, which holds a whole site. With a fixed amount, the number of
-// collections and the cost of each would both grow with the site.
+// The garbage may grow with a heap that holds a large site. With a fixed amount, the number of collections and the cost of each
+// would both grow with the site.
 const (
-	sitePercent     = 200
-	validateGarbage = 40 << 20
-	importGarbage   = 96 << 20
+	siteGarbage = 96 << 20
+	sitePercent = 200
+	// smallHeap is the size up to which other commands prefer little memory to few collections.
+	smallHeap = 24 << 20
 )
 
 // Tune suits the collector to the command.
@@ -38,10 +39,8 @@ func Tune(args []string) {
 	switch {
 	case has("schedule") && has("tick"):
 		debug.SetGCPercent(tickPercent)
-	case has("import"), has("init"):
-		keepSmall(growingTo(importGarbage))
-	case has("validate"):
-		keepSmall(growingTo(validateGarbage))
+	case has("import"), has("init"), has("validate"):
+		keepSmall(percentForSite)
 	default:
 		keepSmall(percentFor)
 	}
@@ -72,15 +71,14 @@ func scanned() (bytes uint64) {
 	return bytes
 }
 
-// growingTo is percentFor with up to so many bytes of garbage.
-func growingTo(garbage uint64) func(scanned, collections uint64) int {
-	return func(scanned, collections uint64) int {
-		return max(percentFor(scanned, collections), min(sitePercent, int(garbage*100/max(scanned, runtimeMinimum))))
-	}
+// percentForSite is percentFor for a command that ends soon, and does little besides loading a site.
+func percentForSite(scanned, collections uint64) int {
+	return max(percentFor(scanned, collections), min(sitePercent, int(siteGarbage*100/max(scanned, runtimeMinimum))))
 }
 
 // percentFor is the percentage of the scanned bytes that allows the garbage due after so many collections.
 func percentFor(scanned, collections uint64) int {
-	garbage := min(minGarbage+collections*garbageStep, maxGarbage)
+	forSize := min(scanned-min(scanned, smallHeap), siteGarbage)
+	garbage := max(min(minGarbage+collections*garbageStep, maxGarbage), forSize)
 	return max(gcPercent, int(garbage*100/max(scanned, runtimeMinimum)))
 }

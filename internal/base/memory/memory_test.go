@@ -17,7 +17,8 @@ func TestGarbageGrowsWithCollectionsAndLargeHeapsStaySmall(t *testing.T) {
 		{8 * mib, 16, 150},
 		{8 * mib, 1_000_000, 800},
 		{0, 1_000_000, 1600},
-		{110 * mib, 0, gcPercent},
+		{24 * mib, 0, 33},
+		{96 * mib, 0, 75},
 		{440 * mib, 1_000_000, gcPercent},
 	} {
 		require.Equal(t, c.want, percentFor(c.scanned, c.collections), "%+v", c)
@@ -25,7 +26,6 @@ func TestGarbageGrowsWithCollectionsAndLargeHeapsStaySmall(t *testing.T) {
 }
 
 func TestTheGarbageOfAnImportHasALimit(t *testing.T) {
-	percent := growingTo(importGarbage)
-	require.Equal(t, sitePercent, percent(importGarbage/4, 0))
-	require.Equal(t, 50, percent(2*importGarbage, 0))
+	require.Equal(t, sitePercent, percentForSite(siteGarbage/4, 0))
+	require.Equal(t, 50, percentForSite(2*siteGarbage, 0))
 }
