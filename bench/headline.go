@@ -11,7 +11,7 @@ const headlineRow = "headline"
 // longRounds bounds the rounds of what takes several seconds each time.
 const longRounds = 3
 
-// headline measures many tasks, large output, the start of the program and a large plan, with only the clients that their targets name.
+// headline measures many tasks, large output and the start of the program, with only the clients that their targets name.
 func (r *report) headline(ctx context.Context, dir string) error {
 	w := twenty(100)
 	f, err := newFarm(ctx, dir, netip.MustParseAddr("127.77.0.2"), w.hosts)
@@ -29,8 +29,5 @@ func (r *report) headline(ctx context.Context, dir string) error {
 	if err := r.output(ctx, f); err != nil {
 		return err
 	}
-	if err := r.startUp(ctx); err != nil {
-		return err
-	}
-	return r.planUpgrade(ctx, dir)
+	return r.startUp(ctx)
 }

@@ -1,4 +1,6 @@
-// Command bench compares pxrun with a client that does nothing but the work, and with Ansible and pvesh.
+// Command bench measures what each command of pxrun costs on small and large clusters: see -only commands.
+//
+// It also compares pxrun with a client that does nothing but the work, and with Ansible and pvesh.
 // It starts its own OpenSSH servers on loopback, so that nothing but this machine is measured, and prints medians and
 // ratios. Only ratios within one run mean much: servers and clients share the processors.
 //
@@ -81,6 +83,10 @@ type options struct {
 	only     string
 	node     string
 	rtt      time.Duration
+	rows     string
+	seed     uint64
+	guests   int
+	profiles string
 }
 
 func compare(ctx context.Context, args []string) error {
@@ -94,8 +100,12 @@ func compare(ctx context.Context, args []string) error {
 	flags.BoolVar(&o.peers, "peers", true, "measure pvesh too, and Ansible if it is installed")
 	flags.DurationVar(&o.rtt, "rtt", 10*time.Millisecond, "round trip of the row at a distance")
 	flags.StringVar(&o.only, "only", "", "only rows whose name contains this; or the table "+
-		waitsRow+", "+clustersRow+", "+fleetRow+" or "+headlineRow)
+		commandsRow+", "+waitsRow+", "+clustersRow+", "+fleetRow+" or "+headlineRow)
 	flags.StringVar(&o.node, "node", "", "root@ADDRESS of a test cluster, in which "+waitsRow+" creates users and VMs")
+	flags.StringVar(&o.rows, "rows", "", "only the rows of "+commandsRow+" that match this regular expression")
+	flags.Uint64Var(&o.seed, "seed", 1, "from which "+commandsRow+" draws its clusters")
+	flags.IntVar(&o.guests, "guests", 3000, "leave out columns of "+commandsRow+" with more guests")
+	flags.StringVar(&o.profiles, "profiles", "", "absolute path of a folder for the profiles of "+commandsRow+", if -pxrun is a build of tools/profiled")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -112,12 +122,12 @@ func compare(ctx context.Context, args []string) error {
 	}
 	defer os.RemoveAll(dir)
 	r := &report{out: os.Stdout, options: o}
-	r.header()
-	if err := measureAll(ctx, o, dir, r); err != nil {
-		return err
+	defer r.targets()
+	if o.only == commandsRow {
+		return r.commands(ctx, dir)
 	}
-	r.targets()
-	return nil
+	r.header()
+	return measureAll(ctx, o, dir, r)
 }
 
 // measureAll measures what the options ask for.
@@ -138,13 +148,10 @@ func measureAll(ctx context.Context, o options, dir string, r *report) error {
 	if o.only == proofRow {
 		return nil
 	}
-	if o.only != statusRow && o.only != upgradeRow {
+	if o.only != statusRow {
 		if err := measureFarm(ctx, o, dir, r); err != nil {
 			return err
 		}
-	}
-	if err := r.upgrades(ctx, dir); err != nil {
-		return err
 	}
 	return r.status(ctx, dir)
 }

@@ -18,22 +18,29 @@ type measure struct {
 
 // run measures command lines that run one after the other. They may also end with one of codes.
 func run(ctx context.Context, lines [][]string, codes ...int) (measure, error) {
-	var m measure
-	began := time.Now()
+	var all measure
 	for _, argv := range lines {
-		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the benchmark's own command line
-		out := &strings.Builder{}
-		cmd.Stdout, cmd.Stderr = out, out
-		private, err := runSampled(cmd)
-		if err != nil && !slices.Contains(codes, cmd.ProcessState.ExitCode()) {
-			return m, fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, tail(out.String()))
+		m, _, err := runOne(ctx, argv, codes...)
+		if err != nil {
+			return all, err
 		}
-		m.cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-		m.private = max(m.private, private)
-		m.memory = max(m.memory, maxRSS(cmd.ProcessState))
+		all = measure{all.wall + m.wall, all.cpu + m.cpu, max(all.memory, m.memory), max(all.private, m.private)}
 	}
-	m.wall = time.Since(began)
-	return m, nil
+	return all, nil
+}
+
+// runOne is run for one command line. It also returns the output.
+func runOne(ctx context.Context, argv []string, codes ...int) (_ measure, output string, _ error) {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the benchmark's own command line
+	out := &strings.Builder{}
+	cmd.Stdout, cmd.Stderr = out, out
+	began := time.Now()
+	private, err := runSampled(cmd)
+	state := cmd.ProcessState
+	if err != nil && !slices.Contains(codes, state.ExitCode()) {
+		return measure{}, "", fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, tail(out.String()))
+	}
+	return measure{time.Since(began), state.UserTime() + state.SystemTime(), maxRSS(state), private}, out.String(), nil
 }
 
 func tail(s string) string {
