@@ -47,7 +47,7 @@ func (a *app) serve(ctx context.Context, cmd *cobra.Command, o serveOptions) err
 	config.Warn, a.logger = out.warn, out.logger(a.logger)
 	switch {
 	case o.noLink:
-	case a.outputMayBeShared():
+	case !a.makeOutputPrivate():
 		out.warn("no sign-in link is printed, because other users may be able to read the output")
 	default:
 		config.ShowLink, config.LinkPerson = out.link, cmp.Or(a.person(), "local")

@@ -119,27 +119,15 @@ func TestServeSignsInByItsLinkAndStopsOnASignal(t *testing.T) {
 	require.Contains(t, warnings.String(), "cannot be loaded")
 }
 
-func TestServePrintsNoLinkWhereOthersMayReadIt(t *testing.T) {
-	open := func(path string, mode os.FileMode) *os.File {
-		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, mode)
-		require.NoError(t, err)
-		t.Cleanup(func() { file.Close() })
-		return file
-	}
-	shared, private := open(filepath.Join(t.TempDir(), "log"), 0o600), open(filepath.Join(t.TempDir(), "log"), 0o600)
-	require.NoError(t, shared.Chmod(0o640))
-	reader, pipe, err := os.Pipe()
+func TestServeClosesItsLogFileToOtherUsers(t *testing.T) {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
-	defer reader.Close()
-	defer pipe.Close()
-	for i, c := range []struct {
-		out          *os.File
-		json, shared bool
-	}{{shared, false, true}, {shared, true, true}, {private, false, false}, {pipe, false, true}, {pipe, true, false}, {open(os.DevNull, 0), false, false}} {
-		a := &app{Streams: Streams{Out: c.out}}
-		a.global.json = c.json
-		require.Equal(t, c.shared, a.outputMayBeShared(), i)
-	}
+	defer log.Close()
+	require.NoError(t, log.Chmod(0o644))
+	require.True(t, (&app{Streams: Streams{Out: log}}).makeOutputPrivate())
+	info, err := os.Stat(log.Name())
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o600), info.Mode())
 }
 
 func TestServePrintsNoLinkIntoTheSystemLog(t *testing.T) {

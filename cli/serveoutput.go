@@ -12,22 +12,20 @@ import (
 	"github.com/pxrun/pxrun/internal/app/server/fleet"
 )
 
-// outputMayBeShared reports whether other users may read the output, where a sign-in link must not appear. A pipe or a socket
-// mostly ends in a log, unless a program has asked for JSON.
-func (a *app) outputMayBeShared() bool {
+// makeOutputPrivate reports whether a sign-in link may be printed. It closes a log file to other users, which is not possible
+// for systemd's journal.
+func (a *app) makeOutputPrivate() bool {
 	file, ok := output.Bare(a.Out).(*os.File)
 	if !ok {
-		return false
+		return true
 	}
 	switch info, err := file.Stat(); {
 	case err != nil:
-		return true
-	case info.Mode().IsRegular():
-		return info.Mode()&0o044 != 0
-	case info.Mode().Type() == os.ModeSocket && a.Env("JOURNAL_STREAM") != "":
-		return true
-	default:
-		return info.Mode()&os.ModeCharDevice == 0 && !a.global.json
+		return false
+	case info.Mode().IsRegular() && info.Mode()&0o044 != 0:
+		return file.Chmod(info.Mode()&^0o077) == nil
+	default: // The terminals of a desktop inherit the variable.
+		return info.Mode().Type() != os.ModeSocket || a.Env("JOURNAL_STREAM") == ""
 	}
 }
 
