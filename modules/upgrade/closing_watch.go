@@ -17,7 +17,9 @@ import (
 // ended soon after its start on an upgraded node is started once more, and the next node waits to see whether it ends again.
 func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, newEnds bool) (endedAgain map[string]time.Time, acted bool, _ error) {
 	record := t.Upgrade().Guests().Record()
-	if record == nil && newEnds { // A resume may have nothing left to drain.
+	members := gateMembers(t)
+	opensGates := t.Upgrade().RollsBack() && members != nil // A gate stays closed while the update keeps its guest down.
+	if record == nil && (newEnds || opensGates) {           // A resume may have nothing left to drain.
 		record = readFound(ctx, t)
 	}
 	if record == nil {
@@ -26,7 +28,7 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 	c := newClosing(t)
 	c.allTraces, c.mayBeCancelled = newEnds, true
 	c.selects = func(id int, g asfound.Guest) bool {
-		isMissing := g.Cause == "" && !now.Runs(g.Kind+strconv.Itoa(id)) && !g.Stops
+		isMissing := (g.Cause == "" || opensGates) && !now.Runs(g.Kind+strconv.Itoa(id)) && !g.Stops
 		return isMissing || newEnds && g.Kind == "ct" || g.Cause == asfound.EarlyEnd
 	}
 	ids := c.selected(record)
@@ -34,10 +36,9 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 		return nil, false, nil
 	}
 	c.selects = func(id int, _ asfound.Guest) bool { return lists.Overlap(ids, []int{id}) }
-	members := gateMembers(t)
 	c.mayStart = func(v verdict.Verdict) bool {
 		if t.Upgrade().RollsBack() {
-			return members != nil && members(v)
+			return opensGates && members(v)
 		}
 		// A drain deals with its own guests, and no guest may start on a node that is about to be upgraded.
 		l, err := readLedger(ctx, t, v.Guest.Node)

@@ -117,6 +117,7 @@ var keptWithOwners = []uint64{
 	24155, // An owner migrates a container to the only node that has 9.3, which is still drained.
 	24335, // Containers end while backups in the mode "snapshot" read them.
 	24370, // A rollback begins while the HA master, which was reset, waits for its lock.
+	25105, // A container that the update has ended twice closes the gate of the rollback.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/rollbacks"
+	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/pve/incident"
 )
 
@@ -32,7 +33,8 @@ func (w *Watch) Poll(ctx context.Context, t module.Target) error {
 	if len(w.halfDone(t)) > 0 { // such a node explains doubts, as in BeforeHost
 		return w.conclude(ctx, t, nil)
 	}
-	if w.reading.UnexplainedEnds(w.record.Baseline) > w.ends { // The container need not be down for the rest of the soak.
+	// A container need not be down for the rest of the soak. In a rollback, a gate's guest may end on a node that still has the update.
+	if w.reading.UnexplainedEnds(w.record.Baseline) > w.ends || t.Upgrade().RollsBack() && len(sitegate.Tags(t)) > 0 {
 		return w.settleAndTend(ctx, t)
 	}
 	return w.settle(ctx, t)
