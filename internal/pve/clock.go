@@ -12,7 +12,7 @@ import (
 )
 
 // The limits for clocks answer two questions: how far a clock is from NTP time, which chrony reports (Tracking), and how far the
-// clocks of nodes are from each other, which pxrun measures (Skews). Nodes with different time servers can pass the first and fail
+// clocks of nodes are from each other, which pxrun measures (SkewFindings). Nodes with different time servers can pass the first and fail
 // the second.
 const (
 	// MaxClockOffset limits the offset from NTP time. Ceph warns of its monitors' clocks from here on (mon_clock_drift_allowed).
@@ -37,43 +37,27 @@ func NewClockReading(node string, answer time.Time, asked, answered time.Duratio
 	return ClockReading{Node: node, From: answer.Add(-answered), To: answer.Add(-asked)}
 }
 
-// Skew is the difference between the clocks of two nodes.
-type Skew struct {
-	Node, Reference string
-	// Ahead is the least difference that the readings prove. It is negative if Node is behind.
-	Ahead time.Duration
-}
-
-// Skews compares each clock with the median one, so that a single wrong clock is not blamed on the others.
-func Skews(clocks []ClockReading) (skews []Skew) {
+// SkewFindings has a finding for each clock that is further than the limit from the median one, so that a single wrong clock is
+// not blamed on the others. Only the difference that the readings prove counts.
+func SkewFindings(clocks []ClockReading, limit time.Duration) (found []Finding) {
 	sorted := slices.SortedStableFunc(slices.Values(clocks), func(a, b ClockReading) int { return a.From.Compare(b.From) })
 	for _, c := range clocks {
 		median := sorted[(len(sorted)-1)/2]
-		ahead := max(c.From.Sub(median.To), 0)
-		behind := max(median.From.Sub(c.To), 0)
-		skews = append(skews, Skew{Node: c.Node, Reference: median.Node, Ahead: ahead - behind})
-	}
-	return skews
-}
-
-// SkewFindings has a finding for each clock that is further than the limit from the median one.
-func SkewFindings(clocks []ClockReading, limit time.Duration) (found []Finding) {
-	for _, skew := range Skews(clocks) {
-		if skew.Ahead.Abs() <= limit {
+		skew, side := c.From.Sub(median.To), "ahead of"
+		if skew < 0 {
+			skew, side = median.From.Sub(c.To), "behind"
+		}
+		if skew <= limit {
 			continue
 		}
-		side := "ahead of"
-		if skew.Ahead < 0 {
-			side = "behind"
-		}
-		shown := skew.Ahead.Abs().Round(max(limit/20, time.Millisecond)) // further digits differ in each reading
+		shown := skew.Round(max(limit/20, time.Millisecond)) // further digits differ in each reading
 		f := Finding{
-			Severity: Critical, Node: skew.Node, Check: "time", Fault: TimeProblem(skew.Node, skew.Ahead),
-			Saw:  fmt.Sprintf("the clock of %s is %s %s the clock of %s", skew.Node, humanize.Span(shown), side, skew.Reference),
+			Severity: Critical, Node: c.Node, Check: "time", Fault: TimeProblem(c.Node, skew),
+			Saw:  fmt.Sprintf("the clock of %s is %s %s the clock of %s", c.Node, humanize.Span(shown), side, median.Node),
 			Look: "date; chronyc tracking; chronyc sources, on these nodes", Remedy: clockRemedy,
 		}
 		if len(clocks) == 2 { // either may be the wrong one
-			f.Fault.Causes = []checks.Problem{TimeProblem(skew.Reference, skew.Ahead)}
+			f.Fault.Causes = []checks.Problem{TimeProblem(median.Node, skew)}
 		}
 		found = append(found, f)
 	}

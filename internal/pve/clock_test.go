@@ -12,20 +12,16 @@ import (
 
 func TestSkewsAreWhatTheReadingsProve(t *testing.T) {
 	now := time.Unix(1000, 0)
-	require.Equal(t, []pve.Skew{
-		{Node: "right", Reference: "right"},
-		{Node: "ahead", Reference: "right", Ahead: 4 * time.Second},
-		{Node: "behind", Reference: "right", Ahead: -5 * time.Second},
-		{Node: "slow", Reference: "right"},
-		{Node: "asked late", Reference: "right"},
-	}, pve.Skews([]pve.ClockReading{
+	found := pve.SkewFindings([]pve.ClockReading{
 		pve.NewClockReading("right", now, 0, 0),
 		pve.NewClockReading("ahead", now.Add(5*time.Second), 0, time.Second),
 		pve.NewClockReading("behind", now.Add(-5*time.Second), 0, time.Second),
 		pve.NewClockReading("slow", now.Add(20*time.Second), 0, 25*time.Second),
 		pve.NewClockReading("asked late", now.Add(time.Minute), time.Minute, time.Minute),
-	}))
-	require.Empty(t, pve.Skews(nil))
+	}, 0)
+	require.Equal(t, []string{"the clock of ahead is 4s ahead of the clock of right", "the clock of behind is 5s behind the clock of right"},
+		lists.Map(found, func(f pve.Finding) string { return f.Saw }))
+	require.Empty(t, pve.SkewFindings(nil, 0))
 }
 
 func TestParseUnixTime(t *testing.T) {

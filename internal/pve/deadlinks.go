@@ -31,6 +31,16 @@ func LinkProblem(node string, link int) checks.Problem {
 	return checks.Problem{Check: "links", Node: node, Subject: strconv.Itoa(link)}
 }
 
+// MTUProblem is a link that does not carry packets of its interface's size.
+func MTUProblem(node string, link int) checks.Problem {
+	return checks.Problem{Check: "mtu", Node: node, Subject: strconv.Itoa(link)}
+}
+
+// LinkSetupProblem is a fault in the number or the addresses of a node's links.
+func LinkSetupProblem(node, fault string) checks.Problem {
+	return checks.Problem{Check: "link_setup", Node: node, Subject: fault}
+}
+
 // Problem is also accepted by the names of all the peers, since their faults would look the same.
 func (d DeadLink) Problem() checks.Problem {
 	p := LinkProblem(d.Node, d.Link)
@@ -106,7 +116,7 @@ func (s NodeState) deadLink(conf *CorosyncConf, link int, peers []NodeState) Dea
 }
 
 func (s NodeState) linksTo(conf *CorosyncConf, peer NodeState) []PeerLink {
-	n, member := conf.Node(nameOf(peer))
+	n, member := conf.Node(peer.Name())
 	return lists.Filter(s.Links, func(l PeerLink) bool { return member && l.NodeID == n.ID })
 }
 
@@ -115,6 +125,8 @@ type LinkPair struct {
 	From, To string
 	Link     int
 }
+
+func (p LinkPair) String() string { return fmt.Sprintf("link %d from %s to %s", p.Link, p.From, p.To) }
 
 func (p LinkPair) has(node string) bool { return p.From == node || p.To == node }
 
@@ -143,4 +155,17 @@ func (p LinkPair) SlowProblem(alike []LinkPair, rtt time.Duration) checks.Proble
 		slow.Causes = []checks.Problem{verySlow}
 		return slow
 	})
+}
+
+// SlowFinding describes a long round trip, which is critical from the given limit on.
+func (p LinkPair) SlowFinding(alike []LinkPair, rtt, critical time.Duration) Finding {
+	f := Finding{
+		Severity: Warning, Node: p.From, Check: "links", Fault: p.SlowProblem(alike, rtt),
+		Saw: fmt.Sprintf("%s has a round-trip time of %s", p, rtt), Want: "less than " + critical.String() + " round trip",
+		Look: "corosync-cmapctl -m stats", Remedy: "give corosync a dedicated network with the latency of a LAN",
+	}
+	if rtt >= critical {
+		f.Severity = Critical
+	}
+	return f
 }

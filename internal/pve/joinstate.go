@@ -231,8 +231,7 @@ func canDecide(members []NodeState) bool {
 	online := func(name string) bool {
 		return slices.ContainsFunc(members, func(m NodeState) bool { return m.Hostname == name || m.Members.Online(name) })
 	}
-	casting := slices.ContainsFunc(members, func(m NodeState) bool { return m.Quorum != nil && m.Quorum.Device != nil && m.Quorum.Device.Votes > 0 })
-	return BallotOf(conf, online, casting).Quorate()
+	return BallotOf(conf, online, slices.ContainsFunc(members, NodeState.HasDeviceVote)).Quorate()
 }
 
 func anyWritable(states []NodeState) bool {

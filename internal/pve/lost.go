@@ -60,7 +60,7 @@ func lostOf(states, members, witnesses []NodeState, conf *CorosyncConf) []Lost {
 	var groups []Lost
 	index := map[string]int{}
 	for _, name := range conf.Names() {
-		if slices.ContainsFunc(witnesses, func(m NodeState) bool { return m.Members.Online(name) }) {
+		if SeenBy(witnesses)(name) {
 			continue
 		}
 		state, asked := stateOf(states, name)
@@ -73,8 +73,8 @@ func lostOf(states, members, witnesses []NodeState, conf *CorosyncConf) []Lost {
 		}
 		key := fmt.Sprint(asked, one.Answers)
 		if one.Answers {
-			one.Stopped = stoppedOf(state)
-			key = strings.Join(seenBy(state, conf), " ")
+			one.Stopped = lists.Filter([]string{"corosync", "pve-cluster"}, state.IsDown)
+			key = strings.Join(lists.Filter(conf.Names(), state.Members.Online), " ")
 			if len(one.Stopped) > 0 {
 				key = "stopped on " + name
 			}
@@ -95,24 +95,9 @@ func lostOf(states, members, witnesses []NodeState, conf *CorosyncConf) []Lost {
 	return groups
 }
 
-// stateOf finds the state of a member. One that could not be read has no name but that of the inventory.
+// stateOf finds the state of a member.
 func stateOf(states []NodeState, name string) (NodeState, bool) {
-	return lists.Find(states, func(s NodeState) bool { return s.Hostname == name || s.Hostname == "" && s.Host == name })
-}
-
-func seenBy(s NodeState, conf *CorosyncConf) []string {
-	return slices.DeleteFunc(conf.Names(), func(name string) bool { return !s.Members.Online(name) })
-}
-
-// stoppedOf are the services without which a node is not in the cluster and which do not run on it.
-func stoppedOf(s NodeState) []string {
-	var stopped []string
-	for _, unit := range []string{"corosync", "pve-cluster"} {
-		if u, known := s.Units[unit]; known && u.Installed() && !u.Running() {
-			stopped = append(stopped, unit)
-		}
-	}
-	return stopped
+	return lists.Find(states, func(s NodeState) bool { return s.Name() == name })
 }
 
 // findings has one for each node that is off, since each is accepted by itself, or one for nodes that are cut off together.

@@ -48,6 +48,8 @@ type NodeState struct {
 	Packages        map[string]string
 	Units           map[string]Unit
 	Tracking        *Tracking // nil without chrony
+	// Clock bounds Time, for the comparison with other nodes. Only the gates time their reads.
+	Clock ClockReading `json:"-"`
 
 	Mounted   bool // pmxcfs is mounted on /etc/pve
 	Writable  bool // /etc/pve may be written: the node is quorate, or in no cluster

@@ -16,6 +16,18 @@ func Witnesses(members []NodeState) []NodeState {
 	return slices.DeleteFunc(slices.Clone(members), func(m NodeState) bool { return !m.Mounted || !m.Writable })
 }
 
+// SeenBy returns a test of whether one of the nodes sees a member online.
+func SeenBy(nodes []NodeState) func(name string) bool {
+	return func(name string) bool {
+		return slices.ContainsFunc(nodes, func(s NodeState) bool { return s.Members.Online(name) })
+	}
+}
+
+// HasDeviceVote reports whether the node counts a vote of the QDevice.
+func (s NodeState) HasDeviceVote() bool {
+	return s.Quorum != nil && s.Quorum.Device != nil && s.Quorum.Device.Votes > 0
+}
+
 // Peers lists the nodes of a configuration that a member should see online. It is empty for a member that is not a
 // witness: that member is the problem, and the witnesses report it.
 func (s NodeState) Peers(members []NodeState, conf *CorosyncConf) []string {
@@ -32,11 +44,14 @@ const (
 	CheckMembership    = "membership"
 )
 
+// HealthyCluster is what MembershipFindings expects.
+const HealthyCluster = "every member online and quorate, with the same corosync.conf"
+
 // MembershipFindings says what a member lacks in its own view: quorum, the newest corosync.conf, an equal local copy of that
 // file, and each of the peers that it does not see online. The Subject of such a finding is the peer.
 func (s NodeState) MembershipFindings(conf *CorosyncConf, peers []string) (found []Finding) {
 	add := func(f Finding) {
-		f.Severity, f.Node = Critical, s.Host
+		f.Severity, f.Node, f.Want = Critical, s.Host, HealthyCluster
 		found = append(found, f)
 	}
 	if !s.Writable {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
+	"github.com/pxrun/pxrun/internal/pve/forms"
 )
 
 // This file names the problems that several packages find. A node is given by its name in the inventory.
@@ -113,18 +114,35 @@ func BackupsProblem(guest, fault string) checks.Problem {
 	return checks.Problem{Check: "backups", Subject: strings.TrimSuffix(guest+":"+fault, ":")}
 }
 
-// Problem names a node that is not a full member.
-func (j JoinState) Problem(node string) checks.Problem {
+// Finding describes a node that is not a full member.
+func (j JoinState) Finding(node string) Finding {
+	f := Finding{Severity: Critical, Node: node, Check: "join", Saw: j.Saw, Look: j.Look, Remedy: j.Remedy}
 	switch j.Phase {
 	case PhaseUnknown:
-		return UnreachableProblem(node)
+		f.Fault = UnreachableProblem(node)
 	case PhaseOffline, PhaseReinstalled:
-		return MembershipProblem(node)
+		f.Fault = MembershipProblem(node)
 	case PhaseFresh:
-		return checks.Problem{Check: "join", Node: node, Subject: "fresh"}
+		f.Subject = "fresh"
 	default:
-		return checks.Problem{Check: "join", Node: node}
 	}
+	return f
+}
+
+// WithUnread adds a finding for each output of a node that is not understood, and removes the findings that only follow from it.
+func WithUnread(found []Finding, node string, unread forms.List) []Finding {
+	found = slices.DeleteFunc(found, func(f Finding) bool { return f.Check != forms.Check && unread.Explains(node, f.Problem()) })
+	for _, u := range unread {
+		f := Finding{
+			Severity: Critical, Node: node, Check: forms.Check, Fault: u.Problem(node),
+			Saw: u.Saw(), Want: forms.Want, Look: u.Look(), Remedy: u.Remedy(),
+		}
+		if u.Weight == forms.Minor {
+			f.Severity = Warning
+		}
+		found = append(found, f)
+	}
+	return found
 }
 
 // HostOf is the inventory's name of a member, or its name in the cluster if it is not among the states.
@@ -194,7 +212,7 @@ func Foreseen(p checks.Problem, finding string) checks.Problem {
 
 // ForeseenIfOff is Foreseen for a problem that a disabled or masked unit explains. The failure of an enabled one is new.
 func ForeseenIfOff(p checks.Problem, s NodeState, unit string) checks.Problem {
-	if state := s.Units[unit].Enabled; state != "disabled" && state != "masked" {
+	if !s.Units[unit].IsSwitchedOff() {
 		return p
 	}
 	return Foreseen(p, "service:"+unit)

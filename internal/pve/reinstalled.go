@@ -58,7 +58,7 @@ func classifyReinstalled(cluster string, node NodeState, members []NodeState) Jo
 	}
 	replace := "run pxrun apply replace_node --arg node=" + node.Host
 	switch {
-	case slices.ContainsFunc(members, func(m NodeState) bool { return m.Members.Online(node.Hostname) }):
+	case SeenBy(members)(node.Hostname):
 		s.Saw = fmt.Sprintf("%s is a new installation, but the members of %q see a node of that name online", node.Host, cluster)
 		s.Remedy = "power the old machine off and wait a minute, or correct the node's address in the inventory"
 	case !anyWritable(members):

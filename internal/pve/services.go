@@ -18,6 +18,14 @@ func ExpectedServices(conf *CorosyncConf) []string {
 	return Services
 }
 
+// IsDown reports whether the node has a unit, and that unit does not run.
+func (s NodeState) IsDown(unit string) bool {
+	return s.Units[unit].Installed() && !s.Units[unit].Running()
+}
+
+// IsSwitchedOff reports whether a unit is disabled or masked, and so does not start at the next boot.
+func (u Unit) IsSwitchedOff() bool { return u.Enabled == "disabled" || u.Enabled == "masked" }
+
 // ServiceFindings has a finding for each of the units that does not run on the node. Its Subject is the unit.
 func (s NodeState) ServiceFindings(units []string) (found []Finding) {
 	for _, unit := range units {
@@ -56,6 +64,13 @@ func (s NodeState) haSwitchedOff(unit string) bool {
 	if unit == "watchdog-mux" {
 		unit = "pve-ha-lrm"
 	}
-	state := s.Units[unit].Enabled
-	return strings.HasPrefix(unit, "pve-ha-") && (state == "disabled" || state == "masked")
+	return strings.HasPrefix(unit, "pve-ha-") && s.Units[unit].IsSwitchedOff()
+}
+
+// FailedUnitFinding describes a unit that systemd lists as failed.
+func FailedUnitFinding(node, unit string) Finding {
+	return Finding{
+		Severity: Warning, Node: node, Check: "units", Fault: UnitProblem(node, unit), Saw: "failed: " + unit, Look: "systemctl status " + unit,
+		Remedy: "fix the cause, then restart the unit (systemctl restart) or clear its failed state (systemctl reset-failed)",
+	}
 }

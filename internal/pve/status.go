@@ -1,8 +1,10 @@
 package pve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -37,6 +39,8 @@ type Finding struct {
 	Name     string `json:"problem,omitempty"`
 	Accepted string `json:"accepted,omitempty"`
 
+	// Want is what a refusal for this finding expects.
+	Want string `json:"-"`
 	// Fault is read through Problem. Without a Check, the finding's own check, node and subject name it.
 	Fault checks.Problem `json:"-"`
 	// Folded are the problems of its Consequences.
@@ -124,14 +128,19 @@ func Status(states []NodeState, w Wanted) Report {
 	for _, s := range states {
 		r.Nodes = append(r.Nodes, nodeReport(w.Cluster, s, members, witnesses))
 	}
-	if Standalone(states) {
+	switch {
+	case Standalone(states):
 		r.standalone(states[0])
-		return r
-	}
-	if !r.Formed {
+	case r.Formed:
+		r.formed(states, members, witnesses, w)
+	default:
 		r.unformed(states)
-		return r
 	}
+	r.Findings = WorstFirst(Distinct(r.Findings))
+	return r
+}
+
+func (r *Report) formed(states, members, witnesses []NodeState, w Wanted) {
 	conf := NewestConf(members)
 	r.Version = conf.Version
 	r.Drift = CompareMembership(w, conf.Resolved(members...))
@@ -140,15 +149,13 @@ func Status(states []NodeState, w Wanted) Report {
 	}
 	r.votes(members, witnesses, conf)
 	r.membership(states, members, witnesses, conf)
-	r.versions(states)
+	r.add(VersionFindings(states)...)
 	for i, s := range states {
 		r.services(s, r.Nodes[i], conf)
 		r.staleLinks(s)
 		r.add(s.ClockFindings(MaxClockOffset)...)
 	}
 	r.links(states, conf)
-	r.sort()
-	return r
 }
 
 func nodeReport(cluster string, s NodeState, members, witnesses []NodeState) NodeReport {
@@ -157,7 +164,7 @@ func nodeReport(cluster string, s NodeState, members, witnesses []NodeState) Nod
 	if s.Err != nil {
 		n.Error = s.Err.Error()
 	}
-	name := nameOf(s)
+	name := s.Name()
 	if c, ok := NewestConf(members).Node(name); ok {
 		n.ID, n.Votes = c.ID, c.Votes
 	}
@@ -177,7 +184,7 @@ func nodeReport(cluster string, s NodeState, members, witnesses []NodeState) Nod
 	}
 	for _, unit := range Services {
 		// Corosync cannot run before there is a cluster.
-		if u, known := s.Units[unit]; known && u.Installed() && (unit != "corosync" || n.Phase != PhaseFresh) {
+		if u := s.Units[unit]; u.Installed() && (unit != "corosync" || n.Phase != PhaseFresh) {
 			if n.Services == nil {
 				n.Services = map[string]bool{}
 			}
@@ -187,13 +194,8 @@ func nodeReport(cluster string, s NodeState, members, witnesses []NodeState) Nod
 	return n
 }
 
-// nameOf is a node's name in its cluster, or that of the inventory where the node did not answer.
-func nameOf(s NodeState) string {
-	if s.Hostname == "" {
-		return s.Host
-	}
-	return s.Hostname
-}
+// Name is the node's name in its cluster, or that of the inventory if the node did not answer.
+func (s NodeState) Name() string { return cmp.Or(s.Hostname, s.Host) }
 
 func (r *Report) add(found ...Finding) { r.Findings = append(r.Findings, found...) }
 
@@ -220,7 +222,6 @@ func (r *Report) standalone(s NodeState) {
 	r.Standalone, r.Quorate, r.Votes.Bearable, n.Online, n.Quorate = true, s.Writable, 0, true, s.Writable
 	r.services(s, *n, nil)
 	r.add(s.ClockFindings(MaxClockOffset)...)
-	r.sort()
 }
 
 // unformed reports on nodes none of which is in the wanted cluster.
@@ -235,17 +236,11 @@ func (r *Report) unformed(states []NodeState) {
 	}
 	r.add(f)
 	r.strays(states, nil)
-	r.sort()
 }
 
 func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
-	online := func(name string) bool {
-		return slices.ContainsFunc(members, func(m NodeState) bool { return m.Writable && m.Members.Online(name) })
-	}
-	casting := slices.ContainsFunc(witnesses, func(m NodeState) bool {
-		return m.Quorum != nil && m.Quorum.Device != nil && m.Quorum.Device.Votes > 0
-	})
-	b := BallotOf(conf, online, casting)
+	casting := slices.ContainsFunc(witnesses, NodeState.HasDeviceVote)
+	b := BallotOf(conf, SeenBy(lists.Filter(members, func(m NodeState) bool { return m.Writable })), casting)
 	r.Quorate = anyWritable(members)
 	r.Votes = VoteReport{Expected: b.Expected(), Total: b.Total(), Quorum: b.Quorum(), Bearable: b.Bearable(), DeviceVotes: b.Device, DeviceOnline: b.DeviceOnline}
 	if !r.Quorate {
@@ -354,18 +349,18 @@ func (r *Report) withoutQuorum() string {
 func (r *Report) strays(states, witnesses []NodeState) {
 	for _, s := range states {
 		j := ClassifyJoin(r.Cluster, s, witnesses)
-		f := Finding{Node: s.Host, Check: "join", Fault: j.Problem(s.Host), Saw: j.Saw, Look: j.Look, Remedy: j.Remedy}
-		cause := CauseOf(r.Lost, nameOf(s))
+		f := j.Finding(s.Host)
+		cause := CauseOf(r.Lost, s.Name())
 		switch j.Phase {
 		case PhaseMember:
 			continue
 		case PhaseFresh:
 			f.Severity, f.Remedy = Info, "join the node with node_join"
 		case PhaseUnknown:
-			f.Severity, f.Check = Critical, "reachable"
+			f.Check = "reachable"
 			if e, ok := errors.AsType[*transport.UnreachableError](s.Err); ok && e.Hint != "" {
 				f.Remedy = e.Hint
-				if e.Phase == "connect" && slices.ContainsFunc(witnesses, func(m NodeState) bool { return m.Members.Online(s.Host) }) {
+				if e.Phase == "connect" && SeenBy(witnesses)(s.Host) {
 					f.Remedy = "do not power off the node, because the cluster sees it online. Check its management network, firewall and sshd"
 				}
 			}
@@ -374,45 +369,37 @@ func (r *Report) strays(states, witnesses []NodeState) {
 			}
 		case PhaseRunning:
 			f.Severity = Info
-		case PhaseReinstalled:
-			if cause != "" {
-				continue // reported with the loss
-			}
-			f.Severity = Critical
 		case PhaseOffline:
-			if cause != "" {
-				continue
-			}
-			f.Severity, f.Check, f.Follows, f.Brief = Critical, "membership", r.withoutQuorum(), "the reachable nodes have too few votes for quorum"
+			f.Check, f.Follows, f.Brief = "membership", r.withoutQuorum(), "the reachable nodes have too few votes for quorum"
 		default:
-			f.Severity = Critical
 		}
-		if r.Formed || j.Phase != PhaseFresh {
+		reportedAsLost := cause != "" && f.Fault.Check == CheckMembership
+		if !reportedAsLost && (r.Formed || j.Phase != PhaseFresh) {
 			r.add(f)
 		}
 	}
 }
 
-func (r *Report) versions(states []NodeState) {
-	releases, majors := map[string]bool{}, map[int]bool{}
-	for _, s := range states {
-		if v := s.Version(); v != "" {
-			releases[v], majors[Major(v)] = true, true
-		}
+// VersionFindings has a finding if the nodes run different versions. Its Subject is "majors" if their major releases differ.
+func VersionFindings(states []NodeState) []Finding {
+	versions, hosts := map[string]bool{}, map[int][]string{}
+	for _, s := range lists.Filter(states, NodeState.IsPVE) {
+		versions[s.Version()] = true
+		hosts[Major(s.Version())] = append(hosts[Major(s.Version())], s.Host)
 	}
-	remedy := "upgrade the nodes one after the other to the same version"
-	if majors[8] && majors[9] {
-		remedy = "finish the runbook major_upgrade; until then, do not change the cluster's members or its HA groups"
+	if len(versions) < 2 {
+		return nil
 	}
 	f := Finding{
-		Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager", Look: "pveversion", Remedy: remedy,
+		Severity: Warning, Check: "release", Saw: "the nodes run different versions of pve-manager",
+		Look: "pveversion", Remedy: "upgrade the nodes one after the other to the same version",
 	}
-	if len(majors) > 1 {
-		f.Subject = "majors"
+	if len(hosts) > 1 {
+		each := lists.Map(slices.Sorted(maps.Keys(hosts)), func(major int) string { return fmt.Sprint(major, " on ", strings.Join(hosts[major], ", ")) })
+		f.Subject, f.Saw = "majors", "the nodes have different major releases: "+strings.Join(each, "; ")
+		f.Remedy = "upgrade the older nodes, in a cluster with the runbook major_upgrade; until then, do not change the cluster's members, corosync.conf or HA groups"
 	}
-	if len(releases) > 1 {
-		r.add(f)
-	}
+	return []Finding{f}
 }
 
 func (r *Report) services(s NodeState, n NodeReport, conf *CorosyncConf) {
@@ -421,7 +408,7 @@ func (r *Report) services(s NodeState, n NodeReport, conf *CorosyncConf) {
 	}
 	for _, f := range s.ServiceFindings(lists.SortedSet(ExpectedServices(conf))) {
 		if _, read := s.Units[f.Subject]; read {
-			f.Follows = CauseOf(r.Lost, nameOf(s))
+			f.Follows = CauseOf(r.Lost, s.Name())
 			r.add(f)
 		}
 	}
@@ -454,9 +441,10 @@ func (r *Report) linkCause(node, peer string) (cause, brief string) {
 
 var severityRank = map[Severity]int{Critical: 0, Warning: 1, Info: 2}
 
-func (r *Report) sort() {
-	r.Findings = Distinct(r.Findings)
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return severityRank[a.Severity] - severityRank[b.Severity] })
+// WorstFirst sorts findings by their severity, and otherwise keeps their order.
+func WorstFirst(found []Finding) []Finding {
+	slices.SortStableFunc(found, func(a, b Finding) int { return severityRank[a.Severity] - severityRank[b.Severity] })
+	return found
 }
 
 // Healthy reports whether nothing worse than information was found.

@@ -23,7 +23,7 @@ func linkViews(states []NodeState, conf *CorosyncConf) (all []linkView) {
 			if n, member := lists.Find(conf.Nodes, func(n ConfNode) bool { return n.ID == l.NodeID }); member {
 				peer = n.Name
 			}
-			all = append(all, linkView{l, LinkPair{s.Host, HostOf(states, peer), l.Link}, nameOf(s), peer})
+			all = append(all, linkView{l, LinkPair{s.Host, HostOf(states, peer), l.Link}, s.Name(), peer})
 		}
 	}
 	return all
@@ -32,7 +32,7 @@ func linkViews(states []NodeState, conf *CorosyncConf) (all []linkView) {
 // links adds a finding for each view of a bad link. Distinct makes one of those that name the same node's link.
 func (r *Report) links(states []NodeState, conf *CorosyncConf) {
 	views := linkViews(states, conf)
-	dead := DeadLinks(conf, lists.Filter(states, func(s NodeState) bool { return CauseOf(r.Lost, nameOf(s)) == "" }))
+	dead := DeadLinks(conf, lists.Filter(states, func(s NodeState) bool { return CauseOf(r.Lost, s.Name()) == "" }))
 	for _, v := range views {
 		if !v.Connected {
 			r.add(r.downLink(v, dead))
@@ -41,15 +41,7 @@ func (r *Report) links(states []NodeState, conf *CorosyncConf) {
 	slow := lists.Filter(views, func(v linkView) bool { return v.Connected && v.RTT >= WarnRTT })
 	pairs := lists.Map(slow, func(v linkView) LinkPair { return v.pair })
 	for _, v := range slow {
-		f := Finding{
-			Severity: Warning, Node: v.pair.From, Check: "links", Fault: v.pair.SlowProblem(pairs, v.RTT),
-			Saw:  fmt.Sprintf("link %d to %s has a round-trip time of %s", v.Link, v.to, v.RTT),
-			Look: "corosync-cmapctl -m stats", Remedy: "give corosync a dedicated network",
-		}
-		if v.RTT >= FailRTT {
-			f.Severity = Critical
-		}
-		r.add(f)
+		r.add(v.pair.SlowFinding(pairs, v.RTT, FailRTT))
 	}
 }
 

@@ -229,26 +229,17 @@ func decideCreate(name string, first pve.NodeState, states []pve.NodeState, want
 		return refuse("pvecm is running on "+first.Host, "no other cluster operation running on the node", j.Look, "wait until pvecm finishes")
 	case j.Phase != pve.PhaseFresh:
 		return refuse(j.Saw, "a node that is not in a cluster", j.Look, j.Remedy)
-	case first.UID != 0:
-		return refuse(fmt.Sprintf("commands run with user id %d", first.UID), "root", "id", becomeRoot)
-	case !first.IsPVE():
-		return refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
-	case first.Hostname != first.Host:
-		return refuse(fmt.Sprintf("the node's hostname is %q", first.Hostname), fmt.Sprintf("%q, its name in the inventory", first.Host),
-			"hostname", "change the hostname or the name in the inventory")
-	case !first.Mounted || !first.Writable:
-		return refuse("/etc/pve is not mounted or cannot be written", "a running pve-cluster service", "systemctl status pve-cluster", "")
 	}
 	if want.Votes < 1 {
 		return refuse(fmt.Sprintf("%s is configured with %d votes", first.Host, want.Votes), "at least one vote on the first node",
 			"", "set the node's \"votes\" in the inventory, or specify another first node")
 	}
-	for i, a := range want.Links {
-		// pvecm create does not check this, and a cluster with a wrong address cannot be joined.
-		if !first.HasAddress(a) {
-			return refuse(fmt.Sprintf("no interface of %s has the address %s of link %d", first.Host, a, i),
-				"every link's address on the node", "ip addr", "correct the links in the inventory")
-		}
+	found := append(identityFindings(first), freshNodeFindings(first, false)...)
+	for i, a := range want.Links { // pvecm create does not check them, and a cluster with a wrong address cannot be joined
+		found = append(found, linkAddressFindings(first, i, a, false)...)
+	}
+	if len(found) > 0 {
+		return refuse(found[0].Saw, found[0].Want, found[0].Look, found[0].Remedy)
 	}
 	return createDecision{}
 }

@@ -62,7 +62,7 @@ func TestCreateDecides(t *testing.T) {
 		{"at work", func(w *world) { w.nodes["pve1"].joining = true }, "pvecm is running", 0},
 		{"not root", func(w *world) { w.nodes["pve1"].uid = 1000 }, "user id 1000", 0},
 		{"no Proxmox VE", func(w *world) { w.nodes["pve1"].release = "" }, "not installed", 0},
-		{"wrong address", func(w *world) { w.nodes["pve1"].addrs[1] = "10.0.9.1/24" }, "no interface of pve1 has the address 10.0.1.1", 0},
+		{"wrong address", func(w *world) { w.nodes["pve1"].addrs[1] = "10.0.9.1/24" }, "no interface has the address 10.0.1.1", 0},
 		{"other name", func(w *world) { w.nodes["pve1"].hostname = "node1" }, `hostname is "node1"`, 0},
 		{"guests are kept", func(w *world) { w.nodes["pve1"].guests = []string{"100"} }, "", 1},
 	}

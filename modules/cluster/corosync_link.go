@@ -4,16 +4,18 @@ import (
 	"context"
 	_ "embed"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/finding"
-	"github.com/pxrun/pxrun/internal/plan/offline"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/modules/internal/flows"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
@@ -156,21 +158,12 @@ func (v *linkView) changes(ctx context.Context, t module.Target) ([]module.Chang
 
 // findDownLinks reports each link on which a member does not reach a peer.
 func findDownLinks(t module.Target, conf *pve.CorosyncConf, members []pve.NodeState) {
+	dead := pve.DeadLinks(conf, members)
 	for _, link := range conf.LinkNumbers() {
-		var pairs []string
-		for _, m := range members {
-			for _, peer := range conf.Nodes {
-				down := func(l pve.PeerLink) bool { return l.NodeID == peer.ID && l.Link == link && !l.Connected }
-				if slices.ContainsFunc(m.Links, down) && !offline.Skips(t, peer.Name) {
-					pairs = append(pairs, min(m.Hostname, peer.Name)+" and "+max(m.Hostname, peer.Name))
-				}
-			}
-		}
-		if slices.Sort(pairs); len(pairs) > 0 {
-			subject := fmt.Sprint("corosync's link ", link)
+		if down := lists.Filter(dead, func(d pve.DeadLink) bool { return d.Link == link }); len(down) > 0 {
 			t.Output().Found(finding.Finding{
-				Subject: subject, State: finding.Unreachable,
-				Text: subject + " is down between " + strings.Join(slices.Compact(pairs), ", ") + " (check: corosync-cfgtool -n)",
+				Subject: fmt.Sprint("corosync's link ", link), State: finding.Unreachable,
+				Text: "corosync's " + strings.Join(lists.Map(down, pve.DeadLink.String), "; ") + " (check: corosync-cfgtool -n)",
 			})
 		}
 	}
@@ -212,19 +205,23 @@ func (v *linkView) change(w linkWork) module.Change {
 // measure tries the addresses that are new, from every node to every other: whether they answer, how fast, and whether
 // whole packets get through.
 func (v *linkView) measure(ctx context.Context, t module.Target, work []linkWork) error {
-	asked := map[string][]question{}
-	for _, w := range work {
-		for _, q := range v.questions(w) {
-			asked[q.from] = append(asked[q.from], q.question)
+	probes := reach.LinkProbes(v.members, func(i int) []netip.Addr {
+		var links []netip.Addr
+		for _, w := range work {
+			if a, err := netip.ParseAddr(w.edit.Addrs[v.members[i].Hostname]); err == nil && w.kind != linkPriority {
+				links = append(links, make([]netip.Addr, max(w.edit.Link+1-len(links), 0))...)
+				links[w.edit.Link] = a
+			}
 		}
-	}
-	problems, err := measure(ctx, t, asked, preflightArgs{WarnRTT: min(pve.WarnRTT, v.args.MaxRTT), FailRTT: v.args.MaxRTT})
-	for _, found := range problems {
-		if found.warn {
-			t.Warn(found.host, found.saw)
-			continue
+		return links
+	})
+	found, err := measure(ctx, t, probes, pve.WarnRTT, v.args.MaxRTT)
+	for _, f := range found {
+		if f.Severity == pve.Critical {
+			v.refusals = append(v.refusals, refusalOf(linkGate, f))
+		} else {
+			t.Warn(f.Node, f.Saw)
 		}
-		v.refuse(found.host, found.saw, found.want, found.look, found.cure)
 	}
 	return err
 }

@@ -229,7 +229,7 @@ func voteOf(s pve.NodeState) error {
 			return fmt.Errorf("%s: the QDevice daemon does not vote and reports the flags %q (check: systemctl status corosync-qdevice; corosync-qdevice-tool -sv)", s.Host, flags)
 		}
 	}
-	if s.Quorum.Device == nil || s.Quorum.Device.Votes == 0 {
+	if !s.HasDeviceVote() {
 		return fmt.Errorf("%s: the QDevice casts no vote (check: corosync-qdevice-tool -s)", s.Host)
 	}
 	if want := pve.BallotOf(s.Conf, func(string) bool { return true }, true).Expected(); s.Quorum.Expected != want {

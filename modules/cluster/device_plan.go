@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -72,28 +71,17 @@ func oddNodes(n int, configured bool) *module.Refusal {
 	return r
 }
 
-// deviceGates refuses to change a QDevice of a cluster that is not whole: pvecm does so too, after it has begun.
+// deviceGates refuses unless every member was read, and is online and quorate with the same configuration.
 func deviceGates(gate string, members []pve.NodeState, conf *pve.CorosyncConf) module.Refusals {
-	var out module.Refusals
-	refuse := func(host, saw, want, look, fix string) {
-		out = append(out, &module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
-	}
-	for _, name := range conf.Names() {
-		if !slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Hostname == name }) {
-			refuse("", name+" is a cluster member, but its state was not read", "every member of the cluster in the inventory",
-				"pvecm nodes", "add "+name+" to the inventory, or remove it from the cluster")
-		}
+	var found findings
+	for _, name := range lists.Without(conf.Names(), lists.Map(members, pve.NodeState.Name)...) {
+		found.refuse(checkCluster, "", name+" is a cluster member, but its state was not read", "every member of the cluster in the inventory",
+			"pvecm nodes", "add "+name+" to the inventory, or remove it from the cluster")
 	}
 	for _, m := range members {
-		if why := m.Missing("pmxcfs", "members", "conf", "localconf", "quorum", "here"); why != "" {
-			refuse(m.Host, why, "a member that responds", "timeout 5 ls /etc/pve", "")
-			continue
-		}
-		for _, f := range m.MembershipFindings(conf, m.Peers(members, conf)) {
-			refuse(m.Host, f.Saw, healthyCluster, f.Look, f.Remedy)
-		}
+		found = append(found, memberFindings(m, conf, m.Peers(members, conf), "localconf", "here")...)
 	}
-	return out
+	return found.refusals(gate)
 }
 
 // wanted decides the steps to a QDevice that is configured, runs and votes.

@@ -104,7 +104,7 @@ func TestLabJoinChecksLinkOrderAndName(t *testing.T) {
 		target := newLab(t, 2, nil)
 		const loopback = `cp /etc/hosts /tmp/hosts; echo "127.0.1.1 $(hostname)" >/etc/hosts`
 		target.on("pve1", loopback)
-		target.refused(clusterCreate(), ``, "pve1 resolves only to 127.0.1.1")
+		target.refused(clusterCreate(), ``, "pve1 resolves to the loopback address")
 		target.on("pve1", "cat /tmp/hosts >>/etc/hosts") // Proxmox skips a loopback address if there is another
 		target.form()
 
@@ -112,7 +112,7 @@ func TestLabJoinChecksLinkOrderAndName(t *testing.T) {
 		target.refused(nodeJoin(), ``, "10.0.2.2 of link 0 is in the network that the cluster uses for link 1")
 		slices.Reverse(target.Whole.Hosts[1].Node.Links)
 		target.on("pve2", loopback)
-		target.refused(nodeJoin(), ``, "pve2 resolves only to 127.0.1.1")
+		target.refused(nodeJoin(), ``, "pve2 resolves to the loopback address")
 	})
 }
 

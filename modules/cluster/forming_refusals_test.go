@@ -15,7 +15,7 @@ func TestWhichJoinsAreNotPlanned(t *testing.T) {
 	for want, change := range map[string]func(*joining){
 		"":                           func(*joining) {},
 		"pve1 is in another cluster": func(j *joining) { j.cluster = "other" },
-		"a member that responds":     func(j *joining) { j.states[1].Unread = frame.Unread{"quorum": "timed out"} },
+		"quorum":                     func(j *joining) { j.states[1].Unread = frame.Unread{"quorum": "timed out"} },
 		"a node that responds":       func(j *joining) { j.states[2].Unread = frame.Unread{"guests": "timed out"} },
 		"corosync is running":        func(j *joining) { j.states[2].Quorum = &pve.QuorumStatus{} },
 		"but the cluster has 2":      func(j *joining) { j.wanted.Nodes[2].Links = nil },
@@ -72,6 +72,6 @@ func TestPreflightNamesAnUnfinishedInstallation(t *testing.T) {
 		"active\ncorosync\n":   "packages are being installed",
 	} {
 		target := canned.New(t, canned.Says("systemctl", answer)).Target
-		testkit.Refused(t, installing(t.Context(), target, []problem{{host: "pve1"}}), want)
+		testkit.Refused(t, installing(t.Context(), target, findings{{Node: "pve1", Severity: pve.Critical}}), want)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -216,9 +215,6 @@ func (a healthArgs) gate(r health.Report, policy checks.Policy) (closing, warnin
 }
 
 func refusalOfFinding(f pve.Finding) *module.Refusal {
-	return accept.Named(&module.Refusal{
-		Host: f.Node, Gate: "health: " + f.Check, Saw: strings.Join(append([]string{f.Saw}, f.Consequences...), "\n"),
-		Want: "no " + string(f.Severity) + " finding", Look: f.Look,
-		Fix: f.Remedy,
-	}, f.Problem())
+	f.Want = "no " + string(f.Severity) + " finding"
+	return accept.Named(refusalOf("health: "+f.Check, f), f.Problem())
 }

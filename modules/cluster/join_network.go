@@ -6,33 +6,20 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
 
-// checkOwnName refuses a node whose name pvecm cannot use. pvecm takes the first address that is not loopback, and pvecm add
-// wants it on an interface (pve-cluster 9.1.6, PVE/pvecm and Cluster/Setup.pm, assert_joinable). If an earlier task changes
-// the node it only warns: that task may fix /etc/hosts, and this one is planned again after it.
+// checkOwnName refuses a node whose name pvecm cannot use. If an earlier task changes the node it only warns: that task may fix
+// /etc/hosts, and this one is planned again after it.
 func checkOwnName(t module.Target, s pve.NodeState, gate string) module.Refusals {
-	var saw string
-	switch own, ok := s.HostnameAddr(); {
-	case len(s.HostnameAddrs) == 0:
-		saw = s.Hostname + " does not resolve on the node"
-	case !ok:
-		saw = fmt.Sprintf("%s resolves only to %s", s.Hostname, s.HostnameAddrs[0])
-	case !s.HasAddress(own):
-		saw = fmt.Sprintf("%s resolves to %s, which is not configured on any interface", s.Hostname, own)
-	default:
+	found := lists.Filter(resolutionFindings(s), func(f pve.Finding) bool { return !f.UpgradeSafe })
+	if len(found) > 0 && mayFixNetwork(forecast.Of(t).On(s.Host)) {
+		t.Warn(s.Host, found[0].Saw+"; this task is refused unless an earlier task fixes the problem")
 		return nil
 	}
-	if mayFixNetwork(forecast.Of(t).On(s.Host)) {
-		t.Warn(s.Host, saw+"; this task is refused unless an earlier task fixes the problem")
-		return nil
-	}
-	return module.Refusals{{
-		Host: s.Host, Gate: gate, Saw: saw, Want: "a name that resolves to an address of the node", Look: "getent ahosts " + s.Hostname,
-		Fix: "make sure that /etc/hosts on the node has exactly one line for the hostname, with an address of the node",
-	}}
+	return found.refusals(gate)
 }
 
 // memberLinks are the addresses that the members have, or the first node is going to have, by link.

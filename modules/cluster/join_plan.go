@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -62,6 +63,11 @@ func (r *refuser) refuse(host, gate, saw, want, look, fix string) *module.Listed
 	return r.refusals.Add(&module.Refusal{Host: host, Gate: gate, Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
+// refuseAll refuses for each finding.
+func (r *refuser) refuseAll(gate string, found ...pve.Finding) {
+	r.refusals = append(r.refusals, findings(found).refusals(gate)...)
+}
+
 func (j *joining) warn(format string, args ...any) {
 	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
 }
@@ -79,8 +85,8 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 		return nil, j.refusals
 	}
 	var unfinished, fresh []joinStep
-	var offline []func()
-	pending := map[string]bool{}
+	var offline module.Refusals
+	var pending []string
 	for _, name := range j.joiners {
 		s, ok := stateOf(j.states, name)
 		if !ok || conf == nil && name == j.created {
@@ -94,7 +100,7 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 				fresh = append(fresh, joinStep{kind: stepJoin, host: name, phase: state.Phase, keys: s.AuthorizedKeys})
 			}
 		case state.Phase == pve.PhaseReinstalled && state.Resumable && j.args.resumes():
-			pending[s.Hostname] = true
+			pending = append(pending, s.Hostname)
 			if j.mayJoin(s, members, conf) {
 				j.returning = append(j.returning, s.Hostname)
 				keys := missingKeys(s.AuthorizedKeys, j.memberKeys(members))
@@ -102,27 +108,23 @@ func (j *joining) decide() ([]joinStep, module.Refusals) {
 			}
 		case state.Phase == pve.PhaseCreated && name == j.created:
 		case state.Resumable && j.args.resumes() && state.Phase != pve.PhaseCreated:
-			pending[s.Hostname] = true
+			pending = append(pending, s.Hostname)
 			unfinished = append(unfinished, joinStep{kind: stepJoin, host: name, phase: state.Phase, saw: state.Saw})
 		default:
-			refuse := func() {
-				j.refuse(name, "join "+name, state.Saw, "a node that is not in a cluster, or a full member", state.Look, state.Remedy)
-			}
+			f := state.Finding(name)
+			f.Want = freshOrMember
 			if state.Phase == pve.PhaseOffline {
-				offline = append(offline, refuse)
+				offline = append(offline, refusalOf("join "+name, f))
 			} else {
-				refuse()
+				j.refuseAll("join "+name, f)
 			}
 		}
 	}
-	if len(pending) == 0 {
-		// A join that was cut off may have cost the members their quorum. Then finishing it mends them.
-		for _, refuse := range offline {
-			refuse()
-		}
+	if len(pending) == 0 { // A join that was cut off may have cost the members their quorum, which returns when the join is finished.
+		j.refusals = append(j.refusals, offline...)
 	}
-	if conf != nil && j.created == "" {
-		j.clusterReady(members, conf, pending, len(unfinished)+len(fresh) > 0)
+	if conf != nil && j.created == "" && len(unfinished)+len(fresh) > 0 {
+		j.clusterReady(members, conf, pending)
 	}
 	if len(j.refusals) > 0 {
 		return nil, j.refusals
@@ -162,23 +164,12 @@ func (j *joining) memberKeys(members []pve.NodeState) []string {
 
 // clusterReady refuses unless the cluster that exists can take a node: whole, quorate, of one mind. Members whose own
 // join is about to be finished excuse that they are away and that quorum is lost.
-func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, pending map[string]bool, work bool) {
-	if !work {
-		return
-	}
-	gate := "join nodes to " + j.cluster
+func (j *joining) clusterReady(members []pve.NodeState, conf *pve.CorosyncConf, pending []string) {
 	for _, m := range members {
-		if pending[m.Hostname] {
-			continue
-		}
-		if why := m.Missing("pmxcfs", "members", "conf", "quorum"); why != "" {
-			j.refuse(m.Host, gate, why, "a member that responds", "timeout 5 ls /etc/pve", "")
-			continue
-		}
-		for _, f := range m.MembershipFindings(conf, m.Peers(members, conf)) {
-			fixedByJoin := f.Check == pve.CheckQuorum && len(pending) > 0 || pending[f.Subject] || f.IsStaleCopy()
+		for _, f := range memberFindings(m, conf, lists.Without(m.Peers(members, conf), pending...)) {
+			fixedByJoin := slices.Contains(pending, m.Hostname) || f.Check == pve.CheckQuorum && len(pending) > 0 || f.IsStaleCopy()
 			if !fixedByJoin {
-				j.refuse(m.Host, gate, f.Saw, healthyCluster, f.Look, f.Remedy)
+				j.refuseAll("join nodes to "+j.cluster, f)
 			}
 		}
 	}
@@ -189,36 +180,19 @@ func (j *joining) mayJoin(s pve.NodeState, members []pve.NodeState, conf *pve.Co
 	before := len(j.refusals)
 	gate := "join " + s.Host
 	refuse := func(saw, want, look, fix string) { j.refuse(s.Host, gate, saw, want, look, fix) }
-	if why := s.Missing("guests", "addr", "packages"); why != "" {
-		refuse(why, "a node that responds", "timeout 5 ls /etc/pve", "")
+	if unread := unreadFindings(s, "guests", "addr", "packages"); len(unread) > 0 {
+		j.refuseAll(gate, unread...)
 		return false
 	}
-	if s.UID != 0 {
-		refuse(fmt.Sprintf("commands run with user id %d", s.UID), "root", "id", becomeRoot)
+	found := append(identityFindings(s), freshNodeFindings(s, true)...)
+	for _, f := range pve.VersionFindings(append(slices.Clone(members), s)) {
+		if f.Subject == "majors" {
+			found.adopt(checkRelease, "the same major release", f)
+		}
 	}
-	if !s.IsPVE() {
-		refuse("Proxmox VE is not installed", "a Proxmox VE node", "pveversion", "")
-	}
-	if s.Hostname != s.Host {
-		refuse(fmt.Sprintf("the node's hostname is %q", s.Hostname), fmt.Sprintf("%q, its name in the inventory", s.Host),
-			"hostname", "change the hostname or the name in the inventory")
-	}
-	if n := len(s.Guests); n > 0 {
-		refuse(guestsText(s.Guests), "no guests, because the join replaces /etc/pve, which contains their configuration", "qm list; pct list",
-			"back up and remove the guests, join the node, then restore the guests. There is no override")
-	}
+	j.refuseAll(gate, found...)
 	if s.Quorum != nil {
 		refuse("corosync is running, but the node is not in any known cluster", "a node without corosync running", "systemctl status corosync", "")
-	}
-	if !s.Mounted || !s.Writable {
-		refuse("/etc/pve is not mounted or cannot be written", "a running pve-cluster service", "systemctl status pve-cluster", "")
-	}
-	for _, m := range members {
-		if s.IsPVE() && pve.Major(m.Version()) != pve.Major(s.Version()) && m.IsPVE() {
-			refuse(fmt.Sprintf("Proxmox VE %s on this node, but %s on %s", s.Version(), m.Version(), m.Host),
-				"the same major release", "pveversion", "upgrade the older node first")
-			break
-		}
 	}
 	_, listed := conf.Node(s.Hostname) // a listed node keeps its votes
 	if want, _ := j.wanted.Node(s.Host); want.Votes == 0 && !listed {
@@ -248,9 +222,8 @@ func (j *joining) linksFit(s pve.NodeState, conf *pve.CorosyncConf, refuse func(
 			"in the inventory, list the node's links in the same order as the cluster's links")
 	}
 	for i, a := range want.Links {
-		if a.IsValid() && !s.HasAddress(a) {
-			refuse(fmt.Sprintf("no interface has the address %s of link %d", a, i), "the address on the node",
-				"ip addr", "configure the address, or correct the links in the inventory")
+		if a.IsValid() {
+			j.refuseAll("join "+s.Host, linkAddressFindings(s, i, a, false)...)
 		}
 		if conf == nil {
 			continue

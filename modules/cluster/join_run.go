@@ -134,7 +134,7 @@ func (r *joinRun) gate(node pve.NodeState, members []pve.NodeState) error {
 		return &module.Refusal{Host: host, Gate: "join " + node.Host, Saw: saw, Want: want, Look: look}
 	}
 	if len(node.Guests) > 0 {
-		return refuse(node.Host, guestsText(node.Guests), "no guests, because the join replaces /etc/pve, which contains their configuration", "qm list; pct list")
+		return refuse(node.Host, guestsText(node.Guests), guestlessJoiner, "qm list; pct list")
 	}
 	if conf == nil {
 		return refuse(node.Host, "no member responds", "a quorate cluster", "pvecm status")
@@ -148,7 +148,7 @@ func (r *joinRun) gate(node pve.NodeState, members []pve.NodeState) error {
 	for _, m := range members {
 		for _, f := range m.MembershipFindings(conf, peers) {
 			if !f.IsStaleCopy() {
-				return refuse(m.Host, f.Saw, healthyCluster, f.Look)
+				return refuse(m.Host, f.Saw, f.Want, f.Look)
 			}
 		}
 	}

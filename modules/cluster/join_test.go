@@ -59,7 +59,7 @@ func TestJoinRefuses(t *testing.T) {
 		{"guests", func(w *world) { w.nodes["pve3"].guests = []string{"100", "101"} }, "2 guests: 100, 101"},
 		{"another cluster", func(w *world) { w.form("prod", "pve3") }, `belongs to cluster "prod"`},
 		{"a left-over key", func(w *world) { w.nodes["pve3"].authkey = true }, "/etc/corosync/authkey exists on pve3 without a cluster configuration"},
-		{"another major release", func(w *world) { w.nodes["pve3"].release = "8.4.1" }, "Proxmox VE 8.4.1 on this node, but 9.1.4 on pve1"},
+		{"another major release", func(w *world) { w.nodes["pve3"].release = "8.4.1" }, "different major releases: 8 on pve3; 9 on pve1"},
 		{"a link without interface", func(w *world) { w.nodes["pve3"].addrs[1] = "10.0.9.3/24" }, "no interface has the address 10.0.1.3 of link 0"},
 		{"another name", func(w *world) { w.nodes["pve3"].hostname = "node3" }, `hostname is "node3"`},
 		{"no root", func(w *world) { w.nodes["pve3"].uid = 1000 }, "user id 1000"},

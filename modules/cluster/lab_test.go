@@ -140,7 +140,7 @@ func TestLabFaultsAreRefusedBeforeAnythingIsTouched(t *testing.T) {
 			{"guests", lab.Fault{Kind: "guests", Target: "pve3", Value: "100,101"}, "2 guests: 100, 101"},
 			{"link missing", lab.Fault{Kind: "link-missing", Target: "pve3"}, "no interface has the address 10.0.2.3 of link 1"},
 			{"link down", lab.Fault{Kind: "link-down", Target: "pve3"}, "link 1"},
-			{"far away", lab.Fault{Kind: "rtt", Target: "pve3", Value: "8ms"}, "the round-trip time to"},
+			{"far away", lab.Fault{Kind: "rtt", Target: "pve3", Value: "8ms"}, "has a round-trip time of"},
 			{"small packets", lab.Fault{Kind: "mtu", Target: "pve3", Value: "1400"}, "packets of 1500 bytes"},
 			{"wrong clock", lab.Fault{Kind: "skew", Target: "pve3", Value: "5m"}, "the clock of pve3 is"},
 			{"old release", lab.Fault{Kind: "version", Target: "pve3", Value: "8.4.1"}, "different major releases"},

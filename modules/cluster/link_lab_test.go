@@ -89,7 +89,7 @@ func TestLabLinksAreNotTouchedWhenAnythingIsWrong(t *testing.T) {
 		}, "link 1 to pve2 is not connected"},
 		{"the address missing", func(l *labTarget) { l.Fault(lab.Fault{Kind: "link-missing", Target: "pve3", Value: "10.0.2.3"}) }, "no interface has the address 10.0.2.3 of link 1"},
 		{"small packets", func(l *labTarget) { l.Fault(lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}) }, "packets of 1500 bytes"},
-		{"far away", func(l *labTarget) { l.Fault(lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "9ms"}) }, "the round-trip time to"},
+		{"far away", func(l *labTarget) { l.Fault(lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "9ms"}) }, "has a round-trip time of"},
 		{"the only link", func(l *labTarget) { l.wantLinks(2) }, "link 0 is the only link"},
 		{"an address that is taken", func(l *labTarget) { l.wantLinks(1, 1) }, "is already used by pve1 on link 0"},
 		{"a foreign member", func(l *labTarget) { l.In.Nodes = l.In.Nodes[:2] }, "pve3 is a cluster member but is not in the inventory"},

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/reach"
 )
 
 // linkKind is what is done to a link.
@@ -53,8 +52,10 @@ type linkView struct {
 	refusals module.Refusals
 }
 
+const linkGate = "change corosync's links"
+
 func (v *linkView) refuse(host, saw, want, look, fix string) {
-	v.refusals = append(v.refusals, &module.Refusal{Host: host, Gate: "change corosync's links", Saw: saw, Want: want, Look: look, Fix: fix})
+	v.refusals = append(v.refusals, &module.Refusal{Host: host, Gate: linkGate, Saw: saw, Want: want, Look: look, Fix: fix})
 }
 
 // work compares the links of the inventory with those of the cluster. What makes the cluster safer comes first.
@@ -190,7 +191,7 @@ func (v *linkView) edits(w linkWork) ([]*pve.CorosyncConf, error) {
 // gate refuses to touch a link unless the cluster is whole, of one mind, and held together by its other links: one link is
 // changed at a time, and while it changes the others carry all (reference §3.1, §14).
 func (v *linkView) gate(w linkWork) {
-	v.refusals = append(v.refusals, deviceGates("change corosync's links", v.members, v.conf)...)
+	v.refusals = append(v.refusals, deviceGates(linkGate, v.members, v.conf)...)
 	if len(v.refusals) > 0 {
 		return
 	}
@@ -251,14 +252,7 @@ func (v *linkView) fits(w linkWork) {
 			v.refuse(m.Host, fmt.Sprintf("%q is not a valid address", text), "an IP address", "", "correct the links in the inventory")
 			continue
 		}
-		iface, ok := pve.InterfaceOf(m.Interfaces, a)
-		switch {
-		case !ok:
-			v.refuse(m.Host, fmt.Sprintf("no interface has the address %s of link %d", a, w.edit.Link), "the address on the node",
-				"ip addr", "configure the address, or correct the links in the inventory")
-		case !iface.Up:
-			v.refuse(m.Host, fmt.Sprintf("%s (%s, corosync link %d) is down", iface.Name, a, w.edit.Link), "an interface that is up", "ip link", "")
-		}
+		v.refusals = append(v.refusals, linkAddressFindings(m, w.edit.Link, a, true).refusals(linkGate)...)
 		for _, n := range resolved.Nodes {
 			for link, used := range n.Links {
 				if other, err := netip.ParseAddr(used); err == nil && other.Unmap() == a && (link != w.edit.Link || n.Name != m.Hostname) {
@@ -268,33 +262,6 @@ func (v *linkView) fits(w linkWork) {
 			}
 		}
 	}
-}
-
-// linkQuestion is a measurement with the node that makes it.
-type linkQuestion struct {
-	from string
-	question
-}
-
-// questions lists what is to be measured before a link is used: every way between two nodes.
-func (v *linkView) questions(w linkWork) []linkQuestion {
-	var list []linkQuestion
-	for _, from := range v.members {
-		own, err := netip.ParseAddr(w.edit.Addrs[from.Hostname])
-		if err != nil || w.kind == linkPriority {
-			continue
-		}
-		iface, _ := pve.InterfaceOf(from.Interfaces, own)
-		for _, to := range v.members {
-			peer, err := netip.ParseAddr(w.edit.Addrs[to.Hostname])
-			if err != nil || to.Host == from.Host {
-				continue
-			}
-			probe := reach.Probe{From: own, To: peer, Ping: true, Size: iface.MTU}
-			list = append(list, linkQuestion{from.Host, question{Probe: probe, link: w.edit.Link, peerHost: to.Host}})
-		}
-	}
-	return list
 }
 
 // settledLinks says what is missing until all members run a configuration and are connected by each of its links.

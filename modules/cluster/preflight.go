@@ -17,7 +17,6 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/plan/depends"
 	"github.com/pxrun/pxrun/internal/plan/offline"
-	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -110,44 +109,6 @@ func preflight(now func() time.Time) module.Module {
 	})
 }
 
-// problem is something that a check found. Warn says that it stops nothing.
-type problem struct {
-	check, host           string
-	saw, want, look, cure string
-	warn                  bool
-	// advice is the part of cure that names an argument, if any.
-	advice permit.Permission
-	// is names it. Without a Check, check, host and subject do.
-	is      checks.Problem
-	subject string
-	// pair and rtt are of a measured link.
-	pair pve.LinkPair
-	rtt  time.Duration
-	// noOverride says that a later task would refuse in any case.
-	noOverride bool
-	// onlyJoins says that a running cluster works in spite of it.
-	onlyJoins bool
-}
-
-// problemsOf takes the findings that preflight shares with status and the gates. Only critical ones refuse.
-func problemsOf(check, want string, found ...pve.Finding) []problem {
-	return lists.Map(found, func(f pve.Finding) problem {
-		return problem{
-			check: check, host: f.Node, is: f.Problem(), warn: f.Severity != pve.Critical,
-			saw: f.Saw, want: want, look: f.Look, cure: f.Remedy,
-		}
-	})
-}
-
-// refusalsOf is problemsOf for findings that refuse whatever their severity.
-func refusalsOf(check, want string, found []pve.Finding) []problem {
-	problems := problemsOf(check, want, found...)
-	for i := range problems {
-		problems[i].warn = false
-	}
-	return problems
-}
-
 func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now func() time.Time) error {
 	if t.Cluster() == nil {
 		return errNoCluster
@@ -168,7 +129,7 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		a.present = slices.DeleteFunc(a.present, func(s pve.NodeState) bool { return slices.Contains(unchecked, s.Host) })
 	}
 	names := hostsOf(a.present)
-	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent}
+	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent, joining: joining}
 	site.wanted = site.wanted.WithMemberLinks(a.present)
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
@@ -176,7 +137,6 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 			t.Warn(name, "not checked: the node does not respond and is excluded by --limit")
 		}
 	}
-	site.joining = joining
 	for _, name := range names {
 		h, ok := t.Site().Host(name)
 		if !ok {
@@ -185,33 +145,27 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 		site.hosts = append(site.hosts, h)
 	}
 	found := site.check(args)
-	for _, s := range site.states {
-		found = withUnread(found, s.Host, s.NotUnderstood)
-	}
 	clocks, err := readClocks(ctx, t, names, now)
 	if err != nil {
 		return err
 	}
-	apart := pve.SkewFindings(clocks, args.MaxTimeOffset)
-	found = append(found, problemsOf(checkTime, "at most "+humanize.Span(args.MaxTimeOffset), apart...)...)
+	found.adopt(checkTime, "at most "+humanize.Span(args.MaxTimeOffset), pve.SkewFindings(clocks, args.MaxTimeOffset)...)
 	if args.For == "running" {
-		found = append(found, site.ready(ctx, t, args)...)
+		found = append(found, site.ready(ctx, t, args, clocks)...)
 		excuseStoppedServers(ctx, t, names, found)
-	}
-	if args.For == "forming" {
-		network, err := measure(ctx, t, site.questions(), args)
+	} else {
+		network, err := measure(ctx, t, site.probes(), args.WarnRTT, args.FailRTT)
 		if err != nil {
 			return err
 		}
-		if len(network) > 0 {
-			nameLinks(network, site.wanted.Nodes[0].LinkCount())
+		found = append(found, site.withLastLinks(network)...)
+	}
+	for i, f := range found {
+		if slices.Contains(harmless, f.Check) || f.UpgradeSafe && args.For == "running" {
+			found[i].Severity = pve.Warning
 		}
-		found = append(found, network...)
 	}
-	for i, p := range found {
-		found[i].warn = p.warn || slices.Contains(harmless, p.check)
-	}
-	if args.For == "running" && !slices.ContainsFunc(found, func(p problem) bool { return p.check == checkMajor }) { // its advice is better
+	if args.For == "running" && !slices.ContainsFunc(found, func(f pve.Finding) bool { return f.Check == checkMajor }) { // its advice is better
 		if refusals := installing(ctx, t, found); len(refusals) > 0 {
 			return refusals
 		}
@@ -219,61 +173,75 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	return judge(t, args, found)
 }
 
+// unrepairable are the checks whose problems no update can have caused. They stop a rollback too.
+var unrepairable = []string{checkRoot, checkCount, checkMajor, checkBackups}
+
+func problemOf(f pve.Finding) checks.Problem {
+	p := f.Problem()
+	p.Repairable = !slices.Contains(unrepairable, f.Check)
+	return p
+}
+
+// refuses reports whether a finding is critical, and not accepted.
+func refuses(t module.Target, f pve.Finding) bool {
+	return f.Severity == pve.Critical && !accept.PolicyOf(t).Allows(problemOf(f))
+}
+
 // installingScript tells whether the unit $1 is at work, and what dpkg has not finished with.
 const installingScript = `systemctl is-active "$1"; dpkg --audit 2>/dev/null | head -n 1`
 
 // installing finds out whether nodes look the way they do since packages are half installed, by an upgrade that a run has begun and left, or for
 // good: nothing else that is seen of them counts then.
-func installing(ctx context.Context, t module.Target, found []problem) module.Refusals {
-	var out module.Refusals
-	asked := map[string]bool{}
-	for _, p := range found {
-		if p.warn || p.host == "" || asked[p.host] || accept.PolicyOf(t).Allows(p.named()) {
-			continue
+func installing(ctx context.Context, t module.Target, found findings) (out module.Refusals) {
+	var hosts []string
+	for _, f := range found {
+		if f.Node != "" && refuses(t, f) {
+			hosts = lists.AppendNew(hosts, f.Node)
 		}
-		asked[p.host] = true
-		name := checks.Problem{Check: "packages", Node: p.host}.Name()
-		unit := detach.Unit(p.host, "upgrade")
-		r, err := members.Try(ctx, t, p.host, transport.Command{Script: installingScript, Argv: []string{unit}, Timeout: 20 * time.Second})
-		state, unfinished, _ := strings.Cut(r.Out(), "\n")
-		switch {
+	}
+	for _, host := range hosts {
+		refuse := func(saw, want, look, fix string) {
+			name := checks.Problem{Check: "packages", Node: host}.Name()
+			out = append(out, &module.Refusal{Host: host, Gate: "preflight packages", Saw: saw, Want: want, Look: look, Fix: fix, Problem: name})
+		}
+		unit := detach.Unit(host, "upgrade")
+		r, err := members.Try(ctx, t, host, transport.Command{Script: installingScript, Argv: []string{unit}, Timeout: 20 * time.Second})
+		switch state, unfinished, _ := strings.Cut(r.Out(), "\n"); {
 		case err != nil:
-		case state != "active" && unfinished != "":
-			out = append(out, &module.Refusal{
-				Host: p.host, Gate: "preflight packages", Saw: "dpkg was interrupted, and packages are half installed", Want: "no half-installed packages",
-				Look: "dpkg --audit", Fix: "dpkg --configure -a, then pxrun resume", Problem: name,
-			})
 		case state == "active":
-			out = append(out, &module.Refusal{
-				Host: p.host, Gate: "preflight packages", Saw: "packages are being installed by an upgrade that an earlier run left running", Want: "no installation in progress",
-				Look: "systemctl status " + unit, Fix: "wait until the installation has finished, then run pxrun resume", Problem: name,
-			})
+			refuse("packages are being installed by an upgrade that an earlier run left running", "no installation in progress",
+				"systemctl status "+unit, "wait until the installation has finished, then run pxrun resume")
+		case unfinished != "":
+			refuse("dpkg was interrupted, and packages are half installed", "no half-installed packages", "dpkg --audit", "dpkg --configure -a, then pxrun resume")
 		}
 	}
 	return out
 }
 
-// judge turns problems into warnings and refusals, all of them at once.
-func judge(t module.Target, args preflightArgs, found []problem) error {
+// judge turns findings into warnings and refusals, all of them at once.
+func judge(t module.Target, args preflightArgs, found findings) error {
 	var refusals module.Refusals
 	policy := accept.PolicyOf(t)
 	for _, node := range args.Repairs {
 		policy = policy.ForRepairOf(node)
 	}
-	for _, p := range distinct(found) {
-		named := p.named()
-		why, excused := policy.Excuses(named)
-		r := &module.Refusal{Host: p.host, Gate: "preflight " + p.check, Saw: p.saw, Want: p.want, Look: p.look, Fix: p.cure, Advice: p.advice}
-		if (p.warn || excused) && why.Acceptance == nil {
-			t.Warn(p.host, p.warning())
+	for _, f := range pve.Distinct(found) {
+		problem, warns := problemOf(f), f.Severity != pve.Critical
+		why, excused := policy.Excuses(problem)
+		r := refusalOf("preflight "+f.Check, f)
+		if f.Check == checkCount {
+			r.Advice = raiseMaxNodes
+		}
+		if (warns || excused) && why.Acceptance == nil {
+			t.Warn(f.Node, strings.TrimSuffix(f.Check+": "+f.Saw+"; "+f.Remedy, "; ")+" ("+problem.Name()+")")
 		}
 		switch {
-		case p.warn && why.Acceptance == nil:
-		case p.noOverride && !excused:
-			r.Problem = named.Name()
+		case warns && why.Acceptance == nil:
+		case args.Mixed && f.Subject == "fresh" && !excused: // the major upgrade would refuse that node in any case
+			r.Problem = problem.Name()
 			refusals = append(refusals, r)
 		default:
-			refusals = append(refusals, accept.RefuseProblem(t, policy, named, r)...)
+			refusals = append(refusals, accept.RefuseProblem(t, policy, problem, r)...)
 		}
 	}
 	if len(refusals) > 0 {
@@ -292,7 +260,7 @@ func readPreflight(ctx context.Context, t module.Target, _ preflightArgs) (prefl
 		return out, err
 	}
 	members := pve.MembersOf(states, t.Cluster().Name)
-	out.Members = hostsOf(members)
+	out.Members = append([]string{}, hostsOf(members)...)
 	for _, s := range states {
 		if pve.ClassifyJoin(t.Cluster().Name, s, members).Phase == pve.PhaseFresh {
 			out.Fresh = append(out.Fresh, s.Host)

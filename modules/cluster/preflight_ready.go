@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,11 +53,6 @@ type readyNode struct {
 	// states are those of its storages, and unlisted why they are not known.
 	states   []storage.State
 	unlisted error
-	// members are the nodes of its cluster, and inactive those of them on which a storage is inactive, by storage.
-	members  []string
-	inactive map[string][]string
-	// users counts the nodes on which each storage is enabled.
-	users map[string]int
 }
 
 func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
@@ -72,54 +68,13 @@ func preflightProbes(t module.Target, args preflightArgs) []module.Probe {
 
 // ready checks what work on a running cluster needs of its nodes: storages that are active and not full, room, sound pools of ZFS, and
 // backups if they are asked for.
-func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs) []problem {
+func (v siteView) ready(ctx context.Context, t module.Target, args preflightArgs, clocks []pve.ClockReading) findings {
 	nodes := wait.All(v.states, 64, func(s pve.NodeState) readyNode { return readReady(ctx, t, s.Host, args) })
-	var found []problem
-	inactive, users := inactiveOn(nodes)
-	for _, n := range nodes {
-		n.members, n.inactive = pve.NewestConf(v.states).Names(), inactive
-		n.users = users
-		found = append(found, withUnread(n.judge(args), n.host, n.answers.NotUnderstood())...)
-	}
-	if args.Backups > 0 {
-		found = append(found, v.backups(ctx, t, nodes, args.Backups)...)
+	found := judgeReady(nodes, pve.NewestConf(v.states).Names(), args)
+	if args.Backups > 0 && len(clocks) > 0 {
+		found = append(found, v.backups(ctx, t, nodes, clocks[0].To, args.Backups)...) // backups bear the times of nodes
 	}
 	return found
-}
-
-func inactiveOn(nodes []readyNode) (byStorage map[string][]string, users map[string]int) {
-	byStorage = map[string][]string{}
-	users = map[string]int{}
-	for _, n := range nodes {
-		for _, f := range n.local().UnusableStorages(n.states, n.unlisted) {
-			if f.Subject != "unread" {
-				byStorage[f.Subject] = append(byStorage[f.Subject], n.host)
-				users[f.Subject]++
-			}
-		}
-		for _, s := range n.states {
-			if s.Status == "active" {
-				users[s.ID]++
-			}
-		}
-	}
-	return byStorage, users
-}
-
-func (n readyNode) local() health.Local { return health.LocalOf(n.host, n.answers) }
-
-// entry is a storage's section of storage.cfg.
-func (n readyNode) entry(id string) config.Section {
-	entry, _ := config.FindSection(storage.ParseStorages(n.answers.Text(health.StorageConfigRead.Name)), id)
-	return entry
-}
-
-// deadStorage names a storage that is dead on this node, and perhaps on all.
-func (n readyNode) deadStorage(id string) checks.Problem {
-	if all := pve.StorageProblems(id, n.inactive[id], n.users[id]); len(all) == 1 && all[0].Node == "" {
-		return all[0]
-	}
-	return pve.StorageProblem(n.host, id)
 }
 
 func readReady(ctx context.Context, t module.Target, host string, args preflightArgs) readyNode {
@@ -136,79 +91,105 @@ func readReady(ctx context.Context, t module.Target, host string, args preflight
 	return n
 }
 
-func (n readyNode) judge(args preflightArgs) []problem {
+// judgeReady judges each node, and then names the storages that are dead on some or all of them.
+func judgeReady(nodes []readyNode, members []string, args preflightArgs) (found findings) {
+	entries, activeOn := map[string]config.Section{}, map[string][]string{}
+	for _, n := range nodes {
+		found = append(found, pve.WithUnread(n.judge(args), n.host, n.answers.NotUnderstood())...)
+		for _, entry := range n.entries() {
+			entries[entry.ID] = entry
+		}
+		for _, s := range lists.Filter(n.states, storage.State.IsActive) {
+			activeOn[s.ID] = append(activeOn[s.ID], n.host)
+		}
+	}
+	for id, entry := range entries {
+		deadOn := health.NameDeadStorage(found, entry, activeOn[id])
+		for i, f := range found {
+			if f.Check == checkStorages && f.Subject == id {
+				found[i].Remedy = cmp.Or(storage.RemedyForLack(entry, deadOn, members), f.Remedy)
+			}
+		}
+	}
+	return found
+}
+
+func (n readyNode) local() health.Local { return health.LocalOf(n.host, n.answers) }
+
+// entries are the sections of storage.cfg.
+func (n readyNode) entries() []config.Section {
+	return storage.ParseStorages(n.answers.Text(health.StorageConfigRead.Name))
+}
+
+// entry is the section of a listed storage. It has the ID and the type even if storage.cfg could not be read.
+func (n readyNode) entry(s storage.State) config.Section {
+	entry, _ := config.FindSection(n.entries(), s.ID)
+	entry.ID, entry.Type = s.ID, s.Type
+	return entry
+}
+
+func (n readyNode) judge(args preflightArgs) (found findings) {
 	if n.err != nil {
-		return []problem{{
-			subject: "space",
-			check:   checkRead, host: n.host, saw: "the node's free space cannot be read: " + n.err.Error(),
-			want: "readable storage and disk usage", look: "pvesm status; df -h",
-		}}
+		found.refuse(checkRead, n.host, "the node's free space cannot be read: "+n.err.Error(), "readable storage and disk usage",
+			"pvesm status; df -h", "").Subject = "space"
+		return found
 	}
 	full := int64(args.Full)
-	return slices.Concat(n.storages(full), n.room(args.OldKernels), n.findings(), n.fullPools(full), n.majorUpgrade(args.Mixed))
+	found = append(n.storages(full), n.room(args.OldKernels)...)
+	for _, f := range n.local().Findings() {
+		if health.Severe(f) {
+			f.Severity = pve.Critical
+		}
+		if f.Severity != pve.Info {
+			found.adopt(f.Check, "every ZFS pool ONLINE, and no critical finding", f)
+		}
+	}
+	for _, p := range n.local().Pools() {
+		found.adopt(health.CheckZFS, fmt.Sprintf("less than %d %%", full), rated(pve.Critical, p.Fullness(n.host, full)...)...)
+	}
+	return append(found, n.majorUpgrade(args.Mixed)...)
 }
 
 // majorUpgrade keeps other runbooks from a node that is on its way to Proxmox VE 9: they would restart it without boot_ready. The
 // check of releases misses the last node, whose pve-manager is of 9 already.
-func (n readyNode) majorUpgrade(allowed bool) []problem {
-	u, err := major.ParseUnfinished(n.answers.Get(major.UnfinishedRead.Name))
-	switch {
-	case allowed, err == nil && u.Stage == major.Old:
-		return nil
+func (n readyNode) majorUpgrade(allowed bool) (found findings) {
+	switch u, err := major.ParseUnfinished(n.answers.Get(major.UnfinishedRead.Name)); {
+	case allowed:
 	case err != nil:
-		return []problem{{
-			subject: "packages",
-			check:   checkRead, host: n.host, saw: "the node's package list cannot be read: " + err.Error(),
-			want: "a readable package list", look: major.UnfinishedLook,
-		}}
+		found.refuse(checkRead, n.host, "the node's package list cannot be read: "+err.Error(), "a readable package list", major.UnfinishedLook, "").Subject = "packages"
+	case u.Stage != major.Old:
+		found.refuse(checkMajor, n.host, u.String(), "no unfinished major upgrade", major.UnfinishedLook, u.Remedy()).Fault = checks.Problem{Check: "packages", Node: n.host}
 	}
-	return []problem{{
-		is:    checks.Problem{Check: "packages", Node: n.host},
-		check: checkMajor, host: n.host, saw: u.String(),
-		want: "no unfinished major upgrade", look: major.UnfinishedLook, cure: u.Remedy(),
-	}}
+	return found
 }
 
 // storages wants every storage that is for the node active, and not full.
-func (n readyNode) storages(full int64) []problem {
+func (n readyNode) storages(full int64) (found findings) {
 	if unread := forms.EssentialUnreadIn(n.unlisted); unread != nil {
-		return withUnread(nil, n.host, unread)
+		return pve.WithUnread(nil, n.host, unread)
 	}
-	var found []problem
 	_, late := errors.AsType[*transport.TimeoutError](n.unlisted)
 	for _, f := range n.local().UnusableStorages(n.states, n.unlisted) {
-		f.Fault = n.deadStorage(f.Subject)
-		f.Remedy = cmp.Or(storage.RemedyForLack(n.entry(f.Subject), n.inactive[f.Subject], n.members), f.Remedy)
 		if n.unlisted != nil && !late {
 			f.Fault.Causes = append(f.Fault.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})
 		}
-		found = append(found, problemsOf(checkStorages, "every storage of the node active", f)...)
+		found.adopt(checkStorages, "every storage of the node active", f)
 	}
-	for _, s := range n.states {
-		if s.Status != "active" {
-			continue
-		}
-		entry := n.entry(s.ID)
-		entry.ID, entry.Type = s.ID, s.Type // also if storage.cfg could not be read
-		for _, f := range n.local().FullStorage(entry, health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}, full, full) {
-			if f.UpgradeSafe {
-				f.Severity = pve.Warning
-			}
+	for _, s := range lists.Filter(n.states, storage.State.IsActive) {
+		for _, f := range n.local().FullStorage(n.entry(s), health.StorageUse{Node: n.host, Total: s.Total, Used: s.Used}, full, full) {
 			f.Node = n.host
-			found = append(found, problemsOf(checkStorages, fmt.Sprintf("less than %d %%", full), f)...)
+			found.adopt(checkStorages, fmt.Sprintf("less than %d %%", full), f)
 		}
 	}
 	return found
 }
 
 // room wants some at / and /boot. A folder without a file system of its own is that above it.
-func (n readyNode) room(removesKernels bool) (found []problem) {
+func (n readyNode) room(removesKernels bool) (found findings) {
 	all, err := n.local().FileSystems()
 	if err != nil {
-		return []problem{{
-			is:    checks.Problem{Check: checkRead, Node: n.host, Subject: "space"},
-			check: checkSpace, host: n.host, saw: "df: " + err.Error(), want: "readable disk usage", look: "df -h",
-		}}
+		found.refuse(checkSpace, n.host, "df: "+err.Error(), "readable disk usage", "df -h", "").Fault = checks.Problem{Check: checkRead, Node: n.host, Subject: "space"}
+		return found
 	}
 	needs := map[string]int64{"/": rootRoom, "/boot": health.BootNeeds}
 	if removesKernels {
@@ -216,69 +197,14 @@ func (n readyNode) room(removesKernels bool) (found []problem) {
 	}
 	for _, fs := range all {
 		want := fmt.Sprintf("at least %d MiB free", needs[fs.Mount]>>20)
-		found = append(found, refusalsOf(checkSpace, want, fs.Findings(n.host, math.MaxInt64, needs[fs.Mount]))...)
-	}
-	return found
-}
-
-// findings are those that status has of the node, judged by their severity.
-func (n readyNode) findings() (found []problem) {
-	for _, f := range n.local().Findings() {
-		if f.Check == health.CheckShares {
-			f.Fault = n.deadStorage(f.Problem().Subject)
-		}
-		if f.Severity != pve.Info {
-			found = append(found, problem{
-				check: f.Check, host: n.host, is: f.Problem(), warn: !health.Severe(f),
-				saw: f.Saw, want: "every ZFS pool ONLINE, and no critical finding", look: f.Look, cure: f.Remedy,
-			})
-		}
-	}
-	return found
-}
-
-func (n readyNode) fullPools(full int64) (found []problem) {
-	for _, p := range n.local().Pools() {
-		found = append(found, refusalsOf(health.CheckZFS, fmt.Sprintf("less than %d %%", full), p.Fullness(n.host, full))...)
+		found.adopt(checkSpace, want, rated(pve.Critical, fs.Findings(n.host, math.MaxInt64, needs[fs.Mount])...)...)
 	}
 	return found
 }
 
 // backups wants a usable backup of every guest but templates that is no older than a limit, on any storage for backups.
-func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNode, limit time.Duration) []problem {
-	var all []storage.Backup
-	var found []problem
-	asked := map[string]bool{}
-	inactive, _ := inactiveOn(nodes)
-	for _, n := range nodes {
-		for _, id := range n.backupStorages() {
-			if asked[id.name] {
-				continue
-			}
-			asked[id.name] = id.shared
-			list, err := readBackups(ctx, t, n.host, id.name)
-			if err != nil {
-				unread := checks.Problem{Check: checkRead, Node: n.host, Subject: "backups:" + id.name}
-				if slices.Contains(inactive[id.name], n.host) {
-					unread.Causes = []checks.Problem{pve.StorageProblem(n.host, id.name)}
-				}
-				found = append(found, problem{
-					is:    unread,
-					check: checkBackups, host: n.host, saw: fmt.Sprintf("the backups on %s cannot be read: %s", id.name, err),
-					want: "a readable backup list", look: "pvesm list " + id.name + " --content backup",
-				})
-			}
-			all = slices.AppendSeq(all, maps.Values(list))
-		}
-	}
-	now, err := nodeClock(ctx, t, v.states)
-	if err != nil {
-		return append(found, problem{
-			is:    checks.Problem{Check: checkRead, Subject: "clock"},
-			check: checkBackups, saw: "the age of backups cannot be determined: " + err.Error(),
-			want: "a node whose clock can be read", look: "date",
-		})
-	}
+func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNode, now time.Time, limit time.Duration) findings {
+	newest, found := readBackups(ctx, t, nodes)
 	// Every node knows all guests, and of its own whether they are templates.
 	wanted := map[int]string{}
 	templates := slices.Concat(lists.Map(nodes, readyNode.templates)...)
@@ -289,70 +215,47 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 			}
 		}
 	}
-	newest := storage.Newest(all)
 	for _, id := range storage.Stale(slices.Sorted(maps.Keys(wanted)), newest, now, limit) {
-		p := problem{
-			check: checkBackups, is: pve.BackupsProblem(wanted[id], ""), saw: fmt.Sprintf("guests without a recent backup: %d (none)", id),
-			want: "a backup of every guest, at most " + humanize.Span(limit) + " old", look: "pvesm list <storage> --content backup",
-			cure: fmt.Sprintf("back up the guest: vzdump %d --storage <storage>", id),
+		f := found.refuse(checkBackups, "", storage.DescribeAge(id, newest, now), "a backup of every guest, at most "+humanize.Span(limit)+" old",
+			"pvesm list <storage> --content backup", fmt.Sprintf("back up the guest: vzdump %d --storage <storage>", id))
+		f.Fault = pve.BackupsProblem(wanted[id], "")
+		if _, exists := newest[id]; exists {
+			causes := []checks.Problem{f.Fault, pve.BackupsProblem(wanted[id], "failed"), pve.BackupsProblem(wanted[id], "overdue")}
+			f.Fault = checks.Problem{Check: "backup_age", Subject: wanted[id], Causes: causes}
 		}
-		if b, exists := newest[id]; exists {
-			causes := []checks.Problem{p.is, pve.BackupsProblem(wanted[id], "failed"), pve.BackupsProblem(wanted[id], "overdue")}
-			p.is = checks.Problem{Check: "backup_age", Subject: wanted[id], Causes: causes}
-			p.saw = fmt.Sprintf("guests without a recent backup: %d (%s old)", id, humanize.Span(now.Sub(b.Time).Round(time.Minute)))
-		}
-		found = append(found, p)
 	}
 	return found
 }
 
-type backupStorage struct {
-	name   string
-	shared bool
-}
-
-// backupStorages are the active storages of a node that hold backups.
-func (n readyNode) backupStorages() []backupStorage {
-	text := n.answers.Text(health.StorageConfigRead.Name)
-	sections, _ := config.ParseSections(text)
-	var out []backupStorage
-	for _, s := range n.states {
-		section, ok := config.FindSection(sections, s.ID)
-		if ok && (slices.Contains(section.List("content"), "backup") || s.Type == "pbs") {
-			out = append(out, backupStorage{s.ID, storage.Shared(section)})
-		}
-	}
-	return out
-}
-
 func (n readyNode) templates() []string {
-	text := n.answers.Text("templates")
-	var out []string
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		out = append(out, strings.TrimSuffix(line[strings.LastIndexByte(line, '/')+1:], ".conf"))
-	}
-	return out
+	return lists.Map(strings.Fields(string(n.answers.Text("templates"))), func(file string) string { return strings.TrimSuffix(path.Base(file), ".conf") })
 }
 
-// readBackups gives the newest usable backup of each guest on a storage.
-func readBackups(ctx context.Context, t module.Target, host, id string) (map[int]storage.Backup, error) {
-	conn, err := t.Conn(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	return health.ReadUsableBackups(ctx, conn, "localhost", id)
-}
-
-// nodeClock is the time by the clock of the first node that tells it: backups bear the times of nodes.
-func nodeClock(ctx context.Context, t module.Target, states []pve.NodeState) (time.Time, error) {
-	var last error
-	for _, s := range states {
-		now, err := members.ReadClock(ctx, t, s.Host)
-		if err == nil {
-			return now, nil
+// readBackups returns the newest usable backup of each guest, and a finding for each storage that cannot be listed.
+func readBackups(ctx context.Context, t module.Target, nodes []readyNode) (newest map[int]storage.Backup, found findings) {
+	var all []storage.Backup
+	listedForAll := map[string]bool{}
+	for _, n := range nodes {
+		for _, s := range n.states {
+			entry := n.entry(s)
+			holdsBackups := s.Type == "pbs" || slices.Contains(entry.List("content"), "backup")
+			if !holdsBackups || s.Status == "disabled" || listedForAll[s.ID] {
+				continue
+			}
+			listedForAll[s.ID] = storage.Shared(entry)
+			list, err := members.Read(ctx, t, n.host, func(ctx context.Context, _ string, conn transport.Conn) (map[int]storage.Backup, error) {
+				return health.ReadUsableBackups(ctx, conn, "localhost", s.ID)
+			})
+			all = slices.AppendSeq(all, maps.Values(list))
+			if err == nil {
+				continue
+			}
+			f := found.refuse(checkBackups, n.host, fmt.Sprintf("the backups on %s cannot be read: %s", s.ID, err), "a readable backup list", "pvesm list "+s.ID+" --content backup", "")
+			f.Fault = checks.Problem{Check: checkRead, Node: n.host, Subject: "backups:" + s.ID}
+			if !s.IsActive() {
+				f.Fault.Causes = []checks.Problem{pve.StorageProblem(n.host, s.ID)}
+			}
 		}
-		last = err
 	}
-	return time.Time{}, last
+	return storage.Newest(all), found
 }

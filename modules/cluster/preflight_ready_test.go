@@ -42,9 +42,9 @@ func TestRoomOfANode(t *testing.T) {
 			n := readyNode{host: "pve1", answers: frame.Of(answers)}
 			var got []string
 			for _, p := range n.judge(preflightArgs{Full: 95}) {
-				require.NotEmpty(t, p.want)
-				require.NotEmpty(t, p.look)
-				got = append(got, p.check+": "+p.saw)
+				require.NotEmpty(t, p.Want)
+				require.NotEmpty(t, p.Look)
+				got = append(got, p.Check+": "+p.Saw)
 			}
 			require.Equal(t, test.want, got)
 		})
@@ -64,7 +64,7 @@ func TestAFullStorageWithoutDisksOnlyWarns(t *testing.T) {
 			states:  []storage.State{{ID: "nas", Status: "active", Total: 100, Used: 99}},
 			answers: frame.Of(map[string]frame.Answer{"h_storage": {Text: []byte("nfs: nas\n\tcontent " + content + "\n")}}),
 		}
-		require.Equal(t, warns, n.storages(95)[0].warn, content)
+		require.Equal(t, warns, n.storages(95)[0].UpgradeSafe, content)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestStoragesOfANode(t *testing.T) {
 		n.states, n.unlisted = storage.ReadStates(t.Context(), conn)
 		got := ""
 		for _, p := range n.storages(95) {
-			got += p.saw
+			got += p.Saw
 		}
 		require.Equal(t, want, got)
 	}
@@ -142,14 +142,16 @@ func TestPreflightOfARunningCluster(t *testing.T) {
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 100, Running: true, Disks: []labguest.Disk{{Storage: "local-lvm", SizeGiB: 1}}}))
 		require.NoError(t, tgt.Lab.AddGuest(t.Context(), "pve2", labguest.Spec{ID: 101, Template: true}))
 		require.Empty(t, plan(""), "backups were not asked for")
-		require.Contains(t, plan(`backups_within = "26h"`), "guests without a recent backup: 100 (none)\n")
+		require.Contains(t, plan(`backups_within = "26h"`), "guest 100 has no backup\n")
 		tgt.Must("pve2", "pvesm set local --content iso,vztmpl,backup; vzdump 100 --storage local")
 		require.Empty(t, plan(`backups_within = "26h"`))
+		tgt.Must("pve2", "mkdir -p /srv/own; pvesm add dir own --path /srv/own --content backup --nodes pve2")
+		require.Empty(t, plan(`backups_within = "26h"`), "the other nodes are not asked for a storage that they do not have")
 	})
 }
 
 func TestAnAcceptedDeadAPICoversItsListOfStorages(t *testing.T) {
-	unread := readyNode{host: "pve1", unlisted: errors.New("HTTP 500")}.storages(95)[0].named()
+	unread := readyNode{host: "pve1", unlisted: errors.New("HTTP 500")}.storages(95)[0].Problem()
 	require.True(t, checks.Acceptance{Name: "function:pve1:api"}.Covers(unread))
 	require.False(t, checks.Acceptance{Name: "function:pve2:api"}.Covers(unread))
 }

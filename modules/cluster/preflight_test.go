@@ -63,7 +63,7 @@ func TestPreflightRefuses(t *testing.T) {
 			}
 		}, checkRelease, "99.0.1 is newer", false},
 		{"two majors", ``, func(w *world) { w.nodes["pve2"].release = "8.4.1" }, checkRelease, "8 on pve2; 9 on pve1, pve3", false},
-		{"two minors", ``, func(w *world) { w.nodes["pve2"].release = "9.1.5" }, checkRelease, "2 different versions", true},
+		{"two minors", ``, func(w *world) { w.nodes["pve2"].release = "9.1.5" }, checkRelease, "different versions", true},
 		{"other name", ``, func(w *world) { w.nodes["pve2"].hostname = "node2" }, checkHostname, `hostname is "node2"`, false},
 		{"loopback name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"127.0.1.1"} }, checkHostname, "loopback", false},
 		{"unresolvable name", ``, func(w *world) { w.nodes["pve2"].resolves = []string{"x"} }, checkHostname, "does not resolve", false},
@@ -79,9 +79,9 @@ func TestPreflightRefuses(t *testing.T) {
 				n.mtu = 9000
 			}
 		}, checkMTU, "packets of 9000 bytes cannot be sent from 10.0.1.1 to 10.0.1.2 without fragmentation", false},
-		{"slow", ``, func(w *world) { w.pings = answerOf(5, "2.5") }, checkRTT, "on link 0 is 2.5ms", true},
-		{"too slow", ``, func(w *world) { w.pings = answerOf(5, "7.25") }, checkRTT, "on link 0 is 7.25ms", false},
-		{"too slow by own limits", "warn_rtt = \"100us\"\nfail_rtt = \"140us\"", func(*world) {}, checkRTT, "on link 0 is 145µs", false},
+		{"slow", ``, func(w *world) { w.pings = answerOf(5, "2.5") }, checkRTT, "has a round-trip time of 2.5ms", true},
+		{"too slow", ``, func(w *world) { w.pings = answerOf(5, "7.25") }, checkRTT, "has a round-trip time of 7.25ms", false},
+		{"too slow by own limits", "warn_rtt = \"100us\"\nfail_rtt = \"140us\"", func(*world) {}, checkRTT, "has a round-trip time of 145µs", false},
 		{"lossy", ``, func(w *world) { w.pings = answerOf(3, "0.2") }, checkRTT, "2 of 5 packets", true},
 		{"silent", ``, func(w *world) {
 			w.pings = "5 packets transmitted, 0 received, 100% packet loss, time 4100ms"
@@ -130,7 +130,7 @@ func TestPreflightRefusesEverythingAtOnce(t *testing.T) {
 	w.nodes["pve3"].machineID = w.nodes["pve1"].machineID
 	w.ports["192.0.2.11:22"] = true
 	_, err := testkit.TryPlan(t, preflight(time.Now), w.target(), ``)
-	require.Equal(t, []string{"pve3: preflight unique", "pve2: preflight guests", "pve2: preflight ports"}, refusedAt(t, err))
+	require.Equal(t, []string{"pve3: preflight unique", "pve2: preflight guests", "pve1: preflight ports"}, refusedAt(t, err))
 }
 
 func TestFirstNodeKeepsItsGuests(t *testing.T) {
@@ -147,9 +147,9 @@ func TestMembersAreNotMeasuredAgain(t *testing.T) {
 	for _, n := range w.order {
 		v.states = append(v.states, pve.ReadNode(t.Context(), n, target.Conns[n], pve.Options{}))
 	}
-	for from, qs := range v.questions() {
+	for from, qs := range v.probes() {
 		for _, q := range qs {
-			require.True(t, from == "pve3" || q.peerHost == "pve3", "%s measures %s", from, q.peerHost)
+			require.True(t, from == "pve3" || q.Way.To == "pve3", "%s measures %s", from, q.Way.To)
 		}
 	}
 }

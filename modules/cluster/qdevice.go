@@ -209,13 +209,11 @@ func (v *deviceView) lostCertificate(ctx context.Context, t module.Target) bool 
 }
 
 func refusedReads(states []pve.NodeState) module.Refusals {
-	var out module.Refusals
+	var found findings
 	for _, m := range states {
-		if why := m.Missing("id", "pmxcfs", "conf", "localconf", "here", "quorum", "units", "packages"); why != "" {
-			out = append(out, &module.Refusal{Host: m.Host, Gate: "check the QDevice", Saw: why, Want: "a member that responds", Look: "timeout 5 ls /etc/pve"})
-		}
+		found = append(found, unreadFindings(m, "id", "pmxcfs", "conf", "localconf", "here", "quorum", "units", "packages")...)
 	}
-	return out
+	return found.refusals("check the QDevice")
 }
 
 func onlyForgets(steps []deviceStep) bool {
@@ -240,9 +238,7 @@ func (v *deviceView) arbiterAway(err error) error {
 
 // bears says what the cluster bears as it is.
 func (v *deviceView) bears() string {
-	b := pve.BallotOf(v.conf, func(name string) bool {
-		return slices.ContainsFunc(pve.Witnesses(v.members), func(m pve.NodeState) bool { return m.Members.Online(name) })
-	}, false)
+	b := pve.BallotOf(v.conf, pve.SeenBy(pve.Witnesses(v.members)), false)
 	if n := b.Bearable(); n >= 0 {
 		return fmt.Sprintf("without the QDevice, the cluster tolerates the loss of %d nodes", n)
 	}

@@ -70,9 +70,7 @@ func (v *removal) others() []string {
 	return slices.DeleteFunc(v.conf.Names(), func(name string) bool { return name == v.args.Node })
 }
 
-func (v *removal) online(name string) bool {
-	return slices.ContainsFunc(pve.Witnesses(v.members), func(m pve.NodeState) bool { return m.Members.Online(name) })
-}
+func (v *removal) online(name string) bool { return pve.SeenBy(pve.Witnesses(v.members))(name) }
 
 // actor is the member by which the node is removed.
 func (v *removal) actor() (pve.NodeState, bool) {
@@ -81,10 +79,7 @@ func (v *removal) actor() (pve.NodeState, bool) {
 
 // ballot counts the votes of a cluster of these nodes.
 func (v *removal) ballot(names []string) pve.Ballot {
-	casting := slices.ContainsFunc(v.members, func(m pve.NodeState) bool {
-		return m.Quorum != nil && m.Quorum.Device != nil && m.Quorum.Device.Votes > 0
-	})
-	b := pve.BallotOf(v.conf, v.online, casting)
+	b := pve.BallotOf(v.conf, v.online, slices.ContainsFunc(v.members, pve.NodeState.HasDeviceVote))
 	b.Nodes = slices.DeleteFunc(b.Nodes, func(n pve.Voter) bool { return !slices.Contains(names, n.Name) })
 	return b
 }
@@ -102,16 +97,13 @@ func (v *removal) gate() module.Refusals {
 	}
 	var seen []string
 	for _, m := range v.members {
-		if why := m.Missing("pmxcfs", "members", "guests", "conf", "quorum"); why != "" {
-			refuse(m.Host, why, "a member that responds", "timeout 5 ls /etc/pve", "")
-			continue
-		}
 		if m.Members.Online(node) {
 			seen = append(seen, m.Host)
 		}
-		for _, f := range m.MembershipFindings(v.conf, nil) {
-			if f.Check == pve.CheckConfiguration {
-				refuse(m.Host, f.Saw, "the same configuration on all members that are online", f.Look, f.Remedy)
+		for _, f := range memberFindings(m, v.conf, nil, "guests") {
+			if f.Check != pve.CheckQuorum { // the actor has quorum
+				f.Want = "members that respond, with the same configuration"
+				out = append(out, refusalOf("remove "+node, f))
 			}
 		}
 	}

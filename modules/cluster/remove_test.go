@@ -100,11 +100,11 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"a member that cannot be read": {
 			Given:   canned.Unread("guests@pve3"),
-			Refused: "a member that responds",
+			Refused: "members that respond",
 		},
 		"two configurations": {
 			Given:   canned.Read("localconf@pve3", confOf(2, "")),
-			Refused: "the same configuration on all members",
+			Refused: "with the same configuration",
 		},
 		"another cluster":            {Args: `cluster = "other"`, Refused: "no other node is a member"},
 		"no name of a cluster":       {Args: `cluster = "a b"`, Invalid: "cluster"},

@@ -45,11 +45,7 @@ func stateOf(states []pve.NodeState, host string) (pve.NodeState, bool) {
 }
 
 func hostsOf(states []pve.NodeState) []string {
-	names := make([]string, len(states))
-	for i, s := range states {
-		names[i] = s.Host
-	}
-	return names
+	return lists.Map(states, func(s pve.NodeState) string { return s.Host })
 }
 
 // clusterAddr is the address by which other nodes of the cluster reach a node: what its name stands for.

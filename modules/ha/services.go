@@ -29,7 +29,7 @@ func stoppedUnits(states []pve.NodeState) map[string][]string {
 func disabledNodes(states []pve.NodeState) (nodes []string) {
 	for _, s := range states {
 		lrm := s.Units[ha.UnitLRM]
-		if lrm.Running() && (lrm.Enabled == "disabled" || lrm.Enabled == "masked") {
+		if lrm.Running() && lrm.IsSwitchedOff() {
 			nodes = append(nodes, s.Host)
 		}
 	}

@@ -1,12 +1,15 @@
 package network
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
@@ -20,44 +23,20 @@ type networkView struct {
 	absent  []string // nodes that do not answer, and that --limit leaves out
 }
 
-// question is one way that a node measures.
-type question struct {
-	reach.Probe
-	link int
-	to   string
-}
-
-func probesOf(qs []question) []reach.Probe {
-	probes := make([]reach.Probe, len(qs))
-	for i, q := range qs {
-		probes[i] = q.Probe
-	}
-	return probes
-}
-
-// answer is what was found on one way.
-type answer struct {
-	reach.Result
-	link int
-	to   string
-}
-
-func (a answer) lost() int { return a.Trips.Sent - a.Trips.Received }
-
-func (a answer) measured() string {
+func describeResult(r reach.Result) string {
 	switch {
-	case a.Answer == "":
-		return a.Silence()
-	case !a.Trips.Timed:
-		return "answers " + a.Answer + ", not measured"
+	case r.Answer == "":
+		return r.Silence()
+	case !r.Trips.Timed:
+		return "answers " + r.Answer + ", not measured"
 	}
-	return fmt.Sprintf("%s (longest %s), %d of %d lost", a.Trips.Average, a.Trips.Max, a.lost(), a.Trips.Sent)
+	return fmt.Sprintf("%s (longest %s), %d of %d lost", r.Trips.Average, r.Trips.Max, r.Trips.Sent-r.Trips.Received, r.Trips.Sent)
 }
 
 // report is what one node measured.
 type report struct {
 	host     string
-	links    []answer
+	links    []reach.Result
 	bonds    []pve.Bond
 	duplex   map[string]string
 	corosync reach.Corosync
@@ -70,34 +49,24 @@ type problem struct {
 	warn                       bool
 }
 
-// questions lists what each node measures: every way to every other node on every link.
-func (v *networkView) questions(args networkCheckArgs) map[string][]question {
-	asked := map[string][]question{}
-	for i, from := range v.states {
-		for j, to := range v.states {
-			if i == j || i >= len(v.wanted.Nodes) || j >= len(v.wanted.Nodes) {
-				continue
-			}
-			mine, theirs := v.wanted.Nodes[i].Links, v.wanted.Nodes[j].Links
-			for n := range min(len(mine), len(theirs)) {
-				if !args.wants(n) || !mine[n].IsValid() || !theirs[n].IsValid() {
-					continue
-				}
-				size := args.MTU
-				if iface, ok := pve.InterfaceOf(from.Interfaces, mine[n]); ok && size == 0 {
-					size = iface.MTU
-				}
-				probe := reach.Probe{From: mine[n], To: theirs[n], Ping: true, Size: size}
-				asked[from.Host] = append(asked[from.Host], question{Probe: probe, link: n, to: to.Host})
-			}
+// probes lists what each node measures: every way to every other node on the task's links.
+func (v *networkView) probes(args networkCheckArgs) map[string][]reach.Probe {
+	all := reach.LinkProbes(v.states, func(i int) []netip.Addr {
+		node, _ := v.wanted.Node(v.states[i].Host)
+		return node.Links
+	})
+	for host, probes := range all {
+		for i, p := range probes {
+			probes[i].Size = cmp.Or(args.MTU, p.Size)
 		}
+		all[host] = lists.Filter(probes, func(p reach.Probe) bool { return args.wants(p.Way.Link) })
 	}
-	return asked
+	return all
 }
 
 // parseReport reads what a node printed.
-func parseReport(host string, qs []question, out string) report {
-	r := report{host: host, duplex: map[string]string{}, corosync: reach.ParseCorosync(out)}
+func parseReport(host string, probes []reach.Probe, out string) report {
+	r := report{host: host, links: reach.Parse(probes, out), duplex: map[string]string{}, corosync: reach.ParseCorosync(out)}
 	bonds := map[string]string{}
 	for line := range strings.Lines(out) {
 		kind, rest, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
@@ -113,9 +82,6 @@ func parseReport(host string, qs []question, out string) report {
 	for _, name := range slices.Sorted(maps.Keys(bonds)) {
 		r.bonds = append(r.bonds, pve.ParseBond(name, []byte(bonds[name])))
 	}
-	for i, result := range reach.Parse(probesOf(qs), out) {
-		r.links = append(r.links, answer{result, qs[i].link, qs[i].to})
-	}
 	return r
 }
 
@@ -128,24 +94,7 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 				found = append(found, p)
 			}
 		}
-		for _, a := range r.links {
-			if p, bad := a.judgeLink(args); bad {
-				add(p)
-			}
-			if a.TooBig && a.Answer != "" {
-				add(problem{
-					saw:      fmt.Sprintf("packets of %d bytes do not get from %s to %s (%s, link %d) without fragmentation", a.Size, a.From, a.To, a.to, a.link),
-					want:     "a network path that carries packets of this size",
-					look:     fmt.Sprintf("ping -M do -s %d -I %s %s; corosync-cfgtool -n", a.Payload(), a.From, a.To),
-					fix:      "set the same MTU on the switch ports and interfaces of this network",
-					override: permit.Attribute("mtu").After("a lower ").Then(" in the task"),
-				})
-			}
-		}
-		for _, p := range r.counters(v, args) {
-			add(p)
-		}
-		for _, p := range r.judgeBonds(args) {
+		for _, p := range slices.Concat(r.judgeLinks(args), r.counters(v, args), r.judgeBonds(args)) {
 			add(p)
 		}
 		for _, name := range slices.Sorted(maps.Keys(r.duplex)) {
@@ -160,36 +109,21 @@ func (v *networkView) judge(args networkCheckArgs) []problem {
 	return found
 }
 
-func (a answer) judgeLink(args networkCheckArgs) (problem, bool) {
-	look := fmt.Sprintf("ping -I %s %[2]s; ip neigh show to %[2]s; corosync-cmapctl -m stats", a.From, a.To)
-	switch {
-	case a.Answer == "":
-		return problem{
-			saw:  fmt.Sprintf("%s on link %d (%s) does not respond to pings from %s: %s", a.to, a.link, a.To, a.From, a.Silence()),
-			want: "all nodes reach each other on every link", look: look, fix: a.Cure(),
-		}, true
-	case !a.Trips.Timed:
-		return problem{saw: a.Unmeasured(a.link), warn: true}, true
-	case a.lost() > 0 && a.Trips.Lost() > args.MaxLoss:
-		return problem{
-			saw:  fmt.Sprintf("%d of %d packets to %s on link %d (%s) were lost", a.lost(), a.Trips.Sent, a.to, a.link, a.To),
-			want: fmt.Sprintf("at most %g%%: corosync is sensitive to packet loss", args.MaxLoss), look: look,
-			fix:      "check for a faulty cable or port, or an overloaded link",
-			override: permit.Attribute("max_loss").After("a higher ").Then(" in the task"),
-		}, true
-	case a.Trips.Average >= args.MaxRTT:
-		return problem{
-			saw:  fmt.Sprintf("%s on link %d (%s) has a round-trip time of %s", a.to, a.link, a.To, a.Trips.Average),
-			want: "less than " + args.MaxRTT.String() + " round trip", look: look,
-			fix:      "use a network with LAN latency for corosync",
-			override: permit.Attribute("max_rtt").After("a higher ").Then(" in the task"),
-		}, true
-	case a.Trips.Average >= args.WarnRTT:
-		return problem{saw: fmt.Sprintf("%s on link %d (%s) has a round-trip time of %s", a.to, a.link, a.To, a.Trips.Average), warn: true}, true
-	case a.Trips.Max >= 10*args.MaxRTT:
-		return problem{saw: fmt.Sprintf("a packet to %s on link %d (%s) took %s (average: %s)", a.to, a.link, a.To, a.Trips.Max, a.Trips.Average), warn: true}, true
+func (r report) judgeLinks(args networkCheckArgs) (found []problem) {
+	overrides := map[string]permit.Permission{
+		reach.Fragmented: permit.Attribute("mtu").After("a lower ").Then(" in the task"),
+		reach.Lossy:      permit.Attribute("max_loss").After("a higher ").Then(" in the task"),
+		reach.Slow:       permit.Attribute("max_rtt").After("a higher ").Then(" in the task"),
 	}
-	return problem{}, false
+	for _, f := range reach.LinkFindings(r.links, reach.LinkLimits{WarnRTT: args.WarnRTT, FailRTT: args.MaxRTT, MaxLoss: args.MaxLoss}) {
+		found = append(found, problem{saw: f.Saw, want: f.Want, look: f.Look, fix: f.Remedy, override: overrides[f.Subject], warn: f.Severity != pve.Critical})
+	}
+	for _, l := range r.links {
+		if l.Trips.Average < args.WarnRTT && l.Trips.Max >= 10*args.MaxRTT {
+			found = append(found, problem{saw: fmt.Sprintf("a packet on %s took %s (average: %s)", l.Way, l.Trips.Max, l.Trips.Average), warn: true})
+		}
+	}
+	return found
 }
 
 // counters compares corosync's own counters before and after.

@@ -96,9 +96,9 @@ func readCheck(ctx context.Context, t module.Target, args networkCheckArgs) (net
 	}
 	for _, r := range v.reports {
 		for _, a := range r.links {
-			out.Links = append(out.Links, fmt.Sprintf("%s to %s on link %d: %s", r.host, a.to, a.link, a.measured()))
+			out.Links = append(out.Links, fmt.Sprintf("%s to %s on link %d: %s", r.host, a.Way.To, a.Way.Link, describeResult(a)))
 			out.WorstRTT = max(out.WorstRTT, float64(a.Trips.Average)/float64(time.Millisecond))
-			out.Lost += a.lost()
+			out.Lost += a.Trips.Sent - a.Trips.Received
 		}
 		for _, b := range r.bonds {
 			out.Bonds = append(out.Bonds, fmt.Sprintf("%s %s: %s", r.host, b.Name, describe(b)))
@@ -164,7 +164,7 @@ func measure(ctx context.Context, t module.Target, args networkCheckArgs) (*netw
 		return nil, err
 	}
 	v.wanted = v.wanted.WithMemberLinks(v.states)
-	asked := v.questions(args)
+	asked := v.probes(args)
 	v.reports = make([]report, len(v.states))
 	failed := make([]error, len(v.states))
 	p := pool.New().WithMaxGoroutines(64)
@@ -178,13 +178,13 @@ func measure(ctx context.Context, t module.Target, args networkCheckArgs) (*netw
 	return v, errors.Join(failed...)
 }
 
-func ask(ctx context.Context, t module.Target, host string, qs []question, duration time.Duration) (string, error) {
+func ask(ctx context.Context, t module.Target, host string, probes []reach.Probe, duration time.Duration) (string, error) {
 	conn, err := t.Conn(ctx, host)
 	if err != nil {
 		return "", err
 	}
 	const every = 200 * time.Millisecond
-	c := reach.Command(probesOf(qs), reach.Pace{Count: max(5, int(duration/every)), Every: every})
+	c := reach.Command(probes, reach.Pace{Count: max(5, int(duration/every)), Every: every})
 	c.Script, c.Own = cardsScript+c.Script, true
 	r, err := conn.Run(ctx, c)
 	if err != nil {

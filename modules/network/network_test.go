@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/reach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -56,9 +57,9 @@ func TestLabNetworkThatIsNot(t *testing.T) {
 			args  string
 			want  string
 		}{
-			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) does not respond to pings from 10.0.2.1"},
-			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes do not get from 10.0.2.1 to 10.0.2.3 (pve3, link 1) without fragmentation"},
-			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "on link 1 (10.0.2.3) has a round-trip time of"},
+			{"a link down", lab.Fault{Kind: "link-down", Target: "pve3", Value: "10.0.2.3"}, "", "pve3 on link 1 (10.0.2.3) is unreachable from 10.0.2.1"},
+			{"small packets", lab.Fault{Kind: "mtu", Target: "10.0.2.3", Value: "1400"}, "", "packets of 1500 bytes cannot be sent from 10.0.2.1 to 10.0.2.3 without fragmentation (link 1 from pve1 to pve3)"},
+			{"far away", lab.Fault{Kind: "rtt", Target: "10.0.2.3", Value: "7ms"}, "", "link 1 from pve1 to pve3 has a round-trip time of"},
 			{"a bond member", lab.Fault{Kind: "bond-member", Target: "pve2", Value: "eno2"}, wantBond, "bond0: eno2 has no link"},
 			{"another mode", lab.Fault{}, "bond \"bond0\" {\n mode = \"active-backup\"\n}", "bond0: the mode is 802.3ad"},
 			{"no bond", lab.Fault{}, "bond \"bond1\" {\n mode = \"active-backup\"\n}", "there is no bond bond1"},
@@ -100,8 +101,8 @@ func TestLabNetworkBehindTheFirewall(t *testing.T) {
 		require.Empty(t, target.Converge(networkCheck(), short))
 		require.Equal(t, unmeasured, target.Warnings(), "corosync's heartbeats measure the links now")
 		for want, fault := range map[string]lab.Fault{
-			"pve2 on link 1 (10.0.2.2) has a round-trip time of 7ms": {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
-			"packets of 1500 bytes do not get from 10.0.2.1":         {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
+			"link 1 from pve1 to pve2 has a round-trip time of 7ms": {Kind: "rtt", Target: "10.0.2.2", Value: "7ms"},
+			"packets of 1500 bytes cannot be sent from 10.0.2.1":    {Kind: "mtu", Target: "10.0.2.2", Value: "1400"},
 		} {
 			id, err := target.Lab.AddFault(fault)
 			require.NoError(t, err)
@@ -111,7 +112,7 @@ func TestLabNetworkBehindTheFirewall(t *testing.T) {
 		}
 		target.Fault(lab.Fault{Kind: "link-down", Target: "pve2", Value: "10.0.2.2"})
 		_, err := target.Plan(networkCheck(), short)
-		require.ErrorContains(t, err, "does not respond to pings from 10.0.2.1: no response to ping, TCP or ARP")
+		require.ErrorContains(t, err, "is unreachable from 10.0.2.1: no response to ping, TCP or ARP")
 	})
 }
 
@@ -145,7 +146,8 @@ func TestCountersOfCorosync(t *testing.T) {
 func TestLossIsJudged(t *testing.T) {
 	args := networkCheckArgs{MaxRTT: 5 * time.Millisecond, WarnRTT: 2 * time.Millisecond, MaxLoss: 1}
 	judge := func(said string) (problem, bool) {
-		return answer{Result: reach.Parse([]reach.Probe{{Ping: true}}, "0 ping "+said)[0]}.judgeLink(args)
+		found := report{links: reach.Parse([]reach.Probe{{Ping: true}}, "0 ping "+said)}.judgeLinks(args)
+		return lists.Find(found, func(problem) bool { return true })
 	}
 	_, bad := judge("300 packets transmitted, 298 received, 0.66% packet loss rtt min/avg/max/mdev = 0.1/0.2/0.3/0.1 ms")
 	require.False(t, bad)

@@ -286,25 +286,26 @@ func (a timeSyncArgs) off(s timeState) *module.Refusal {
 		Gate: "time synchronisation", Want: fmt.Sprintf("a synchronised clock, at most %s off", humanize.Span(a.MaxOffset)),
 		Look: "chronyc tracking; chronyc sources",
 	}
-	switch {
-	case s.tracking == nil:
+	if s.tracking == nil {
 		r.Saw, r.Fix = "chrony does not respond", "systemctl status chrony"
-	case !s.tracking.Synced:
+		return r
+	}
+	found := pve.NodeState{Tracking: s.tracking}.ClockFindings(a.MaxOffset)
+	if len(found) == 0 {
+		return nil
+	}
+	r.Saw, r.Fix = found[0].Saw, "wait while chrony corrects the clock, or set step = true to correct it immediately"
+	if !s.tracking.Synced {
 		var silent []string
 		for _, source := range s.sources {
 			if source.reach == "0" {
 				silent = append(silent, source.name)
 			}
 		}
-		r.Saw, r.Fix = "the clock is not synchronised", "allow UDP port 123 to the time servers, or list other time servers in the argument \"servers\""
+		r.Fix = "allow UDP port 123 to the time servers, or list other time servers in the argument \"servers\""
 		if len(silent) > 0 {
 			r.Saw += ": no response from " + strings.Join(silent, ", ")
 		}
-	case s.tracking.Offset.Abs() > a.MaxOffset:
-		r.Saw, r.Fix = fmt.Sprintf("the clock is off by %s", humanize.Span(s.tracking.Offset.Round(time.Microsecond))),
-			"wait while chrony corrects the clock, or set step = true to correct it immediately"
-	default:
-		return nil
 	}
 	return r
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/finding"
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/pve/api"
@@ -155,16 +156,7 @@ func (w *world) stale(t module.Target, a backupJobArgs, refusal *module.Refusal)
 
 // tell says which guests have no backup that is new enough, and how old the newest is.
 func (f ages) tell() string {
-	var out []string
-	for _, id := range f.stale {
-		b, there := f.newest[id]
-		if !there {
-			out = append(out, fmt.Sprintf("guest %d has no backup", id))
-			continue
-		}
-		out = append(out, fmt.Sprintf("the newest backup of guest %d is %s old", id, humanize.Span(f.now.Sub(b.Time).Truncate(time.Minute))))
-	}
-	return strings.Join(out, "; ")
+	return strings.Join(lists.Map(f.stale, func(id int) string { return storage.DescribeAge(id, f.newest, f.now) }), "; ")
 }
 
 func readBackupJob(ctx context.Context, t module.Target, a backupJobArgs) (backupJobOut, error) {

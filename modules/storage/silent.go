@@ -73,7 +73,7 @@ func (w *world) joined(node string) bool {
 // warnUnscheduled tells of those of some nodes that start no jobs.
 func (w *world) warnUnscheduled(t module.Target, among ...string) {
 	for _, s := range w.States {
-		if u, known := s.Units["pvescheduler"]; known && u.Installed() && !u.Running() && slices.Contains(among, s.Host) {
+		if s.IsDown("pvescheduler") && slices.Contains(among, s.Host) {
 			t.Output().Found(finding.Finding{
 				Subject: "pvescheduler", Host: s.Host, State: finding.Stopped,
 				Text: "pvescheduler is not running, so the node starts no backup or replication jobs", Fix: "systemctl start pvescheduler",

@@ -54,7 +54,7 @@ func TestOnlyProblemsFromBeforeTheDrainAreCalledOld(t *testing.T) {
 		result, err := tgt.Conns["pve2"].Run(t.Context(), transport.Command{Script: frame.Unbuffered(gates.BaselineReads...)})
 		require.NoError(t, err)
 		found := gates.ParseBaseline(frame.Stored(frame.Answer{Text: result.Stdout}))
-		require.Len(t, found.Names("pve2"), 2)
+		require.Len(t, found.Findings("pve2"), 2)
 
 		before := len(tgt.Warnings())
 		tgt.Previews = true

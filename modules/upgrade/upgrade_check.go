@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/permit"
 	"github.com/pxrun/pxrun/internal/plan/reasons"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -156,17 +157,20 @@ func (a upgradeCheckArgs) readNodeForCheck(ctx context.Context, t module.Target,
 
 // warnOfOldProblems warns about existing problems that will not prevent the node's return to service. On a drained
 // node, only the problems in the baseline count.
-func warnOfOldProblems(ctx context.Context, t module.Target, host string, found gates.Baseline) {
-	if len(found.Problems()) == 0 || t.Performing() {
+func warnOfOldProblems(ctx context.Context, t module.Target, host string, present gates.Baseline) {
+	found := present.Findings(host)
+	if len(found) == 0 || t.Performing() {
 		return
 	}
+	name := func(f pve.Finding) string { return f.Problem().Name() }
 	if mayBeDrained(ctx, t, host) {
 		answers, _ := members.Answers(ctx, t, host, frame.Command(0, baselineRead)) // without a readable baseline, no problem counts as old
-		found = found.Within(storedBaseline(answers))
+		old := lists.Map(storedBaseline(answers).Findings(host), name)
+		found = lists.Filter(found, func(f pve.Finding) bool { return slices.Contains(old, name(f)) })
 	}
-	if known := found.Problems(); len(known) > 0 {
+	if len(found) > 0 {
 		t.Warn(host, fmt.Sprintf("%s: this problem exists before the drain, so it will not prevent the node's return to service (%s)",
-			strings.Join(known, "; "), strings.Join(found.Names(host), ", ")))
+			strings.Join(lists.Map(found, func(f pve.Finding) string { return f.Saw }), "; "), strings.Join(lists.Map(found, name), ", ")))
 	}
 }
 

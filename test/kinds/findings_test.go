@@ -104,7 +104,7 @@ task "vm" "spare" {
 	}{
 		"a dead node": {guests, `^unreachable pve3: vm 210 \(db\) cannot be`, lab.Fault{Kind: "power-off", Target: "pve3"}},
 		"a dead link": {
-			`task "cluster_create" "form" {}`, `^unreachable corosync's link 0 is down between pve1 and pve3, pve2 and pve3`,
+			`task "cluster_create" "form" {}`, `^unreachable corosync's link 0 from pve3 to pve1, pve2 is down`,
 			lab.Fault{Kind: "partition", Value: "pve1,pve2|pve3"},
 		},
 	} {

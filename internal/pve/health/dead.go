@@ -139,7 +139,7 @@ func (r *Report) deadStorages(source Node, nodes []Node, loads rrd) {
 		users := r.usersOn(n.Hostname, r.disks)
 		for _, place := range slices.Sorted(maps.Keys(users)) {
 			why, follows := s.ofPath(place), ""
-			if entry, ok := config.FindSection(entries, place); ok && usedBy(entry, n.Hostname) {
+			if entry, ok := config.FindSection(entries, place); ok && storage.DefinedOn(entry, n.Hostname) {
 				why, follows = s.ofStorage(entry), causeOfStorage(entry)
 			}
 			if why == "" {
@@ -176,11 +176,6 @@ func (r *Report) usersOn(node string, disks map[int][]string) map[string][]strin
 		}
 	}
 	return users
-}
-
-func usedBy(entry config.Section, node string) bool {
-	allowed := entry.List("nodes")
-	return len(allowed) == 0 || slices.Contains(allowed, node)
 }
 
 // causeOfStorage is causeCeph for a storage on the cluster's own Ceph. While Ceph serves, there is no such cause.

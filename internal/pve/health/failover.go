@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -58,7 +57,7 @@ var replicasRead = script("u_replicas", "[ -s "+string(pve.ReplicationFile)+" ] 
 	storage.ReplicasScript("set -- "+storage.ListReplicas+"\n"+alone))
 
 // replicas warns of those that are overdue or incomplete. A job that fails is a finding of its node's health.
-func (u *Maintenance) replicas(source Node, hosts map[string]string) {
+func (u *Maintenance) replicas(source Node, states []pve.NodeState) {
 	failover := guest.ParseFailover(source.answers, source.answers.Text("h_storage"), source.guestLines())
 	state := ha.Of(source.Hostname, source.answers)
 	for _, job := range failover.Jobs {
@@ -70,7 +69,7 @@ func (u *Maintenance) replicas(source Node, hosts map[string]string) {
 		if job.Target == listed.Node || job.Disabled || r.Passing || (r.State != guest.Overdue && r.State != guest.Incomplete) {
 			continue
 		}
-		r.Problem.Node = cmp.Or(hosts[listed.Node], listed.Node)
+		r.Problem.Node = pve.HostOf(states, listed.Node)
 		u.warnOf(r.Problem, r.String(), "pvesr status", "check that no sync hangs and that pvescheduler runs, then: pvesr schedule-now "+job.ID)
 	}
 }

@@ -117,7 +117,7 @@ func judgeMaintenance(s Snapshot, cache UpdateCache, lists *BackupLists) *Mainte
 		u.rootCertificate(s.Nodes[s.shared])
 		u.strandedGuests(s.Nodes[s.shared])
 		u.failover(s.Nodes[s.shared])
-		u.replicas(s.Nodes[s.shared], hostsByName(s.Nodes))
+		u.replicas(s.Nodes[s.shared], s.States())
 	}
 	if half := s.cephUpgrade(); half.To != "" {
 		u.warn("", "ceph_upgrade", half.String(), "ceph versions", half.Remedy())

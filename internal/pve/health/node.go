@@ -120,20 +120,13 @@ func (r *Report) failedUnits(n Node) {
 	failed := slices.DeleteFunc(FailedUnits(text), func(unit string) bool {
 		return r.down(n.Host, strings.TrimSuffix(unit, ".service"))
 	})
-	if i := slices.Index(failed, "corosync-qdevice.service"); i >= 0 && n.Conf != nil && n.Conf.Device == nil {
-		failed = slices.Delete(failed, i, i+1)
-		r.add(pve.Finding{
-			Severity: pve.Warning, Node: n.Host, Check: "units", Saw: "failed: corosync-qdevice.service, which cannot run while no QDevice is configured",
-			Look: "systemctl status corosync-qdevice", Remedy: "systemctl disable corosync-qdevice; systemctl reset-failed corosync-qdevice",
-			Fault: pve.UnitProblem(n.Host, "corosync-qdevice.service"),
-		})
-	}
 	for _, unit := range failed {
-		r.add(pve.Finding{
-			Severity: pve.Warning, Node: n.Host, Check: "units", Fault: pve.UnitProblem(n.Host, unit),
-			Saw: "failed: " + unit, Look: "systemctl status " + unit,
-			Remedy: "fix the cause, then restart the unit (systemctl restart) or clear its failed state (systemctl reset-failed)",
-		})
+		f := pve.FailedUnitFinding(n.Host, unit)
+		if unit == "corosync-qdevice.service" && n.Conf != nil && n.Conf.Device == nil {
+			f.Saw += ", which cannot run while no QDevice is configured"
+			f.Remedy = "systemctl disable corosync-qdevice; systemctl reset-failed corosync-qdevice"
+		}
+		r.add(f)
 	}
 }
 

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -31,16 +30,8 @@ func (u StorageUse) Problem(storage string, shared bool) checks.Problem {
 	return p
 }
 
-func hostsByName(nodes []Node) map[string]string {
-	hosts := map[string]string{}
-	for _, n := range nodes {
-		hosts[cmp.Or(n.Hostname, n.Host)] = n.Host
-	}
-	return hosts
-}
-
 // host is the inventory's name of a member.
-func (r *Report) host(name string) string { return cmp.Or(r.hosts[name], name) }
+func (r *Report) host(name string) string { return pve.HostOf(r.states, name) }
 
 // Offline gives the problem of each of the named members that is switched off.
 func (r Report) Offline(names ...string) (all []checks.Problem) {

@@ -13,6 +13,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
@@ -23,7 +24,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/power"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
-	"github.com/sourcegraph/conc/pool"
 )
 
 const (
@@ -120,11 +120,13 @@ func ownReads() []frame.Read {
 const witnesses = 2
 
 // Probe is what Read runs on the i-th node of a cluster.
-func Probe(i int) transport.Command {
-	if i == 0 {
+func Probe(i int) transport.Command { return probeFor(i == 0, i < witnesses) }
+
+func probeFor(first, shared bool) transport.Command {
+	switch {
+	case first:
 		return firstProbe()
-	}
-	if i < witnesses {
+	case shared:
 		return sharedProbe()
 	}
 	return nodeProbe()
@@ -153,28 +155,17 @@ type Snapshot struct {
 
 // Read reads nodes at once, each in one round trip. If none of the first two could tell what all have alike, or both have lost the quorum that
 // others have, the others are asked one after the other.
-func Read(ctx context.Context, hosts []string, connect func(ctx context.Context, host string) (transport.Conn, error)) Snapshot {
-	return readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command {
-		if host == hosts[0] {
-			return firstProbe()
-		}
-		if shared {
-			return sharedProbe()
-		}
-		return nodeProbe()
-	})
+func Read(ctx context.Context, hosts []string, connect Connector) Snapshot {
+	return readAll(ctx, hosts, connect, func(host string, shared bool) transport.Command { return probeFor(host == hosts[0], shared) })
 }
 
 // Connector gives the connection to a host.
 type Connector = func(ctx context.Context, host string) (transport.Conn, error)
 
 func readAll(ctx context.Context, hosts []string, connect Connector, probe func(host string, shared bool) transport.Command) Snapshot {
-	s := Snapshot{Nodes: make([]Node, len(hosts)), shared: -1}
-	p := pool.New().WithMaxGoroutines(64)
-	for i, host := range hosts {
-		p.Go(func() { s.Nodes[i] = readNode(ctx, host, probe(host, i < witnesses), connect) })
-	}
-	p.Wait()
+	s := Snapshot{Nodes: wait.All(hosts, 64, func(host string) Node {
+		return readNode(ctx, host, probe(host, slices.Index(hosts, host) < witnesses), connect)
+	})}
 	s.choose()
 	for i := witnesses; i < len(hosts) && !s.decided() && ctx.Err() == nil; i++ {
 		if n := s.Nodes[i]; n.Err == nil && (n.Writable || s.shared < 0 && n.Mounted) {
@@ -205,7 +196,7 @@ func (s *Snapshot) shareGuests() {
 	}
 }
 
-func readNode(ctx context.Context, host string, command transport.Command, connect func(ctx context.Context, host string) (transport.Conn, error)) Node {
+func readNode(ctx context.Context, host string, command transport.Command, connect Connector) Node {
 	failed := func(err error) Node {
 		if ctx.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
 			err = context.Cause(ctx)

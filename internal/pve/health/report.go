@@ -8,8 +8,10 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/plan/readiness"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 )
 
@@ -52,8 +54,7 @@ type Report struct {
 
 	unseen []blindSpot
 	disks  map[int][]string
-	// hosts has the inventory's names of the nodes, by their names in the cluster.
-	hosts map[string]string
+	states []pve.NodeState
 }
 
 // Declared is what was not in effect when each runbook was last compared with the cluster.
@@ -65,8 +66,7 @@ type Declared struct {
 
 // Folded is the report with what follows from something shown under its cause.
 func (r Report) Folded() Report {
-	r.Findings = pve.Fold(r.Findings)
-	r.order()
+	r.Findings = pve.WorstFirst(pve.Fold(r.Findings))
 	return r
 }
 
@@ -145,19 +145,14 @@ type Storage struct {
 	// Fullest is the node on which the largest share is used.
 	Fullest StorageUse `json:"-"`
 
-	// users counts the nodes that should report it now.
-	users int
-	path  string
-	// nodes are those that it is restricted to, if any.
-	nodes []string
+	// users are the nodes that should report it now.
+	users []string
+	entry config.Section
 }
 
 // Enables reports whether storage.cfg enables a storage on a member.
 func (r Report) Enables(member, id string) bool {
-	return slices.ContainsFunc(r.Storages, func(s Storage) bool {
-		onMember := len(s.nodes) == 0 || slices.Contains(s.nodes, member)
-		return s.ID == id && !s.Disabled && onMember
-	})
+	return slices.ContainsFunc(r.Storages, func(s Storage) bool { return s.ID == id && storage.EnabledOn(s.entry, member) })
 }
 
 // StorageUse is what a node reports of a storage, in bytes.
@@ -171,10 +166,9 @@ func (u StorageUse) Percent() int64 { return 100 * u.Used / max(u.Total, 1) }
 
 // Judge makes the report of a snapshot.
 func Judge(s Snapshot, w pve.Wanted) Report {
-	r := Report{Report: pve.Status(s.States(), w), OutOfService: map[string]bool{}}
-	r.hosts = hostsByName(s.Nodes)
-	r.unseen = s.blindSpots()
-	members := pve.MembersOf(s.States(), w.Cluster)
+	states := s.States()
+	r := Report{Report: pve.Status(states, w), OutOfService: map[string]bool{}, unseen: s.blindSpots(), states: states}
+	members := pve.MembersOf(states, w.Cluster)
 	if conf := pve.NewestConf(members); conf != nil {
 		r.Quorum = quorumTable(conf, r.Votes)
 	}
@@ -202,7 +196,7 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 		r.ceph(source, s)
 		rrd.young = s.justStarted()
 		if r.Standalone { // it is a member of nothing
-			members = s.States()
+			members = states
 		}
 		r.storages(source, s.Nodes, rrd, members)
 		r.deadStorages(source, s.Nodes, rrd)
@@ -214,17 +208,22 @@ func Judge(s Snapshot, w pve.Wanted) Report {
 			Look: "systemctl status pve-cluster", Remedy: "start pve-cluster on a node",
 		})
 	}
-	for _, storage := range r.Storages {
-		r.nameDeadStorage(storage)
+	for _, st := range r.Storages {
+		NameDeadStorage(r.Findings, st.entry, st.users)
 	}
-	r.reportUnread(s)
+	for _, n := range s.Nodes {
+		r.Findings = pve.WithUnread(r.Findings, n.Host, n.NotUnderstood)
+		if len(n.NotUnderstood) > 0 {
+			r.noteUnseen("", "") // no accepted problem is known to be gone
+		}
+	}
 	r.Findings = pve.WithCauses(pve.Distinct(r.Findings))
 	if s.shared >= 0 {
 		r.openIncidents(s)
 	}
 	r.withholdRollback()
 	r.FitRemedies(r.Findings)
-	r.order()
+	r.Findings = pve.WorstFirst(r.Findings)
 	return r
 }
 
@@ -246,12 +245,6 @@ func (r *Report) stale(source Node) {
 }
 
 func (r *Report) add(found ...pve.Finding) { r.Findings = append(r.Findings, found...) }
-
-// order puts the worst findings first, those of a severity as they were found.
-func (r *Report) order() {
-	rank := map[pve.Severity]int{pve.Critical: 0, pve.Warning: 1, pve.Info: 2}
-	slices.SortStableFunc(r.Findings, func(a, b pve.Finding) int { return rank[a.Severity] - rank[b.Severity] })
-}
 
 // quorumTable does the arithmetic for now, for all nodes online, and for a QDevice where there is none and one may be had.
 func quorumTable(conf *pve.CorosyncConf, votes pve.VoteReport) QuorumTable {

@@ -104,18 +104,17 @@ func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeSta
 	}
 	sections, _ := config.ParseSections([]byte(text))
 	for _, s := range sections {
-		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s), path: s.Values["path"]}
-		storage.nodes = s.List("nodes")
+		storage := Storage{ID: s.ID, Type: s.Type, Disabled: s.Is("disable"), Shared: pvestorage.Shared(s), entry: s}
 		for _, m := range members {
 			told, fresh := loads.storages[m.Hostname][s.ID]
 			online := r.Standalone || n.Members.Online(m.Hostname) // a single node has no list of members
 			if loads.awaited(m.Hostname) {
 				r.noteUnseen("", "storage", checkStorageFull)
 			}
-			if storage.Disabled || loads.awaited(m.Hostname) || !online || !usedBy(s, m.Hostname) {
+			if !pvestorage.EnabledOn(s, m.Hostname) || loads.awaited(m.Hostname) || !online {
 				continue
 			}
-			storage.users++
+			storage.users = append(storage.users, m.Host)
 			if !fresh {
 				storage.Missing = append(storage.Missing, m.Hostname)
 				continue
@@ -142,7 +141,7 @@ func (r *Report) storages(n Node, nodes []Node, loads rrd, members []pve.NodeSta
 func (r *Report) storage(s Storage, follows, remedy string) {
 	for _, name := range s.Missing {
 		by := name
-		if len(s.Missing) == s.users {
+		if len(s.Missing) == len(s.users) {
 			by = few(s.Missing)
 		}
 		r.unseen = append(r.unseen, blindSpot{checkStorageFull, r.host(name)}, blindSpot{checkStorageFull, s.ID})

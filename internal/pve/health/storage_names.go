@@ -23,21 +23,22 @@ func (l Local) shareProblem(at string) checks.Problem {
 	return pve.StorageProblem(l.node.Host, cmp.Or(entry.ID, strings.TrimPrefix(at, "/mnt/pve/")))
 }
 
-// nameDeadStorage gives the symptoms of a storage one name for each node, or one for all if it is dead on all.
-func (r *Report) nameDeadStorage(s Storage) {
+// NameDeadStorage gives the symptoms of a storage one name for each node, or one for all if it is dead on all its users. It returns
+// the nodes with symptoms.
+func NameDeadStorage(found []pve.Finding, entry config.Section, users []string) (deadOn []string) {
 	var symptoms []*checks.Problem
-	var deadOn []string
-	for i := range r.Findings {
-		p := &r.Findings[i].Fault
-		if p.Check == "storage" && (p.Subject == s.ID || p.Subject == s.path) {
+	for i := range found {
+		p := &found[i].Fault
+		if p.Check == "storage" && (p.Subject == entry.ID || p.Subject == entry.Values["path"]) {
 			symptoms = append(symptoms, p)
 			deadOn = lists.AppendNew(deadOn, p.Node)
 		}
 	}
-	names := pve.StorageProblems(s.ID, deadOn, s.users)
+	names := pve.StorageProblems(entry.ID, deadOn, len(lists.SortedSet(users, deadOn)))
 	for _, p := range symptoms {
 		*p = lists.First(names, func(name checks.Problem) bool { return name.Node == "" || name.Node == p.Node })
 	}
+	return deadOn
 }
 
 // UnusableStorages judges the node's list of storages, or the error that came instead. A finding's Subject is the storage, or

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/pxrun/pxrun/internal/pve"
-	"github.com/pxrun/pxrun/internal/pve/forms"
 )
 
 // journalRead shows before an upgrade whether the journal, in which the upgrade looks for incidents, is understood.
@@ -16,22 +15,4 @@ func (s Snapshot) withoutGuesses(found []pve.Finding) []pve.Finding {
 	return slices.DeleteFunc(found, func(f pve.Finding) bool {
 		return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.NotUnderstood.Explains(n.Host, f.Problem()) })
 	})
-}
-
-// reportUnread replaces those findings with one for each program and node.
-func (r *Report) reportUnread(s Snapshot) {
-	r.Findings = s.withoutGuesses(r.Findings)
-	for _, n := range s.Nodes {
-		for _, u := range n.NotUnderstood {
-			f := pve.Finding{
-				Severity: pve.Critical, Node: n.Host, Check: forms.Check, Fault: u.Problem(n.Host),
-				Saw: u.Saw(), Look: u.Look(), Remedy: u.Remedy(),
-			}
-			if u.Weight == forms.Minor {
-				f.Severity = pve.Warning
-			}
-			r.add(f)
-			r.noteUnseen("", "") // no accepted problem is known to be gone
-		}
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/sourcegraph/conc/pool"
 )
@@ -39,6 +40,8 @@ type Probe struct {
 	Ports []int
 	// Login is the name of the node at the address, to log in to it as Proxmox VE does for a migration.
 	Login string
+	// Way names the nodes, and the corosync link that is measured. Only LinkFindings needs it.
+	Way pve.LinkPair
 }
 
 // Pace is how many pings are sent, and how far apart.

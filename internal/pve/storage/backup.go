@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/api"
 	"github.com/pxrun/pxrun/internal/pve/config"
@@ -213,4 +214,13 @@ func Stale(guests []int, newest map[int]Backup, now time.Time, limit time.Durati
 		}
 	}
 	return out
+}
+
+// DescribeAge says how old the newest backup of a guest is.
+func DescribeAge(guest int, newest map[int]Backup, now time.Time) string {
+	b, exists := newest[guest]
+	if !exists {
+		return fmt.Sprintf("guest %d has no backup", guest)
+	}
+	return fmt.Sprintf("the newest backup of guest %d is %s old", guest, humanize.Span(now.Sub(b.Time).Truncate(time.Minute)))
 }

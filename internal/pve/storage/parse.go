@@ -183,6 +183,9 @@ type State struct {
 	Total, Used int64 // KiB
 }
 
+// IsActive is false for a storage that is disabled or does not work.
+func (s State) IsActive() bool { return s.Status == "active" }
+
 // ParseStatus reads the table that `pvesm status` prints.
 func ParseStatus(text []byte) []State {
 	var out []State

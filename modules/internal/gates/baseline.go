@@ -14,17 +14,16 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
-	"github.com/pxrun/pxrun/internal/pve/storage"
 )
 
 // Baseline is what was wrong with a node before it was taken out of service. Well does not hold that against it. What could not be
 // read excuses nothing, and neither does the zero value.
 type Baseline struct {
-	// items are the stopped services, failed units, missing interfaces and inactive storages, by check.
-	items map[string][]string
-	state pve.NodeState
-	osds  *ceph.OSDMap
-	local health.Local
+	failedUnits []string
+	network     []byte // the output of networkScript
+	state       pve.NodeState
+	osds        *ceph.OSDMap
+	local       health.Local
 
 	unfinished major.Unfinished
 }
@@ -33,7 +32,7 @@ type Baseline struct {
 var BaselineReads = slices.Concat(
 	systemReads(),
 	health.LocalReads(),
-	[]frame.Read{inactiveStoragesRead(), clearedRead},
+	[]frame.Read{clearedRead},
 	slices.DeleteFunc(pve.NodeReads(), func(r frame.Read) bool { return r.Name != "links" }),
 	[]frame.Read{{
 		Name: "osds", Family: forms.Gates, Seconds: readSeconds,
@@ -60,23 +59,11 @@ var optionalServices = []string{"pveproxy", "pvescheduler", "pve-ha-lrm", "pve-h
 
 // ParseBaseline reads the answers to BaselineReads or PreviewProbe.
 func ParseBaseline(answers frame.Answers) Baseline {
-	b := Baseline{state: pve.NodeOf("", answers), items: map[string][]string{WellUnits: failedUnits(answers.Text("well_failed"))}}
-	_, b.items[WellNetwork], _ = interfacesOf(answers.Text("well_network"))
-	for _, unit := range failedUnits(answers.Text(clearedRead.Name)) {
-		b.items[WellUnits] = lists.AppendNew(b.items[WellUnits], unit)
+	b := Baseline{
+		state: pve.NodeOf("", answers), local: health.LocalOf("", answers), network: answers.Text("well_network"),
+		failedUnits: lists.AppendNew(failedUnits(answers.Text("well_failed")), failedUnits(answers.Text(clearedRead.Name))...),
 	}
-	b.local = health.LocalOf("", answers)
 	b.unfinished, _ = major.ParseUnfinished(answers.Get(major.UnfinishedRead.Name))
-	for _, name := range optionalServices {
-		if stopped(b.state.Units[name]) {
-			b.items[WellServices] = append(b.items[WellServices], name)
-		}
-	}
-	for _, s := range storage.ParseStatus(answers.Text("well_storages")) {
-		if s.Status == "inactive" {
-			b.items[WellStorages] = append(b.items[WellStorages], s.ID)
-		}
-	}
 	if m, err := ceph.ParseDump(bytes.TrimSpace(answers.Text("osds"))); err == nil {
 		b.osds = m
 	}
@@ -89,7 +76,11 @@ func stopped(u pve.Unit) bool {
 	return u.Installed() && down && !u.Starting()
 }
 
-func (b Baseline) had(check, item string) bool { return slices.Contains(b.items[check], item) }
+// stoppedServices has a finding for each of the units that was stopped.
+func (b Baseline) stoppedServices(node string, units ...string) []pve.Finding {
+	b.state.Host = node
+	return b.state.ServiceFindings(lists.Filter(units, func(unit string) bool { return stopped(b.state.Units[unit]) }))
+}
 
 // Since leaves of an unfinished installation what was not so before.
 func (b Baseline) Since(u major.Unfinished) major.Unfinished {
@@ -133,52 +124,23 @@ func (b Baseline) osdOut(id int) bool {
 	return ok && !o.In
 }
 
-// Problems describes what PreviewProbe found.
-func (b Baseline) Problems() []string {
-	var out []string
-	for _, kind := range [][2]string{{WellServices, " is not running"}, {WellUnits, " has failed"}, {WellNetwork, " is missing"}} {
-		for _, item := range b.items[kind[0]] {
-			out = append(out, item+kind[1])
-		}
+// Findings are the problems that PreviewProbe has found, and that Well will not hold against the node.
+func (b Baseline) Findings(node string) []pve.Finding {
+	found, _ := missingInterfaces(node, b.network)
+	for _, unit := range b.failedUnits {
+		found = append(found, pve.FailedUnitFinding(node, unit))
 	}
 	if b.unsynced() {
-		out = append(out, "chrony does not synchronise the clock")
+		found = append(found, pve.Finding{Fault: pve.TimeProblem(node, 0), Saw: "chrony does not synchronise the clock"})
 	}
-	return out
-}
-
-// Within returns those Problems of b that an earlier baseline has too.
-func (b Baseline) Within(earlier Baseline) Baseline {
-	both := Baseline{items: map[string][]string{}}
-	for check, items := range b.items {
-		both.items[check] = lists.Filter(items, func(item string) bool { return earlier.had(check, item) })
-	}
-	if earlier.unsynced() {
-		both.state = b.state
-	}
-	return both
-}
-
-// Names are those of the Problems of a node.
-func (b Baseline) Names(node string) (names []string) {
-	for _, unit := range slices.Concat(b.items[WellServices], b.items[WellUnits]) {
-		names = lists.AppendNew(names, pve.UnitProblem(node, unit).Name())
-	}
-	for _, name := range b.items[WellNetwork] {
-		names = append(names, checks.Problem{Check: "network", Node: node, Subject: name}.Name())
-	}
-	if b.unsynced() {
-		names = append(names, pve.TimeProblem(node, 0).Name())
-	}
-	return names
+	return pve.Distinct(append(b.stoppedServices(node, optionalServices...), found...))
 }
 
 // StoppedServices are those that Well will hold against a node, although they were stopped before its drain.
 func (b Baseline) StoppedServices(node string, policy checks.Policy) []Verdict {
-	b.state.Host = node
-	down := lists.Filter([]string{"pvedaemon", "pvestatd"}, func(unit string) bool { return stopped(b.state.Units[unit]) })
+	down := b.stoppedServices(node, "pvedaemon", "pvestatd")
 	if len(down) == 0 {
 		return nil
 	}
-	return Decide(node, policy, faultsOf(b.state.ServiceFindings(down)).closing(WellServices, "a running service", "", ""))
+	return Decide(node, policy, faultsOf(down).closing(WellServices, "a running service", "", ""))
 }

@@ -20,6 +20,6 @@ func TestTheBaselineHasClearedFailuresButNoRepairedOnes(t *testing.T) {
 		var out bytes.Buffer
 		m.Shell(t.Context(), frame.Unbuffered(BaselineReads...), machine.Proc{Argv: []string{"sh"}, Stdout: &out, Stderr: &out})
 		before := ParseBaseline(frame.Stored(frame.Answer{Text: out.Bytes()}))
-		require.Equal(t, []string{"cleared.service"}, before.items[WellUnits])
+		require.Equal(t, []string{"cleared.service"}, before.failedUnits)
 	})
 }

@@ -3,6 +3,7 @@ package gates
 import (
 	"testing"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
@@ -16,7 +17,9 @@ func TestBaselineOfStoragesAndOSDs(t *testing.T) {
 		Ceph: &CephFacts{Map: before.osds}, OSDs: []int{0, 1},
 	}, WellOptions{Before: before}}
 	require.Equal(t, "storage nas is inactive, storage pbs is inactive", w.storages().Saw)
-	require.Contains(t, w.osds().Saw, "osd.1 is down", "Ceph still counts on one that is in")
+	stopping := lists.Filter(w.osds().byFault(), Verdict.Stops)
+	require.Len(t, stopping, 1)
+	require.Contains(t, stopping[0].Saw, "osd.1 is down", "Ceph still counts on one that is in")
 }
 
 func TestBaselineOfUnfinishedPackages(t *testing.T) {
@@ -25,9 +28,9 @@ func TestBaselineOfUnfinishedPackages(t *testing.T) {
 		before := ParseBaseline(frame.Stored(frame.Answer{Text: []byte("@@n begin\n@@n unfinished\n" + old + "\n@@n rc 0\n@@n end\n")}))
 		return well{Facts{Own: frame.Of(map[string]frame.Answer{"unfinished": {Text: []byte(now)}})}, WellOptions{Before: before}}.packages()
 	}
-	require.True(t, verdict(old).OK)
+	require.True(t, passes(verdict(old)))
 	require.Equal(t, "dpkg has not finished with lxcfs", verdict("unpacked lxcfs 6\n"+old).Saw)
-	require.False(t, verdict("exit 2\n").OK)
+	require.False(t, passes(verdict("exit 2\n")))
 }
 
 func TestBaselineOfRedundancy(t *testing.T) {

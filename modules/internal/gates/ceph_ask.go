@@ -124,12 +124,12 @@ func (r *reader) askCeph(ctx context.Context) {
 func (f Facts) ReadOSDStates(ctx context.Context, t module.Target, away []string) {
 	f.Ceph.osdStates = map[string]frame.Answers{}
 	for _, s := range f.States {
-		isDownHere := func(o ceph.OSD) bool { return !o.Up && o.Node() == nameOf(s) }
+		isDownHere := func(o ceph.OSD) bool { return !o.Up && o.Node() == s.Name() }
 		if s.Err != nil || slices.Contains(away, s.Host) || !slices.ContainsFunc(f.Ceph.Map.OSDs, isDownHere) {
 			continue
 		}
 		if conn, err := t.Conn(ctx, s.Host); err == nil {
-			f.Ceph.osdStates[nameOf(s)], _ = frame.Ask(ctx, conn, probe([]frame.Read{ceph.OSDStatesRead}))
+			f.Ceph.osdStates[s.Name()], _ = frame.Ask(ctx, conn, probe([]frame.Read{ceph.OSDStatesRead}))
 		}
 	}
 }

@@ -15,12 +15,11 @@ func (f Facts) clocks(o Options) Verdict {
 		if s.Err != nil || slices.Contains(o.Away, s.Host) {
 			continue // told by another gate, or proved when it is back
 		}
-		span, told := f.Spans[s.Host]
-		if !told {
-			bad.add(checks.Problem{}, nameOf(s)+": cannot read the clock")
+		if s.Time.IsZero() {
+			bad.add(checks.Problem{}, s.Name()+": cannot read the clock")
 			continue
 		}
-		all = append(all, span)
+		all = append(all, s.Clock)
 	}
 	for _, apart := range faultsOf(pve.SkewFindings(all, pve.MaxSkewDuringRun)) {
 		apart.standing = true

@@ -31,10 +31,6 @@ type Facts struct {
 	States []pve.NodeState
 	// Offline are nodes that are switched off, for a caller that has no States.
 	Offline []string
-	// Clocks are what the nodes' clocks said when they were asked, by the nodes' names in the cluster.
-	Clocks map[string]time.Time
-	// Spans are the same to be compared with each other, by host.
-	Spans map[string]pve.ClockReading
 	// HA is what the HA manager says; nil if no quorate node could tell.
 	HA *ha.State
 	// Running are the guests whose processes exist on the node, with an error if that could not be told.
@@ -119,8 +115,7 @@ type reader struct {
 
 // Read reads everything that the gates rest on: each node in one round trip, then Ceph.
 func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Facts {
-	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, Spans: map[string]pve.ClockReading{}}, said: map[string]frame.Answers{}, began: time.Now()}
-	r.f.spares = t.Rules().OfflineNodes()
+	r := &reader{t: t, o: o, node: node, f: Facts{Node: node, spares: t.Rules().OfflineNodes()}, said: map[string]frame.Answers{}, began: time.Now()}
 	names := clusterOf(t, node)
 	r.f.States = make([]pve.NodeState, len(names))
 	if o.Clients {
@@ -147,7 +142,6 @@ func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Fact
 	r.readClients(ctx)
 	r.own()
 	r.elsewhere(ctx)
-	r.clocks()
 	if !o.NoCeph {
 		r.askCeph(ctx)
 	}
@@ -211,9 +205,7 @@ func (r *reader) ask(ctx context.Context, host string, command transport.Command
 	defer r.mu.Unlock()
 	r.said[host] = answers
 	state := pve.NodeOf(host, answers)
-	if !state.Time.IsZero() {
-		r.f.Spans[host] = pve.NewClockReading(host, state.Time, asked, answered)
-	}
+	state.Clock = pve.NewClockReading(host, state.Time, asked, answered)
 	return state
 }
 
@@ -223,26 +215,10 @@ func (r *reader) running(ctx context.Context) {
 
 // own takes what the node says of itself.
 func (r *reader) own() {
-	for _, s := range r.f.States {
-		if s.Host == r.node {
-			r.f.Err = s.Err
-		}
-	}
-	answers := r.said[r.node]
-	r.f.Own = answers
-	text, why := answers.Get("version").Found()
+	r.f.Err, r.f.Own = r.f.ownState().Err, r.said[r.node]
+	text, why := r.f.Own.Get("version").Found()
 	r.f.Proxmox = r.f.Err != nil || why != "" || strings.TrimSpace(string(text)) == "pve"
 	r.tasks()
-}
-
-// clocks takes the nodes' clocks.
-func (r *reader) clocks() {
-	r.f.Clocks = map[string]time.Time{}
-	for _, s := range r.f.States {
-		if !s.Time.IsZero() {
-			r.f.Clocks[nameOf(s)] = s.Time.Truncate(time.Second)
-		}
-	}
 }
 
 // elsewhere takes what all nodes have alike from a quorate one, the two that were asked for it first.
@@ -279,23 +255,15 @@ func (r *reader) elsewhere(ctx context.Context) {
 func ReadStates(
 	ctx context.Context, hosts []string, q pve.CorosyncQuery, connect func(context.Context, string) (transport.Conn, error), ahead ...transport.Command,
 ) Facts {
-	f := Facts{Spans: map[string]pve.ClockReading{}, Clocks: map[string]time.Time{}}
-	var mu sync.Mutex
 	began := time.Now()
-	f.States = wait.All(hosts, 64, func(host string) pve.NodeState {
+	return Facts{States: wait.All(hosts, 64, func(host string) pve.NodeState {
 		conn, err := connect(ctx, host)
 		if err != nil {
 			return pve.NodeState{Host: host, Err: err}
 		}
 		asked := time.Since(began)
 		s := pve.ReadMembership(ctx, host, conn, q, ahead...)
-		mu.Lock()
-		defer mu.Unlock()
-		if !s.Time.IsZero() {
-			f.Spans[host] = pve.NewClockReading(host, s.Time, asked, time.Since(began))
-			f.Clocks[nameOf(s)] = s.Time
-		}
+		s.Clock = pve.NewClockReading(host, s.Time, asked, time.Since(began))
 		return s
-	})
-	return f
+	})}
 }

@@ -19,6 +19,8 @@ type fault struct {
 	saw, look, fix string
 	// lasting says that a run does not wait for it. standing says that a run waits, but a plan does not count on its end.
 	lasting, standing bool
+	// old says that the node had the fault before its drain, so that the fault stops nothing.
+	old bool
 }
 
 type faults []fault
@@ -31,6 +33,14 @@ func (all *faults) add(p checks.Problem, saw string) *fault {
 // faultsOf takes the findings that the gates share with status and preflight. Each closes its gate, whatever its severity.
 func faultsOf(found []pve.Finding) faults {
 	return lists.Map(found, func(f pve.Finding) fault { return fault{problem: f.Problem(), saw: f.Saw, look: f.Look, fix: f.Remedy} })
+}
+
+// since marks the faults whose problems a node already had.
+func (all faults) since(before []pve.Finding) faults {
+	for i, f := range all {
+		all[i].old = slices.ContainsFunc(before, func(old pve.Finding) bool { return old.Problem().Name() == f.problem.Name() })
+	}
+	return all
 }
 
 // verdict is open if there are no faults, and then says fine. look and fix are for the faults that have none.
@@ -94,6 +104,9 @@ func (v Verdict) byFault() []Verdict {
 		one := closed(v.Gate, f.saw, v.Want, cmp.Or(f.look, v.Look), cmp.Or(f.fix, v.Fix)).about(f.problem)
 		one.Lasting = v.Lasting || f.lasting
 		one.Override, one.recheck, one.standing = v.Override, v.recheck, f.standing
+		if f.old {
+			return overridden(one, "already present before the drain")
+		}
 		return one
 	})
 }

@@ -55,7 +55,7 @@ func TestAProblemIsPreviewedAndAcceptedByItsName(t *testing.T) {
 			gone(f, 4)
 			f.HA.Manager = &ha.Manager{Maintenance: []string{"pve4"}}
 		}, another: "*"},
-		"time:pve3+apart": {cause: func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }, another: "time:pve3"},
+		"time:pve3+apart": {cause: func(f *Facts) { f.States[2].Clock = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }, another: "time:pve3"},
 		"ha:vm100": {cause: func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "error"}}}
 		}, another: "offline:pve1"},

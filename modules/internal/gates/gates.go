@@ -239,7 +239,7 @@ func Judge(f Facts, o Options) Judgement {
 }
 
 // Preview is for a plan: the problems of the cluster that would close a node's gates, and that do not pass by themselves.
-// It needs only States, Spans, Clocks and HA. Votes and Ceph are left to the simulation.
+// It needs only States and HA. Votes and Ceph are left to the simulation.
 func Preview(f Facts, o Options) []Verdict {
 	if !f.clustered() || f.conf() == nil {
 		return nil
@@ -273,7 +273,7 @@ func (j Judgement) Refusals(gate string) module.Refusals {
 }
 
 func (j Judgement) lasting() bool {
-	return slices.ContainsFunc(j.Verdicts, func(v Verdict) bool { return !v.OK && v.Lasting && v.Reading.Override == "" })
+	return slices.ContainsFunc(j.Verdicts, func(v Verdict) bool { return v.Stops() && v.Lasting })
 }
 
 func (j Judgement) record(t module.Target) {

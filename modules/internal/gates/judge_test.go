@@ -36,7 +36,7 @@ func cluster(n, device int, change func(*Facts)) Facts {
 	if device > 0 {
 		conf.Device = &pve.ConfDevice{Host: "192.0.2.50", Votes: device}
 	}
-	f := Facts{Node: "pve2", Proxmox: true, Running: map[int]guest.Kind{}, Spans: map[string]pve.ClockReading{}, HA: &ha.State{Now: time.Unix(1000, 0), LRMs: map[string]ha.LRM{}, Unread: map[string]string{}}}
+	f := Facts{Node: "pve2", Proxmox: true, Running: map[int]guest.Kind{}, HA: &ha.State{Now: time.Unix(1000, 0), LRMs: map[string]ha.LRM{}, Unread: map[string]string{}}}
 	for i := 1; i <= n; i++ {
 		q := &pve.QuorumStatus{Quorate: true, Expected: n + device, Total: n + device, Quorum: (n+device)/2 + 1, Members: append([]pve.QuorumMember{}, rows...)}
 		if device > 0 {
@@ -48,8 +48,8 @@ func cluster(n, device int, change func(*Facts)) Facts {
 				s.Links = append(s.Links, pve.PeerLink{NodeID: j, Link: 0, Enabled: true, Connected: true})
 			}
 		}
+		s.Time, s.Clock = f.HA.Now, pve.NewClockReading(s.Host, f.HA.Now, 0, 300*time.Millisecond)
 		f.States = append(f.States, s)
-		f.Spans[s.Host] = pve.NewClockReading(s.Host, f.HA.Now, 0, 300*time.Millisecond)
 	}
 	if change != nil {
 		change(&f)
@@ -173,23 +173,23 @@ func TestGates(t *testing.T) {
 		"its own link is down":       {cluster(3, 0, func(f *Facts) { f.States[0].Links[0].Connected = false }), Options{}, nil},
 		"links are not told":         {cluster(3, 0, func(f *Facts) { f.States[0].Links = nil }), Options{}, map[string]string{Links: "pve1 reports no links to pve3"}},
 		"a clock is ahead": {cluster(3, 0, func(f *Facts) {
-			f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(11*time.Minute), 0, time.Second)
+			f.States[2].Clock = pve.NewClockReading("pve3", f.HA.Now.Add(11*time.Minute), 0, time.Second)
 		}), Options{}, map[string]string{
 			Clocks: "the clock of pve3 is 10m59s ahead of the clock of pve2",
 		}},
-		"its own clock is behind": {cluster(3, 0, func(f *Facts) { f.Spans["pve2"] = pve.NewClockReading("pve2", f.HA.Now.Add(-3*time.Second), 0, 0) }), Options{}, map[string]string{
+		"its own clock is behind": {cluster(3, 0, func(f *Facts) { f.States[1].Clock = pve.NewClockReading("pve2", f.HA.Now.Add(-3*time.Second), 0, 0) }), Options{}, map[string]string{
 			Clocks: "the clock of pve2 is 2.7s behind the clock of pve1",
 		}},
-		"two clocks are apart": {cluster(2, 1, func(f *Facts) { f.Spans["pve2"] = pve.NewClockReading("pve2", f.HA.Now.Add(-time.Minute), 0, 0) }), Options{}, map[string]string{
+		"two clocks are apart": {cluster(2, 1, func(f *Facts) { f.States[1].Clock = pve.NewClockReading("pve2", f.HA.Now.Add(-time.Minute), 0, 0) }), Options{}, map[string]string{
 			Clocks: "the clock of pve1 is 59.7s ahead of the clock of pve2",
 		}},
-		"a clock is a little ahead": {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(2*time.Second), 0, 0) }), Options{}, nil},
+		"a clock is a little ahead": {cluster(3, 0, func(f *Facts) { f.States[2].Clock = pve.NewClockReading("pve3", f.HA.Now.Add(2*time.Second), 0, 0) }), Options{}, nil},
 		"an answer that took long": {cluster(3, 0, func(f *Facts) {
-			f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(20*time.Second), 0, 25*time.Second)
+			f.States[2].Clock = pve.NewClockReading("pve3", f.HA.Now.Add(20*time.Second), 0, 25*time.Second)
 		}), Options{}, nil},
-		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
-		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.Spans["pve3"] = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), accepting("time:*"), nil},
-		"a clock is not told":           {cluster(3, 0, func(f *Facts) { delete(f.Spans, "pve3") }), Options{}, map[string]string{Clocks: "pve3: cannot read the clock"}},
+		"the clock of a node under way": {cluster(5, 0, func(f *Facts) { f.States[2].Clock = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), away("pve3"), nil},
+		"a clock that may be off":       {cluster(3, 0, func(f *Facts) { f.States[2].Clock = pve.NewClockReading("pve3", f.HA.Now.Add(time.Hour), 0, 0) }), accepting("time:*"), nil},
+		"a clock is not told":           {cluster(3, 0, func(f *Facts) { f.States[2].Time = time.Time{} }), Options{}, map[string]string{Clocks: "pve3: cannot read the clock"}},
 		"HA is not known":               {cluster(3, 0, func(f *Facts) { f.HA = nil }), Options{}, map[string]string{HA: "no quorate node reported the HA state", Others: "no quorate node could report"}},
 		"a guest is recovered": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve1", State: "recovery"}}}
@@ -201,22 +201,22 @@ func TestGates(t *testing.T) {
 		"a dead master, read where the clock lags": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-5 * time.Second)}
-			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(5 * time.Minute), "pve3": f.HA.Now}
+			f.States[0].Time = f.HA.Now.Add(5 * time.Minute)
 		}), Options{}, map[string]string{HA: "the HA master pve1 has not updated its status for 5m5s"}},
 		"a dead master that tells no time": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve2", Time: f.HA.Now}
-			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(5 * time.Minute), "pve3": f.HA.Now}
-		}), Options{}, map[string]string{HA: "the HA master pve2 has not updated its status for 5m"}},
+			f.States[0].Time, f.States[1].Time = f.HA.Now.Add(5*time.Minute), time.Time{}
+		}), Options{}, map[string]string{HA: "the HA master pve2 has not updated its status for 5m", Clocks: "pve2: cannot read the clock"}},
 		"a master whose clock lags, and which writes": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-10*time.Minute - 5*time.Second)}
-			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(-10 * time.Minute)}
+			f.States[0].Time = f.HA.Now.Add(-10 * time.Minute)
 		}), Options{}, nil},
 		"a master whose clock was set back": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now}
-			f.Clocks = map[string]time.Time{"pve1": f.HA.Now.Add(-10 * time.Minute)}
+			f.States[0].Time = f.HA.Now.Add(-10 * time.Minute)
 		}), Options{}, map[string]string{HA: "the HA master pve1 has a status dated 10m in the future because the node's clock"}},
 		"a guest in error during a rollback": {cluster(3, 0, func(f *Facts) {
 			services := map[string]ha.Service{"vm:100": {Node: "pve3", State: "error"}}
@@ -229,7 +229,7 @@ func TestGates(t *testing.T) {
 		"a dead HA agent with guests": {cluster(3, 0, func(f *Facts) {
 			f.HA.Manager = &ha.Manager{Master: "pve1", Time: f.HA.Now, Services: map[string]ha.Service{"vm:100": {Node: "pve3", State: "started"}}}
 			f.HA.LRMs["pve3"] = ha.LRM{State: "active", Mode: "active", Time: f.HA.Now.Add(-2 * time.Second)}
-			f.Clocks = map[string]time.Time{"pve1": f.HA.Now, "pve3": f.HA.Now.Add(2 * time.Minute)}
+			f.States[2].Time = f.HA.Now.Add(2 * time.Minute)
 		}), Options{}, map[string]string{HA: "the HA agent of pve3 has not updated its status for 2m2s"}},
 		"and that is ignored": {cluster(3, 0, func(f *Facts) {
 			f.HA.Resources = []ha.Resource{{SID: "vm:100"}}

@@ -30,7 +30,7 @@ func (f Facts) links(o Options) Verdict {
 func (f Facts) unreportedLinks(nodes []pve.NodeState) (bad faults) {
 	conf := f.conf()
 	for _, to := range nodes {
-		peer, member := conf.Node(nameOf(to))
+		peer, member := conf.Node(to.Name())
 		for _, from := range nodes {
 			reported := slices.ContainsFunc(from.Links, func(l pve.PeerLink) bool { return l.NodeID == peer.ID })
 			reported = reported || from.NotUnderstood.Has("links") // that is a problem of its own
@@ -45,12 +45,10 @@ func (f Facts) unreportedLinks(nodes []pve.NodeState) (bad faults) {
 // links looks at the links between all nodes, as both ends see them.
 func (w well) links() Verdict {
 	const want = "every corosync link connected, on every node"
-	nodes := append([]pve.NodeState{w.self()}, w.others()...)
+	nodes := append([]pve.NodeState{w.f.ownState()}, w.others()...)
 	bad := w.f.unreportedLinks(nodes)
 	for _, d := range pve.DeadLinks(w.f.conf(), nodes) {
-		if !w.wasDead(d) {
-			bad.add(d.Problem(), d.String())
-		}
+		bad.add(d.Problem(), d.String()).old = w.wasDead(d)
 	}
 	return bad.verdict(WellLinks, "all links are connected", want, linksLook, "")
 }

@@ -1,7 +1,6 @@
 package gates
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,9 +14,7 @@ import (
 )
 
 // hostOf is the inventory's name of a member.
-func (f Facts) hostOf(name string) string {
-	return cmp.Or(lists.First(f.States, func(s pve.NodeState) bool { return nameOf(s) == name }).Host, name)
-}
+func (f Facts) hostOf(name string) string { return pve.HostOf(f.States, name) }
 
 func (f Facts) inMaintenance(name string) bool {
 	if f.HA == nil || f.HA.Manager == nil {
@@ -33,12 +30,12 @@ func (f Facts) Absent(away []string) map[string]checks.Problem {
 		absent[name] = pve.OfflineProblem(f.hostOf(name))
 	}
 	for _, s := range f.States {
-		_, down := absent[nameOf(s)]
+		_, down := absent[s.Name()]
 		switch {
 		case down && s.Err == nil:
-			absent[nameOf(s)] = pve.MembershipProblem(s.Host)
+			absent[s.Name()] = pve.MembershipProblem(s.Host)
 		case !down && s.Err != nil && s.Host != f.Node:
-			absent[nameOf(s)] = pve.UnreachableProblem(s.Host)
+			absent[s.Name()] = pve.UnreachableProblem(s.Host)
 		}
 	}
 	return absent
@@ -68,8 +65,8 @@ func (f Facts) absences(o Options) map[string]fault {
 	for _, s := range f.States {
 		if run, since, yes := s.GoingDown(); yes {
 			ago := humanize.Span(since.Round(time.Second))
-			saw := fmt.Sprintf("%s is about to go down: run %s requested its reboot %s ago", nameOf(s), run, ago)
-			all[nameOf(s)] = fault{problem: pve.MembershipProblem(s.Host), saw: saw}
+			saw := fmt.Sprintf("%s is about to go down: run %s requested its reboot %s ago", s.Name(), run, ago)
+			all[s.Name()] = fault{problem: pve.MembershipProblem(s.Host), saw: saw}
 		}
 	}
 	return all
@@ -113,9 +110,9 @@ func (f Facts) scheduledReboots(o Options) []Verdict {
 		rebootsNow := s.Host == f.Node && o.GoesDown && o.Empty
 		if s.ShutsDownWithin(scheduleHorizon) && !rebootsNow && !slices.Contains(o.Away, s.Host) {
 			found := due.add(checks.Problem{Check: "scheduled_reboot", Node: s.Host},
-				nameOf(s)+" has a reboot or shutdown scheduled for "+s.Shutdown.UTC().Format("2006-01-02 15:04 UTC"))
+				s.Name()+" has a reboot or shutdown scheduled for "+s.Shutdown.UTC().Format("2006-01-02 15:04 UTC"))
 			found.lasting, found.standing = true, true
-			found.fix = "cancel it; on " + nameOf(s) + ": shutdown -c"
+			found.fix = "cancel it; on " + s.Name() + ": shutdown -c"
 		}
 	}
 	if len(due) == 0 {

@@ -134,7 +134,7 @@ func (r *reader) readClients(ctx context.Context) {
 
 // isSeenOnline reports whether any node that has answered sees a node in the cluster.
 func (r *reader) isSeenOnline(node string) bool {
-	return slices.ContainsFunc(r.f.States, func(s pve.NodeState) bool { return s.Members.Online(node) })
+	return pve.SeenBy(r.f.States)(node)
 }
 
 // outageOfNode is what the guests of other nodes lose with the node's own exports.

@@ -3,14 +3,9 @@ package gates
 import (
 	"slices"
 
-	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 )
-
-func (f Facts) ownState() pve.NodeState {
-	return lists.First(f.States, func(s pve.NodeState) bool { return s.Host == f.Node })
-}
 
 // besideSpare reports whether the node is one of two and has quorum, while the run skips the other node, which is
 // still off. Only the node itself can then describe the cluster.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
@@ -37,40 +38,28 @@ func (f Facts) clustered() bool {
 	return len(f.States) > 1
 }
 
-// nameOf is a node's name in the cluster.
-func nameOf(s pve.NodeState) string {
-	if s.Hostname == "" {
-		return s.Host
-	}
-	return s.Hostname
-}
-
 // own is the node's name in the cluster.
 func (f Facts) own() string { return f.nameIn(f.Node) }
 
-func (f Facts) nameIn(host string) string {
-	for _, s := range f.States {
-		if s.Host == host {
-			return nameOf(s)
-		}
-	}
-	return host
+// stateOf has only the Host for a host that was not read.
+func (f Facts) stateOf(host string) pve.NodeState {
+	s := lists.First(f.States, func(s pve.NodeState) bool { return s.Host == host })
+	s.Host = host
+	return s
 }
 
-func (f Facts) namesIn(hosts []string) []string {
-	out := make([]string, len(hosts))
-	for i, h := range hosts {
-		out[i] = f.nameIn(h)
-	}
-	return out
-}
+func (f Facts) ownState() pve.NodeState { return f.stateOf(f.Node) }
+
+func (f Facts) nameIn(host string) string { return f.stateOf(host).Name() }
+
+func (f Facts) namesIn(hosts []string) []string { return lists.Map(hosts, f.nameIn) }
 
 // witnesses are the nodes that stay and whose word on the cluster counts: neither the node itself, nor one that is under way,
 // nor one that is known to be down.
 func (f Facts) witnesses(o Options) []pve.NodeState {
 	down := f.down(o)
 	return slices.DeleteFunc(slices.Clone(f.States), func(s pve.NodeState) bool {
-		return s.Host == f.Node || slices.Contains(o.Away, s.Host) || slices.Contains(down, nameOf(s))
+		return s.Host == f.Node || slices.Contains(o.Away, s.Host) || slices.Contains(down, s.Name())
 	})
 }
 
@@ -86,7 +75,7 @@ func (f Facts) down(o Options) []string {
 	var out []string
 	for _, name := range conf.Names() {
 		offline := func(s pve.NodeState) bool {
-			return s.Err == nil && s.Writable && s.Host != f.Node && !slices.Contains(o.Away, s.Host) && nameOf(s) != name && !s.Members.Online(name)
+			return s.Err == nil && s.Writable && s.Host != f.Node && !slices.Contains(o.Away, s.Host) && s.Name() != name && !s.Members.Online(name)
 		}
 		if name != f.own() && slices.ContainsFunc(f.States, offline) {
 			out = append(out, name)
@@ -122,12 +111,7 @@ func (f Facts) disagreement(staying []pve.NodeState) string {
 }
 
 func ids(s pve.NodeState) []int {
-	var out []int
-	for _, m := range s.Quorum.Members {
-		out = append(out, m.ID)
-	}
-	slices.Sort(out)
-	return out
+	return lists.SortedSet(lists.Map(s.Quorum.Members, func(m pve.QuorumMember) int { return m.ID }))
 }
 
 const quorumLook = "corosync-quorumtool -s, on every node"
@@ -232,7 +216,7 @@ func (f Facts) mute(staying []pve.NodeState, gone map[int]bool) string {
 				return fmt.Sprintf("%s shows %s for %s", s.Host, strings.Join(m.QDevice, ","), m.Name)
 			}
 		}
-		if s.Quorum.Device == nil || s.Quorum.Device.Votes == 0 {
+		if !s.HasDeviceVote() {
 			return s.Host + " shows no QDevice vote"
 		}
 	}
@@ -252,14 +236,16 @@ const managerAge = time.Minute
 // age is how old a timestamp is that a daemon on a node has written, by that node's own clock: by that of another, which is wrong, a dead
 // daemon could look alive. Of a node that tells no time the most is taken that the others' clocks say.
 func (f Facts) age(node string, written time.Time) time.Duration {
-	if now, ok := f.Clocks[node]; ok {
-		return now.Sub(written)
+	now := f.stateOf(f.hostOf(node)).Time
+	if now.IsZero() {
+		now = f.HA.Now
+		for _, s := range f.States {
+			if s.Time.After(now) {
+				now = s.Time
+			}
+		}
 	}
-	age := f.HA.Now.Sub(written)
-	for _, now := range f.Clocks {
-		age = max(age, now.Sub(written))
-	}
-	return age
+	return now.Truncate(time.Second).Sub(written)
 }
 
 // silence is what is wrong with the age of a daemon's timestamp; "" if it is no older than a limit, and not of the future.
@@ -298,7 +284,7 @@ func (f Facts) managerFaults(o Options) (bad faults) {
 	m := f.HA.Manager
 	age := f.age(m.Master, m.Time)
 	if why := silence(age, managerAge); len(f.HA.Resources) > 0 && why != "" {
-		_, answers := f.Clocks[m.Master] // otherwise another node is about to take over
+		answers := !f.stateOf(f.hostOf(m.Master)).Time.IsZero() // otherwise another node is about to take over
 		present := answers && !slices.Contains(f.namesIn(o.Away), m.Master)
 		awaitsLock := age > 0 && age < health.Takeover // as after a reset, which the node's own lock outlasts
 		bad.add(pve.HAProblem("master"), "the HA master "+m.Master+" "+why).standing = present && !awaitsLock
@@ -331,8 +317,8 @@ func (f Facts) deadAgents(o Options) (out faults) {
 		busy[s.Node] = true
 	}
 	for _, s := range f.witnesses(o) {
-		lrm, known := f.HA.LRMs[nameOf(s)]
-		if name := nameOf(s); known && busy[name] && s.Err == nil {
+		lrm, known := f.HA.LRMs[s.Name()]
+		if name := s.Name(); known && busy[name] && s.Err == nil {
 			if why := silence(f.age(name, lrm.Time), managerAge); why != "" {
 				out.add(pve.LRMProblem(s.Host), "the HA agent of "+name+" "+why).standing = true
 			}

@@ -1,9 +1,9 @@
 package gates
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -41,13 +41,6 @@ const (
 
 // WellReloads is one of health.LocalChecks.
 const WellReloads = "reloads"
-
-// WellChecks are all of them.
-var WellChecks = slices.Concat(
-	[]string{WellAnswers, WellPmxcfs, WellMember, WellLinks, WellServices, WellLRM, WellNetwork, WellStorages},
-	[]string{WellClock, WellUnits, WellPackages, WellCeph, WellOSDs, WellPGs},
-	health.LocalChecks(),
-)
 
 // WellOptions say what a node must be like.
 type WellOptions struct {
@@ -93,25 +86,11 @@ func systemReads() []frame.Read {
 	)
 }
 
-// Well judges whether a node is a whole member of its cluster. Each check is a verdict, open or closed. One that finds only what was wrong before
-// stays closed, with that as its override.
+// Well judges whether a node is a whole member of its cluster. Each check is a verdict, open or closed. A fault that the node had
+// before its drain closes its check too, but with an override.
 func Well(f Facts, o WellOptions) []Verdict {
-	verdicts := Decide(f.Node, o.Policy, wellVerdicts(f, o)...)
-	local := Decide(f.Node, o.Policy, localVerdicts(f, o.Before)...)
-	o.Before = Baseline{}
-	for _, old := range Decide(f.Node, o.Policy, wellVerdicts(f, o)...) {
-		if old.OK || old.Gate == WellStorages || slices.ContainsFunc(verdicts, old.repeats) {
-			continue
-		}
-		if old.Stops() {
-			old = overridden(old, "already present before the drain")
-		}
-		verdicts = append(slices.DeleteFunc(verdicts, func(v Verdict) bool { return v.OK && v.Gate == old.Gate }), old)
-	}
-	slices.SortStableFunc(verdicts, func(a, b Verdict) int {
-		return slices.Index(WellChecks, a.Gate) - slices.Index(WellChecks, b.Gate)
-	})
-	return withUnread(append(verdicts, local...), well{f, o}.self(), o.Policy)
+	all := append(well{f, o}.verdicts(), localVerdicts(f, o.Before)...)
+	return withUnread(Decide(f.Node, o.Policy, all...), f.ownState(), o.Policy)
 }
 
 // localVerdicts has one for each finding that status has of the node's disks, paths, bonds, shares and sshd.
@@ -133,25 +112,30 @@ func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
 // NotNew is the override of a finding that does not count against a node.
 const NotNew = "may have existed before the drain"
 
-func wellVerdicts(f Facts, o WellOptions) []Verdict {
+func (w well) verdicts() (out []Verdict) {
+	f := w.f
 	if f.Err != nil {
 		return []Verdict{closed(WellAnswers, f.Err.Error(), "a response from the node", "ssh "+f.Node, "")}
 	}
-	w := well{f, o}
-	pmxcfs := checks.Problem{Check: "pmxcfs", Node: f.Node}
-	var out []Verdict
-	if f.clustered() && f.conf() == nil {
+	switch {
+	case f.clustered() && f.conf() == nil:
 		out = append(out, closed(WellPmxcfs, "no node has a corosync.conf that can be read", "/etc/pve mounted and writable", "stat /etc/pve/local", ""))
-	} else if f.clustered() {
-		lrm := pve.ForeseenIfOff(pve.LRMProblem(f.Node), w.self(), "pve-ha-lrm")
-		out = append(out, w.pmxcfs().about(pmxcfs), w.membership(), w.links(), w.lrm().about(lrm))
-	} else if f.Proxmox {
-		out = append(out, w.pmxcfs().about(pmxcfs))
+	case f.clustered():
+		out = append(out, w.pmxcfs(), w.membership(), w.links())
+	case f.Proxmox:
+		out = append(out, w.pmxcfs())
 	}
 	if f.Proxmox {
-		out = append(out, w.services(), w.storages())
+		out = append(out, w.services())
 	}
-	out = append(out, w.network(), w.clock(), w.units(), w.packages())
+	if f.clustered() && f.conf() != nil {
+		out = append(out, w.lrm())
+	}
+	out = append(out, w.network())
+	if f.Proxmox {
+		out = append(out, w.storages())
+	}
+	out = append(out, w.clock(), w.units(), w.packages())
 	if f.Ceph != nil {
 		out = append(out, w.ceph()...)
 	}
@@ -163,43 +147,30 @@ type well struct {
 	o WellOptions
 }
 
-// self is the node's own state.
-func (w well) self() pve.NodeState {
-	for _, s := range w.f.States {
-		if s.Host == w.f.Node {
-			return s
-		}
-	}
-	return pve.NodeState{Host: w.f.Node}
-}
-
 // others are the nodes that can be asked about the node: all but those under way, and those that do not answer anyway.
 func (w well) others() []pve.NodeState {
 	return slices.DeleteFunc(w.f.witnesses(Options{Away: w.o.Away}), func(s pve.NodeState) bool { return s.Err != nil })
 }
 
 func (w well) pmxcfs() Verdict {
-	const want, look = "/etc/pve mounted and writable", "stat /etc/pve/local; journalctl -u pve-cluster"
-	s := w.self()
-	switch {
+	var bad faults
+	switch s, problem := w.f.ownState(), (checks.Problem{Check: "pmxcfs", Node: w.f.Node}); {
 	case !s.Mounted:
-		return closed(WellPmxcfs, "/etc/pve is not mounted", want, look, "")
+		bad.add(problem, "/etc/pve is not mounted")
 	case !s.Writable:
-		return closed(WellPmxcfs, "/etc/pve is mounted but not writable: the node is not quorate", want, look, "")
+		bad.add(problem, "/etc/pve is mounted but not writable: the node is not quorate")
 	}
-	return open(WellPmxcfs, "mounted and writable", want)
+	return bad.verdict(WellPmxcfs, "mounted and writable", "/etc/pve mounted and writable", "stat /etc/pve/local; journalctl -u pve-cluster", "")
 }
 
 // membership wants the node online for all others, and everybody with the same configuration and votes.
 func (w well) membership() Verdict {
 	const want, look = "the node seen as online by all other nodes, with the same configuration and votes", "cat /etc/pve/.members; corosync-quorumtool -s"
-	name, self, others := w.f.own(), w.self(), w.others()
+	name, self, others := w.f.own(), w.f.ownState(), w.others()
 	var bad []string
 	var all faults
-	for _, gone := range w.f.down(Options{Away: w.o.Away}) {
-		if !slices.Contains(w.f.namesIn(w.o.Away), gone) {
-			all.add(w.f.Absent(w.o.Away)[gone], gone+" is down")
-		}
+	for _, gone := range lists.Without(w.f.down(Options{Away: w.o.Away}), w.f.namesIn(w.o.Away)...) {
+		all.add(w.f.Absent(w.o.Away)[gone], gone+" is down")
 	}
 	for _, s := range others {
 		switch {
@@ -209,7 +180,7 @@ func (w well) membership() Verdict {
 			bad = append(bad, s.Host+" has a different corosync.conf")
 		}
 	}
-	for _, f := range self.MembershipFindings(self.Conf, lists.Map(others, nameOf)) {
+	for _, f := range self.MembershipFindings(self.Conf, lists.Map(others, pve.NodeState.Name)) {
 		if f.Check != pve.CheckQuorum { // the votes are compared below
 			bad = append(bad, f.Saw)
 		}
@@ -230,12 +201,12 @@ func (w well) membership() Verdict {
 }
 
 func (w well) services() Verdict {
-	s := w.self()
+	s := w.f.ownState()
 	services := pve.ExpectedServices(w.f.conf())
 	if stopped(s.Units["pve-ha-lrm"]) && stopped(s.Units["pve-ha-crm"]) { // only they start it, and need it
 		services = lists.Without(services, "watchdog-mux")
 	}
-	bad := faultsOf(s.ServiceFindings(lists.Without(services, w.o.Before.items[WellServices]...)))
+	bad := faultsOf(s.ServiceFindings(services)).since(w.o.Before.stoppedServices(s.Host, optionalServices...))
 	return bad.verdict(WellServices, strings.Join(services, ", "), "all services of Proxmox VE active", "", "")
 }
 
@@ -244,57 +215,55 @@ const lrmLimit = 30 * time.Second
 
 func (w well) lrm() Verdict {
 	const want, look = "a current status from the node's HA agent (LRM)", "ha-manager status; systemctl status pve-ha-lrm"
+	const unit = "pve-ha-lrm"
+	problem := pve.ForeseenIfOff(pve.LRMProblem(w.f.Node), w.f.ownState(), unit)
 	if w.f.HA == nil {
-		return closed(WellLRM, "no other quorate node could report the HA agent's status", want, look, "")
-	}
-	if w.o.Before.had(WellServices, "pve-ha-lrm") && !w.self().Units["pve-ha-lrm"].Running() {
-		return open(WellLRM, "the HA agent is turned off", want)
+		return closed(WellLRM, "no other quorate node could report the HA agent's status", want, look, "").about(problem)
 	}
 	lrm, known := w.f.HA.LRMs[w.f.own()]
+	why := silence(w.f.age(w.f.own(), lrm.Time), lrmLimit)
 	if !known {
-		return closed(WellLRM, "the HA agent has not written a status", want, look, "")
+		why = "has not written a status"
 	}
-	if why := silence(w.f.age(w.f.own(), lrm.Time), lrmLimit); why != "" {
-		return closed(WellLRM, "the HA agent "+why, want, look, "")
+	var bad faults
+	if why != "" {
+		bad.add(problem, "the HA agent "+why).old = stopped(w.o.Before.state.Units[unit]) && !w.f.ownState().Units[unit].Running()
 	}
-	return open(WellLRM, fmt.Sprintf("%s (%s)", lrm.State, lrm.Mode), want)
+	return bad.verdict(WellLRM, fmt.Sprintf("%s (%s)", lrm.State, lrm.Mode), want, look, "")
 }
 
-// network looks for interfaces that the configuration brings up and that are not there: a card that got another name.
 func (w well) network() Verdict {
 	const want, look = "every interface of /etc/network/interfaces present", "ip link; cat /etc/network/interfaces"
 	text, why := w.f.Own.Get("well_network").Found()
 	if why != "" {
 		return closed(WellNetwork, "the interfaces cannot be read: "+why, want, look, "")
 	}
-	wanted, missing, there := interfacesOf(text)
-	missing = slices.DeleteFunc(missing, func(name string) bool { return w.o.Before.had(WellNetwork, name) })
-	var bad faults
-	for _, name := range missing {
-		saw := "missing: " + name + "; there: " + strings.Join(slices.Sorted(maps.Keys(there)), ", ")
-		bad.add(checks.Problem{Check: "network", Node: w.f.Node, Subject: name}, saw)
-	}
-	return bad.verdict(WellNetwork, fmt.Sprintf("all %d interfaces are present", len(wanted)), want, look, "check whether a network card was renamed: pve-network-interface-pinning")
+	missing, wanted := missingInterfaces(w.f.Node, text)
+	before, _ := missingInterfaces(w.f.Node, w.o.Before.network)
+	return faultsOf(missing).since(before).verdict(WellNetwork, fmt.Sprintf("all %d interfaces are present", wanted), want, look,
+		"check whether a network card was renamed: pve-network-interface-pinning")
 }
 
-// interfacesOf reads the output of networkScript.
-func interfacesOf(text []byte) (wanted, missing []string, there map[string]bool) {
-	there = map[string]bool{"lo": true}
+// missingInterfaces reads the output of networkScript. It finds the interfaces that the configuration brings up and that are not
+// there, such as a card that got another name, and counts all that the configuration brings up.
+func missingInterfaces(node string, text []byte) (missing []pve.Finding, count int) {
+	var wanted []string
+	there := []string{"lo"}
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		if names, ok := strings.CutPrefix(line, "auto "); ok {
 			wanted = append(wanted, strings.Fields(names)...)
 		} else if name, _, ok := strings.Cut(line, ":"); ok && !strings.Contains(name, " ") {
-			there[name] = true
+			there = append(there, name)
 		}
 	}
 	for _, name := range wanted {
-		base, _, _ := strings.Cut(name, ":") // an alias
-		if !there[base] {
-			missing = append(missing, name)
+		if base, _, _ := strings.Cut(name, ":"); !slices.Contains(there, base) { // the name may be an alias
+			saw := "missing: " + name + "; there: " + strings.Join(lists.SortedSet(there), ", ")
+			missing = append(missing, pve.Finding{Node: node, Check: "network", Subject: name, Saw: saw})
 		}
 	}
-	return wanted, missing, there
+	return missing, len(wanted)
 }
 
 func (w well) storages() Verdict {
@@ -305,7 +274,7 @@ func (w well) storages() Verdict {
 			found[i].Fault = pve.Foreseen(f.Fault, "storage:"+f.Subject)
 		}
 	}
-	active := lists.Filter(states, func(s storage.State) bool { return s.Status == "active" })
+	active := lists.Filter(states, storage.State.IsActive)
 	return faultsOf(found).verdict(WellStorages, fmt.Sprintf("%d storages are active", len(active)), "every storage of the node active", "", "")
 }
 
@@ -323,19 +292,20 @@ func storageStates(a frame.Answer) ([]storage.State, error) {
 
 func (w well) clock() Verdict {
 	want := "a clock in sync, no more than " + humanize.Span(w.o.MaxOffset) + " off"
-	s := w.self()
+	s, before := w.f.ownState(), w.o.Before
+	var bad faults
 	switch {
 	case s.NotUnderstood.Has("time"): // that is a problem of its own
 		return open(WellClock, "unknown", want)
 	case s.Tracking == nil && !s.Units["chrony"].Installed():
 		return open(WellClock, "unknown: chrony is not installed", want)
-	case s.Tracking == nil && w.o.Before.chronyOff(), s.Tracking != nil && !s.Tracking.Synced && w.o.Before.unsynced():
-		return open(WellClock, "the clock is not synchronised", want)
 	case s.Tracking == nil:
-		silent := pve.ForeseenIfOff(pve.TimeProblem(s.Host, 0), s, "chrony")
-		return closed(WellClock, "chrony is not responding", want, "chronyc tracking", "").about(silent)
+		bad.add(pve.ForeseenIfOff(pve.TimeProblem(s.Host, 0), s, "chrony"), "chrony is not responding").old = before.chronyOff()
+		return bad.closing(WellClock, want, "chronyc tracking", "")
 	}
-	bad := faultsOf(s.ClockFindings(w.o.Before.offsetLimit(w.o.MaxOffset)))
+	if bad = faultsOf(s.ClockFindings(w.o.MaxOffset)); len(bad) > 0 {
+		bad[0].old = !s.Tracking.Synced && before.unsynced() || len(s.ClockFindings(before.offsetLimit(w.o.MaxOffset))) == 0
+	}
 	return bad.verdict(WellClock, humanize.Span(s.Tracking.Offset.Round(time.Microsecond))+" off", want, "", "")
 }
 
@@ -345,14 +315,14 @@ func (w well) units() Verdict {
 	if why != "" {
 		return closed(WellUnits, "the failed units cannot be read: "+why, want, "systemctl --failed", "")
 	}
-	failed := slices.DeleteFunc(failedUnits(text), func(unit string) bool {
-		return w.o.Before.had(WellUnits, unit) || w.importedAnyway(unit) || w.isOfDownOSD(unit)
-	})
 	var bad faults
-	for _, unit := range failed {
-		bad.add(pve.UnitProblem(w.f.Node, unit), "failed: "+unit)
+	for _, unit := range failedUnits(text) {
+		if !w.isOfDownOSD(unit) && !w.importedAnyway(unit) {
+			f := pve.FailedUnitFinding(w.f.Node, unit)
+			bad = append(bad, fault{problem: f.Fault, saw: f.Saw, look: f.Look, fix: f.Remedy, old: slices.Contains(w.o.Before.failedUnits, unit)})
+		}
 	}
-	return bad.verdict(WellUnits, "no unit has failed", want, "systemctl status "+strings.Join(failed, " "), "repair the unit")
+	return bad.verdict(WellUnits, "no unit has failed", want, "", "")
 }
 
 func (w well) packages() Verdict {
@@ -361,10 +331,12 @@ func (w well) packages() Verdict {
 	if err != nil {
 		return closed(WellPackages, err.Error(), want, look, "")
 	}
-	if u = w.o.Before.Since(u); u.String() != "" {
-		return closed(WellPackages, u.String(), want, look, u.Remedy()).about(checks.Problem{Check: "packages", Node: w.f.Node})
+	var bad faults
+	added := w.o.Before.Since(u)
+	if saw := cmp.Or(added.String(), u.String()); saw != "" {
+		bad.add(checks.Problem{Check: "packages", Node: w.f.Node}, saw).old = added.String() == ""
 	}
-	return open(WellPackages, "all installations are complete", want)
+	return bad.verdict(WellPackages, "all installations are complete", want, look, added.Remedy())
 }
 
 // failedUnits reads the list of systemctl, without those that are harmless.
@@ -407,16 +379,17 @@ func (w well) osds() Verdict {
 		}
 	}
 	for _, id := range own {
-		switch o, ok := w.f.Ceph.Map.OSD(id); {
+		o, ok := w.f.Ceph.Map.OSD(id)
+		old := !o.In && w.o.Before.osdOut(id) || w.awaitsRepair(o)
+		switch {
 		case !ok:
 			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is missing from the OSD map", id))
-		case !o.In && w.o.Before.osdOut(id), w.awaitsRepair(o):
 		case !o.Up:
 			state, _ := ceph.StateOfOSD(w.f.Own, id)
 			d := o.Diagnose(w.f.Node, state)
-			bad = append(bad, fault{problem: ceph.OSDProblem(id), saw: d.Saw, look: d.Look, fix: d.Fix, lasting: state.Dead()})
+			bad = append(bad, fault{problem: ceph.OSDProblem(id), saw: d.Saw, look: d.Look, fix: d.Fix, lasting: state.Dead(), old: old})
 		case !o.In:
-			bad.add(ceph.OSDProblem(id), fmt.Sprintf("osd.%d is out", id)).fix = fmt.Sprintf("ceph osd in %d", id)
+			bad = append(bad, fault{problem: ceph.OSDProblem(id), saw: fmt.Sprintf("osd.%d is out", id), fix: fmt.Sprintf("ceph osd in %d", id), old: old})
 		}
 	}
 	return bad.verdict(WellOSDs, fmt.Sprintf("%d OSDs are up and in", len(own)), want, look, "")
@@ -428,9 +401,7 @@ func (w well) pgs() Verdict {
 	s := w.f.Ceph.Status
 	if bad := w.f.outage(Options{Away: w.o.Away}).unclean(s); len(bad) > 0 {
 		isNewLoss := func(o ceph.OSD) bool { return !o.Up && !w.awaitsRepair(o) }
-		if bad[0].problem.RepairOn != "" && !slices.ContainsFunc(w.f.Ceph.Map.OSDs, isNewLoss) {
-			return open(WellPGs, s.Clean()+", as expected without the OSDs that were already down", want)
-		}
+		bad[0].old = bad[0].problem.RepairOn != "" && !slices.ContainsFunc(w.f.Ceph.Map.OSDs, isNewLoss)
 		bad[0].problem.Repairable = false // by now, a rollback has to have repaired it
 		if s.PGs.Degraded > 0 {
 			bad[0].saw += fmt.Sprintf("; %d objects are degraded", s.PGs.Degraded)

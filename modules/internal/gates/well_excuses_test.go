@@ -1,6 +1,7 @@
 package gates
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/pxrun/pxrun/internal/plan/checks"
@@ -8,6 +9,9 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/stretchr/testify/require"
 )
+
+// passes reports whether a check finds nothing, or only what the baseline excuses.
+func passes(v Verdict) bool { return !slices.ContainsFunc(v.byFault(), Verdict.Stops) }
 
 func TestAFailedImportCountsOnlyIfAPoolIsMissing(t *testing.T) {
 	answers := func(pool, failed string) frame.Answers {
@@ -30,7 +34,7 @@ func TestAFailedImportCountsOnlyIfAPoolIsMissing(t *testing.T) {
 		{"zfs-mount", "tank", "tank", false},
 	} {
 		w := well{Facts{Own: answers(c.now, c.unit+".service")}, WellOptions{Before: ParseBaseline(answers(c.before, ""))}}
-		require.Equal(t, c.ok, w.units().OK, c)
+		require.Equal(t, c.ok, passes(w.units()), c)
 	}
 }
 
@@ -40,12 +44,12 @@ func TestOnlyHANeedsTheWatchdog(t *testing.T) {
 		units[name] = pve.Unit{Load: "loaded", Active: "active"}
 	}
 	off := pve.Unit{Load: "loaded", Active: "inactive"}
-	before := Baseline{items: map[string][]string{WellServices: {"pve-ha-lrm", "pve-ha-crm"}}}
+	before := Baseline{state: pve.NodeState{Units: map[string]pve.Unit{"pve-ha-lrm": off, "pve-ha-crm": off}}}
 	w := well{Facts{States: []pve.NodeState{{Units: units}}}, WellOptions{Before: before}}
 	units["watchdog-mux"] = off
-	require.False(t, w.services().OK)
+	require.False(t, passes(w.services()))
 	units["pve-ha-lrm"], units["pve-ha-crm"] = off, off
-	require.True(t, w.services().OK)
+	require.True(t, passes(w.services()))
 }
 
 func TestAnAcceptedNextBootCoversOnlyAServiceThatIsOff(t *testing.T) {
