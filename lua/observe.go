@@ -28,6 +28,7 @@ type observation struct {
 	changedAt string                      // the place of the first outer change, or ""
 	guests    map[int]bool                // the IDs of the outer guests whose methods were called
 	functions map[*lua.FunctionProto]bool // the Lua functions that have run
+	usedGuess bool                        // in a plan, the code has used the result of a change that was skipped
 
 	// creators is shared with the observations around and inside this one. Its keys are weak pointers, because the meter
 	// refunds the strings of tables that have been freed.

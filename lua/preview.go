@@ -109,17 +109,22 @@ func (s *session) placeholders(l *lua.LState, function string, call *preview.Cal
 			}
 			values[i] = p
 		case string: // the use of a string cannot be detected, so assume that it is used
-			s.noteGap(l, unknownResultReason(function, ""))
+			s.noteGuess(l, function, "")
 		}
 	}
 	return values
 }
 
-func unknownResultReason(function, field string) string {
-	if field != "" {
-		return "uses " + field + " from " + function + ", which is known only in the run"
+// noteGuess records that the script uses the result of a skipped change, or one field of it.
+func (s *session) noteGuess(l *lua.LState, function, field string) {
+	for o := observationOf(l); o != nil; o = o.outer {
+		o.usedGuess = true
 	}
-	return "uses the result of " + function + ", which is known only in the run"
+	used := "the result of "
+	if field != "" {
+		used = field + " from "
+	}
+	s.noteGap(l, "uses "+used+function+", which is known only in the run")
 }
 
 func (s *session) placeholderTable(l *lua.LState, p placeholder) (lua.LValue, error) {
@@ -161,7 +166,7 @@ func (s *session) resolvePlaceholder(l *lua.LState, t *lua.LTable, field string)
 		return
 	}
 	s.lastCall = p.call
-	s.noteGap(l, unknownResultReason(p.function, field))
+	s.noteGuess(l, p.function, field)
 }
 
 // resolvePlaceholdersIn resolves all placeholders nested in a value that the script passes to Go.

@@ -34,6 +34,7 @@ type recordedRun struct {
 	edited      bool
 	attended    bool
 	choice      resume.Choice
+	from        string
 	// killed says that the last process was killed, and items are the decisions of the last resume.
 	killed bool
 	items  []resume.Item
@@ -181,6 +182,7 @@ func (r *recordedRun) process(src string) ([]lua.Value, error) {
 	machines[1].files = map[string]string{"/etc/ceph/ceph.conf": fmt.Sprint(r.flags["x"])}
 	cfg := replay.Config{
 		Past: slices.Clone(r.journal), Seed: uint64(len(r.journal)), Edited: r.edited, Attended: r.attended, Write: r.write, Files: r,
+		From: r.from, HasCompletedSteps: len(r.steps.kept) > 0,
 		Redact: strings.NewReplacer(password, "***").Replace, Warn: func(text string) { r.printed = append(r.printed, text) },
 	}
 	script := compile(r.t, lua.New(helperFile{}), "x.lua", "local h = host('pve1') "+src)

@@ -92,9 +92,12 @@ func TestStoredCalls(t *testing.T) {
 		{"kind":"change","key":"1bb0bcda3dfca07ea284a5e4ead50bab#1","value":"{\"values\":[{\"id\":1,\"pairs\":[\"stdout\",\"stored\"]}]}","tasks":["x/run"]},
 		{"kind":"result","scope":"s","value":"{\"values\":[{\"id\":1,\"items\":[{\"host\":\"pve2\"}],\"pairs\":[101,{\"bytes\":\"/w==\"}]},{\"ref\":1}]}"}
 	]`), &r.journal))
-	values, err := r.process(`local out = h:run("work").stdout
+	const src = `local out = h:run("work").stdout
 		local a, b = step("s", function() end)
-		return out, a[1].name, a[101] == "\255", a == b, step("old", function() h:run("again") end).n`)
+		return out, a[1].name, a[101] == "\255", a == b, step("old", function() h:run("again") end).n`
+	r.requireQuestionAbout(src, "old")
+	r.choice = resume.ChoiceContinue
+	values, err := r.process(src)
 	require.NoError(t, err)
 	assert.Equal(t, []lua.Value{"stored", "pve2", true, true, 1.0}, values)
 	assert.Empty(t, r.changes)

@@ -208,7 +208,6 @@ func (r *rewriter) stmt(s ast.Stmt, f *frame) []ast.Stmt {
 			s.Name.Receiver = r.expr(s.Name.Receiver, f)
 			r.function(s.Func, f, "self")
 		}
-		return []ast.Stmt{markerStatement(setName, s), s} // for hasAssignment
 	case *ast.ReturnStmt:
 		r.exprs(s.Exprs, f)
 	}

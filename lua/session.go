@@ -77,10 +77,8 @@ type session struct {
 	guestChecks guestChecks
 	order       *itemOrder // nil outside a parallel
 
-	// These fields are set in a runbook, for step_skip.go.
-	loadedCode   map[uint32]int // counts the functions of the script and its required files, by fingerprint
-	assigners    []lua.LValue   // see assignerNames
-	tableLibrary lua.LValue
+	// loadedCode counts the functions of a runbook and its required files, by fingerprint. See step_skip.go.
+	loadedCode map[uint32]int
 
 	hosts     map[string]lua.LValue      // by name: a host is one value, so that it can be a key
 	guests    map[lua.LValue]guestObject // by their tables
@@ -151,7 +149,6 @@ func newSession(ctx context.Context, script *Script, call Call) *session {
 		s.watchGlobals()
 	}
 	if s.root != nil {
-		s.noteAssigners()
 		s.noteLoaded(script.proto)
 	}
 	s.state.SetContext(s.meter)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
@@ -26,6 +27,7 @@ import (
 //
 //  1. The replay succeeds. The step returns its recorded results, or its new ones if it follows a retry.
 //  2. fn has changed an outer variable (step_skip.go). The resume fails, because the rest of the script would see a wrong value.
+//     If that is unknown, rules 3 and 4 need the user's consent.
 //  3. A call's result is lost. The step is skipped: it only returns its own recorded results.
 //  4. The step follows no retry. It is skipped with a warning.
 //  5. The step runs anew, with real calls. If that would do any of its work twice, the resume fails instead.
@@ -60,9 +62,6 @@ func (s *session) runOrReplayStep(l *lua.LState, env Environment, name string, f
 	outer := s.scopeOf(l)
 	if outer != nil && outer.IsSkipped(s.scopeName(name)) {
 		outer.VisitStep(s.scopeName(name), true)
-		if s.mayHaveResult(f) {
-			s.endScript(l, fmt.Errorf("the step %q cannot be skipped: it returns a value or may set an outer variable", name))
-		}
 		return nil
 	}
 	recordedResult, completed := s.recordStepBegin(l, env, outer, name)
@@ -111,7 +110,7 @@ func (s *session) runStep(l *lua.LState, name string, f *lua.LFunction) []lua.LV
 			s.abortScope(scope)
 		}
 	}()
-	results, observed := s.callObserved(l, f)
+	results, observed := s.callObserved(l, scope, f)
 	encoded, err := s.encodeStepResults(l, scope, results)
 	if err != nil {
 		l.RaiseError("step: the result of %q cannot be stored in the journal: %s", name, err)
@@ -158,9 +157,13 @@ func (s *session) enterStep(l *lua.LState, name string, scope *replay.Scope) (le
 }
 
 // callObserved calls the function of a step, and returns its results and its stored observation.
-func (s *session) callObserved(l *lua.LState, f *lua.LFunction) (results []lua.LValue, observed string) {
+func (s *session) callObserved(l *lua.LState, scope *replay.Scope, f *lua.LFunction) (results []lua.LValue, observed string) {
 	o, stopObserving := s.observe(l, observationOf(l))
 	defer stopObserving()
+	defer func() { // results is nil if f has raised an error
+		returnsValue := slices.ContainsFunc(results, func(v lua.LValue) bool { return v != lua.LNil })
+		scope.NoteEffect(replay.StepEffect{HasResult: returnsValue || o.changedAt != "", IsIncomplete: o.usedGuess || results == nil})
+	}()
 	results = callForResults(l, f)
 	return results, o.stored()
 }
@@ -226,6 +229,8 @@ func (s *session) handleFailedReplay(
 	}
 	// Rule 2.
 	refuseIf(change.place != "")
+	isSkipped := scope.Divergence() == replay.Lost || !scope.FollowsRetry()
+	refuseIf(isSkipped && change.isUnknown && !scope.MaySkipUnobserved())
 	// Rule 3. No warning is needed, because nothing suggests that the step has changed.
 	if scope.Divergence() == replay.Lost {
 		refuseIf(!s.restoreGuestFields(l, scope, change.guests))

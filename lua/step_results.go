@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	lua "github.com/yuin/gopher-lua"
@@ -169,11 +168,7 @@ func (s *session) reachableFrom(f *lua.LFunction) map[lua.LValue]bool {
 		case *lua.LTable:
 			seen[v] = true
 			queue = append(queue, v.Metatable)
-			v.ForEach(func(key, item lua.LValue) {
-				if v != s.tableLibrary || !slices.Contains(s.assigners, item) { // table.concat does not lead to table.insert
-					queue = append(queue, key, item)
-				}
-			})
+			v.ForEach(func(key, item lua.LValue) { queue = append(queue, key, item) })
 		case *lua.LFunction:
 			seen[v] = true
 			if v.IsG { // implemented in Go

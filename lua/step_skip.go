@@ -17,8 +17,7 @@ import (
 // A resume skips a step that it cannot replay, but only if the rest of the script cannot tell. This file decides that from what the
 // first run has observed (see observe.go), and restores the guests that the step has updated.
 //
-// Nothing was observed if an older release ran the step, if the step's code has been edited since, or if --from skips the step. The
-// step then counts as changing an outer variable, unless its code cannot assign anything but its own locals (mayAssign).
+// Nothing was observed if an older release ran the step, or if the step's code has been edited since. The user is then asked.
 
 // observedStep is the stored form of a step's observation.
 type observedStep struct {
@@ -55,25 +54,20 @@ func (s *session) noteLoaded(p *lua.FunctionProto) {
 
 // outerChange is what skipping a step would lose.
 type outerChange struct {
-	place  string        // where the step changes an outer variable, or ""
-	guests []*lua.LTable // the outer guests whose methods the step may have called
+	place     string        // where the step changes an outer variable, or ""
+	guests    []*lua.LTable // the outer guests whose methods the step may have called
+	isUnknown bool          // no run has observed the present code of the step
 }
 
 // outerChangeOf is called after the replay of a step has failed. replayed has observed that replay.
 func (s *session) outerChangeOf(f *lua.LFunction, scope *replay.Scope, replayed *observation) outerChange {
 	var first observedStep
 	isObserved := json.Unmarshal([]byte(scope.Observed()), &first) == nil
-	isSameCode := !f.IsG && first.Code[fingerprint(f.Proto)] > 0
+	isSameCode := f.IsG || first.Code[fingerprint(f.Proto)] > 0
 	for code, count := range first.Code {
 		isSameCode = isSameCode && s.loadedCode[code] == count // or else edited, or in a file that the replay has not loaded
 	}
-	// Other items of parallel() may have handed functions to the step, which mayAssign would not find.
-	mayHaveRunOtherCode := !isObserved && s.order != nil && scope.Divergence() == replay.Lost
-
-	change := outerChange{place: cmp.Or(first.ChangedAt, replayed.changedAt)}
-	if change.place == "" && !isSameCode && (mayHaveRunOtherCode || s.mayAssign(f)) {
-		change.place = s.currentPlace(replayed.thread)
-	}
+	change := outerChange{place: cmp.Or(first.ChangedAt, replayed.changedAt), isUnknown: !isObserved || !isSameCode}
 	if change.place != "" || (isObserved && len(first.Guests) == 0) {
 		return change
 	}
@@ -92,46 +86,6 @@ func (s *session) outerChangeOf(f *lua.LFunction, scope *replay.Scope, replayed 
 }
 
 func (s *session) currentPlace(l *lua.LState) string { return placeOf(s.currentLine(l)) }
-
-// mayHaveResult reports whether the rest of the script may depend on a step that --from skips.
-func (s *session) mayHaveResult(f *lua.LFunction) bool {
-	returnsValue := func(instruction uint32) bool {
-		opcode, _, valuesPlusOne, _ := operands(instruction)
-		return opcode == lua.OP_RETURN && valuesPlusOne != 1
-	}
-	return f.IsG || slices.ContainsFunc(f.Proto.Code, returnsValue) || s.mayAssign(f)
-}
-
-// mayAssign reports whether f can reach any code that assigns a field, a global or a captured variable.
-func (s *session) mayAssign(f *lua.LFunction) bool {
-	for value := range s.reachableFrom(f) {
-		if reached, ok := value.(*lua.LFunction); ok && (slices.Contains(s.assigners, value) || !reached.IsG && hasAssignment(reached.Proto)) {
-			return true
-		}
-	}
-	return false
-}
-
-// assignerNames are the functions of the library that change their arguments or the globals. _G leads to all of them.
-var assignerNames = []string{"insert", "remove", "sort", "rawset", "setmetatable", "require", "_G"}
-
-// noteAssigners must run before the script, which may rename those functions.
-func (s *session) noteAssigners() {
-	s.tableLibrary = s.state.GetGlobal("table")
-	for _, name := range assignerNames {
-		s.assigners = append(s.assigners, s.state.GetGlobal(name), s.state.GetField(s.tableLibrary, name))
-	}
-}
-
-func hasAssignment(p *lua.FunctionProto) bool {
-	assignsVariable := func(instruction uint32) bool {
-		opcode := int(instruction >> opcodeShift)
-		return opcode == lua.OP_SETUPVAL || opcode == lua.OP_SETGLOBAL
-	}
-	namesAssigner := func(constant lua.LValue) bool { return slices.Contains(assignerNames, constant.String()) }
-	return slices.Contains(p.DbgUpvalues, setName) || slices.ContainsFunc(p.Code, assignsVariable) ||
-		slices.ContainsFunc(p.Constants, namesAssigner) || slices.ContainsFunc(p.FunctionPrototypes, hasAssignment)
-}
 
 // restoreGuestFields updates guests as the method calls of a skipped step did. Otherwise g.node and g.host would still be
 // the node from before a g:migrate in that step. It returns false if the script has several tables for an updated guest, because

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/plan/resume"
 	"github.com/pxrun/pxrun/internal/plan/resume/replay"
 	"github.com/pxrun/pxrun/lua"
 	"github.com/stretchr/testify/require"
@@ -231,7 +233,7 @@ func TestASkippedStepMayRequireOnlyWhatItsReplayHasLoaded(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = resumeWithoutReplay(t, "", `require("lib")`, "")
-	require.ErrorContains(t, err, "may change a variable outside itself")
+	require.ErrorIs(t, err, errDoubt)
 }
 
 func TestTheFunctionOfAStepMayBeBuiltIn(t *testing.T) {
@@ -275,25 +277,65 @@ func TestABranchThatNeverRanRefusesNoResume(t *testing.T) {
 	}
 }
 
+func (r *recordedRun) requireQuestionAbout(src string, steps ...string) {
+	r.t.Helper()
+	_, err := r.process(src)
+	require.ErrorIs(r.t, err, errDoubt, src)
+	doubt := resume.Decision{Action: resume.Ask, Reason: resume.MaySetVariable}
+	asked := lists.Filter(r.items, func(item resume.Item) bool { return item.Decision == doubt })
+	require.Equal(r.t, steps, lists.Map(asked, func(item resume.Item) string { return item.Work }), src)
+}
+
 func TestTheObservationOfAStepDoesNotCoverItsEditedCode(t *testing.T) {
-	const script = `local t, n, put = {}, 0, table.insert
+	const script = `local t = {}
 		local function helper(v) %s end
 		local function twin(v) end
-		step("s", function() local v = h:query("get x") helper(v) %s end) h:run("die")`
-	for edit, refused := range map[string]bool{
-		`n = v`: true, `global = v`: true, `t.x = v`: true, `table.insert(t, v)`: true, `put(t, table.concat({v}))`: true,
-		`function t.f() end`: true, `require("lib").count()`: true, `setmetatable(t, {})`: true,
-		`print(table.concat({v, n}))`: false,
-	} {
-		for _, edited := range []string{fmt.Sprintf(script, edit, ""), fmt.Sprintf(script, "", edit)} {
+		step("s", function() local v = h:query("get x") helper(v) %s end) h:run("die") return t.x or "unset"`
+	for _, edited := range []string{fmt.Sprintf(script, "t.x = v", ""), fmt.Sprintf(script, "", "t.x = v")} {
+		for choice, want := range map[resume.Choice]string{resume.ChoiceContinue: "unset", resume.ChoiceStartOver: "yes"} {
 			r := killedElsewhere(t, fmt.Sprintf(script, "", ""))
 			r.edited = true
-			_, err := r.process(edited)
-			if refused {
-				require.ErrorContains(t, err, "may change a variable outside itself", edited)
-			} else {
-				require.NoError(t, err, edited)
-			}
+			r.requireQuestionAbout(edited, "s")
+			r.choice = choice
+			values, err := r.process(edited)
+			require.NoError(t, err, edited)
+			require.Equal(t, []lua.Value{want}, values, edited)
+		}
+	}
+}
+
+func TestFromSkipsOnlyAStepThatTheScriptDoesNotNeed(t *testing.T) {
+	const skipped, asks, refused = "skipped", "asks", "refused"
+	for body, want := range map[string]string{
+		``:                               skipped,
+		`local own = {} own.x = 1`:       skipped,
+		`if n == 1 then t.x = 1 end`:     skipped,
+		`print(h:query("get x")) return`: skipped,
+		`local own step("inner", function() own = 1 end)`:                     skipped,
+		`for word in h:run("show x").stdout:gmatch("%a+") do t[word] = 1 end`: asks,
+		`t.x = 1`:                             refused,
+		`n = 1`:                               refused,
+		`return false`:                        refused,
+		`step("inner", function() n = 1 end)`: refused,
+	} {
+		src := `local t, n = {}, 0 step("a", function() h:run("need ready") ` + body + ` end) step("b", function() h:run("two") end)`
+		r := newRecordedRun(t)
+		_, err := r.process(src)
+		require.ErrorContains(t, err, "not ready")
+		r.from = "b"
+		if want == asks {
+			r.requireQuestionAbout(src, "a")
+			r.choice = resume.ChoiceStartOver
+		}
+		if want != skipped {
+			_, err = r.process(src)
+			require.ErrorContains(t, err, `"a" cannot be skipped`, body)
+			r.choice = resume.ChoiceContinue
+		}
+		if want != refused {
+			_, err = r.process(src)
+			require.NoError(t, err, body)
+			require.Equal(t, []string{"two"}, r.changes, body)
 		}
 	}
 }
@@ -311,7 +353,7 @@ func TestARecordWithoutObservationsResumes(t *testing.T) {
 	require.NoError(t, err)
 	text, err := os.ReadFile("testdata/unobserved/record.json")
 	require.NoError(t, err)
-	resumeOldRun := func(hasFiles bool) ([]lua.Value, error) {
+	oldRun := func(hasFiles bool) *recordedRun {
 		var stored struct {
 			Journal []replay.Entry
 			Files   map[string][]byte
@@ -324,14 +366,22 @@ func TestARecordWithoutObservationsResumes(t *testing.T) {
 		if hasFiles {
 			r.files = stored.Files
 		}
-		return r.process(string(src))
+		return r
 	}
-	values, err := resumeOldRun(true)
+	values, err := oldRun(true).process(string(src))
 	require.NoError(t, err)
 	require.Equal(t, []lua.Value{"yes", "pve2", "yes"}, values)
 
-	_, err = resumeOldRun(false)
-	require.ErrorContains(t, err, `step "assigns" may change a variable outside itself`, "the steps before it are skipped")
+	for choice, want := range map[resume.Choice][]lua.Value{
+		resume.ChoiceContinue: {"yes", "pve2", "nothing"}, resume.ChoiceStartOver: {"yes", "pve2", "yes"},
+	} {
+		r := oldRun(false)
+		r.requireQuestionAbout(string(src), "reads", "moves", "assigns")
+		r.choice = choice
+		values, err = r.process(string(src))
+		require.NoError(t, err, choice)
+		require.Equal(t, want, values, choice)
+	}
 }
 
 func TestTheRefusalNamesTheLineOfTheChange(t *testing.T) {

@@ -45,6 +45,7 @@ func (s *session) replayConfig() replay.Config {
 	cfg := replay.Config{Seed: s.seed(), Redact: s.c.Secrets.Redact}
 	if resumed := s.past != nil; resumed {
 		cfg.Past = s.past.Calls
+		cfg.HasCompletedSteps = len(s.past.Stages) > 0
 		cfg.Booted = s.booted
 		cfg.Attended = !s.req.unattended()
 		cfg.Edited = s.scriptWasEdited()
@@ -100,7 +101,7 @@ func earlierFailures(lines []string) error {
 // reviewScript decides what the resume of a script does, and stores that in s.scriptReview. It returns a *resume.DoubtError if a
 // person must choose.
 func (s *session) reviewScript(ctx context.Context) error {
-	if s.past == nil || len(s.past.Calls) == 0 && s.req.Place.From == "" {
+	if s.past == nil || len(s.past.Calls)+len(s.past.Stages) == 0 && s.req.Place.From == "" {
 		return nil
 	}
 	series := s.engine.Preview(ctx, s.book) // This series only plans the tasks that it gets.

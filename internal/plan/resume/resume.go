@@ -44,6 +44,7 @@ const (
 	HostBooted          Reason = "host_booted"           // Its host has booted unexpectedly, which may have reverted it.
 	EditedCommand       Reason = "edited_command"        // It is a command that was edited after it had succeeded.
 	EditOfFinishedHost  Reason = "edit_of_finished_host" // It was edited after its rolling block had finished the host.
+	MaySetVariable      Reason = "may_set_variable"      // It is a Lua step that is skipped, and nothing shows whether it sets an outer variable.
 )
 
 // Choice is what the user wants a resume to do about its doubts.

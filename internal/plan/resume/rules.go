@@ -26,6 +26,7 @@ type History struct {
 	ChangesAfterFailure bool // the run went on after a failure, and may have cleaned it up
 	RetryMayRevert      bool // it ran after a failed task that is now retried, like a start after a failed stop
 	MayHavePrepared     bool // work that runs again may need it, as a copy needs a mount
+	MaySetVariable      bool // it is a Lua step that cannot be replayed, and was not observed
 	Booted              bool // its host has booted since, and the run did not ask for that
 
 	// These facts turn an edit into a question.
@@ -72,6 +73,7 @@ var Rules = []Rule{
 		func(h History) bool { return h.RetryMayRevert },
 	},
 	{Decision{Ask, MayHavePrepared}, "it may have prepared work that runs again", func(h History) bool { return h.MayHavePrepared }},
+	{Decision{Ask, MaySetVariable}, "if the step is skipped, a variable outside it may lack its value", func(h History) bool { return h.MaySetVariable }},
 	{Decision{Skip, Finished}, "it is finished", func(History) bool { return true }},
 }
 

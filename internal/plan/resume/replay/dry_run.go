@@ -37,8 +37,11 @@ type dryRun struct {
 	reached map[address]*dryRunCall
 	steps   []dryRunStep
 	// divergedSteps has the completed steps that now make other calls.
-	divergedSteps   []string
-	unreplayedCalls map[string]int // their number, by digest
+	divergedSteps []string
+	// unobservedSteps has the completed steps that cannot be replayed, and of which nothing shows whether they set an outer variable.
+	unobservedSteps []string
+	stepEffects     map[string]StepEffect // of the steps that were not completed
+	unreplayedCalls map[string]int        // their number, by digest
 	err             error
 	// hitScriptBug says that the script has ended with a Lua runtime error.
 	hitScriptBug bool

@@ -41,6 +41,8 @@ type Config struct {
 	SiteEdited bool
 	// Booted has the new boot ID of each host that has booted unexpectedly since the run's last command there.
 	Booted map[string]string
+	// HasCompletedSteps says that an earlier process has completed a step. Past lacks the steps of the oldest releases.
+	HasCompletedSteps bool
 	// Attended says that a person has started the resume, and can answer a question.
 	Attended bool
 	// From is the step of --from, and Postponed are the hosts outside resume --limit.

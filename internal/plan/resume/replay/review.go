@@ -27,12 +27,14 @@ type Review struct {
 	skipped map[address]bool // true for the calls that the plan does not announce as running again
 	// abandoned has the unfinished calls that the script no longer makes, if commands have succeeded within them.
 	abandoned []address
+	// unobserved has the steps that stay skipped although they may have set an outer variable.
+	unobserved []string
 }
 
 // ReviewPast decides what a resume skips, retries, starts over or asks. It only reads from the hosts.
 func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFunc) Review {
 	r := newReviewer(cfg, run)
-	if len(r.recordedCalls) == 0 && cfg.From == "" {
+	if len(r.recordedCalls) == 0 && !cfg.HasCompletedSteps && cfg.From == "" {
 		return Review{}
 	}
 	r.choice = choice
@@ -46,7 +48,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	// earlier resume was told to keep.
 	fileReview{r}.stopKeepingEditedFiles(fullReplay)
 	r.updatePrediction()
-	editReview{r}.reopenEditedSteps()
+	stepReview{r}.reopenSteps()
 	fileReview{r}.stopKeepingEditedFiles(r.predictedResume) // again, for the writes in the steps that were just reopened
 	skips, err := placeReview{r}.continueAtStep()
 	if err != nil {
@@ -79,9 +81,13 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	if hasNewFailure {
 		r.addDecisions(Entry{Kind: FailuresReviewed}) // later resumes do not review this failure again
 	}
+	stepReview{r}.reopenSteps() // the decisions may have led the script to further steps
 	listing := reviewListing{r}
 	listing.markUnpredictedRepeats()
-	return Review{Items: append(skips, listing.items()...), Refusal: r.refusal, entries: r.decisions, skipped: listing.skippedCalls(), abandoned: abandoned}
+	return Review{
+		Items: slices.Concat(skips, stepReview{r}.items(), listing.items()), Refusal: r.refusal,
+		entries: r.decisions, skipped: listing.skippedCalls(), abandoned: abandoned, unobserved: r.predictedResume.unobservedSteps,
+	}
 }
 
 // reviewer is the state of ReviewPast. Each job of the review is a type that embeds it, such as failureReview.
@@ -103,6 +109,7 @@ type reviewer struct {
 	decisions       []pendingEntry // for the journal
 	predictedResume *dryRun        // what the script would do, as of the last updatePrediction
 	refusal         error
+	reopenedSteps   []string
 }
 
 func newReviewer(cfg Config, run DryRunFunc) *reviewer {
@@ -245,6 +252,7 @@ func (r *reviewer) executeDryRun(dry *dryRun, more []Entry) *dryRun {
 	dry.findings = r.findings
 	dry.reached = map[address]*dryRunCall{}
 	dry.unreplayedCalls = map[string]int{}
+	dry.stepEffects = map[string]StepEffect{}
 	cfg := r.cfg
 	cfg.Write, cfg.Warn, cfg.Skip = nil, nil, nil
 	cfg.Past = slices.Concat(cfg.Past, entriesIn(r.decisions), more)

@@ -18,9 +18,6 @@ import (
 // new address. If only a source file was edited, such as a template, the address stays the same. An edited call is paired with its
 // record as in a diff: by walking through the recorded and the present changes of each scope.
 //
-// A completed step may only replay its recorded calls, so it diverges at an added call. Such a step is reopened: it may then make
-// new calls, and still replays its finished ones.
-//
 // The user may also insert a change among those that are already finished. The finished work on the same machine is then in doubt,
 // and the user is asked about it:
 //  1. Later changes may have to follow the new one, as a restart follows a new configuration file.
@@ -135,28 +132,6 @@ func (r *reviewer) wasEditedOrRemoved(c *pastCall) bool {
 	}
 	failed := !c.isFinished() && r.past.isSinceLastReview(c) // an earlier resume has dealt with older failures
 	return r.cfg.Edited && !r.isStillMade(c) && (failed || r.isFinishedChange(c))
-}
-
-// reopenEditedSteps reopens the diverged steps of an edited script, until the prediction finds no more of them.
-func (r editReview) reopenEditedSteps() {
-	if !r.cfg.Edited {
-		return
-	}
-	reopened := map[string]bool{}
-	for { // a reopened step lets the next dry run go further, where more steps may differ
-		before := len(reopened)
-		for _, step := range r.predictedResume.divergedSteps {
-			// An old release recorded no calls, so reopening one of its steps would repeat all the step's work.
-			if _, recorded := r.past.completedAt[step]; recorded && !reopened[step] {
-				reopened[step] = true
-				r.addDecisions(Entry{Kind: StepReopened, Scope: step})
-			}
-		}
-		if len(reopened) == before {
-			return
-		}
-		r.updatePrediction()
-	}
 }
 
 // reviewAdditions finds the inserted changes, and puts the work around them in doubt.

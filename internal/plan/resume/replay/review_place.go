@@ -23,6 +23,21 @@ func (s *Scope) VisitStep(name string, completed bool) {
 	}
 }
 
+// StepEffect is what a dry run has observed of a step that it has executed.
+type StepEffect struct {
+	HasResult bool // the step has returned a value, or has set an outer variable
+	// IsIncomplete says that the real run may take another branch: the step has used the result of a change that was only planned,
+	// or has failed.
+	IsIncomplete bool
+}
+
+// NoteEffect adds the effect of the scope's step to the dry run, if any. s may be nil.
+func (s *Scope) NoteEffect(effect StepEffect) {
+	if s != nil && s.dryRun != nil {
+		s.dryRun.stepEffects[s.name] = effect // only the thread that holds the interpreter uses this map
+	}
+}
+
 // IsSkipped reports whether --from has skipped a step.
 func (l *Log) IsSkipped(step string) bool { return l.past.skipped[step] }
 
@@ -58,9 +73,11 @@ func (r placeReview) continueAtStep() (skips []resume.Item, err error) {
 		if i >= place {
 			r.addDecisions(Entry{Kind: StepReopened, Scope: step.name})
 		} else if !step.completed && !enclosing[step.name] {
-			r.addDecisions(Entry{Kind: StepSkipped, Scope: step.name})
-			r.past.skipped[step.name] = true
-			skips = append(skips, resume.Item{Decision: resume.Decision{Action: resume.Skip, Reason: resume.Chosen}, Work: step.name})
+			item, err := r.skipStep(step)
+			if err != nil {
+				return nil, err
+			}
+			skips = append(skips, item)
 		}
 	}
 	r.recordedCalls = slices.DeleteFunc(r.recordedCalls, r.past.isSkipped)
@@ -79,6 +96,26 @@ func (r placeReview) continueAtStep() (skips []resume.Item, err error) {
 	r.updatePrediction()
 	_, err = r.findPlace(func(Description) bool { return false })
 	return skips, err
+}
+
+// skipStep skips an unfinished step for good, unless the rest of the script needs it. If the prediction cannot tell, the user is asked.
+func (r placeReview) skipStep(step dryRunStep) (resume.Item, error) {
+	effect := r.predictedResume.stepEffects[step.name]
+	for s := step.outer; s != nil; s = s.outer {
+		if r.past.skipped[s.name] {
+			effect = StepEffect{} // only the effect of the skipped step around it counts
+		}
+	}
+	item := resume.Item{Decision: resume.Decision{Action: resume.Skip, Reason: resume.Chosen}, Work: step.name}
+	if effect.IsIncomplete {
+		item = r.askAboutStep(step.name)
+	}
+	if effect.HasResult || item.Action == resume.StartOver {
+		return item, fmt.Errorf("the step %q cannot be skipped: it returns a value or may set an outer variable", step.name)
+	}
+	r.addDecisions(Entry{Kind: StepSkipped, Scope: step.name})
+	r.past.skipped[step.name] = true
+	return item, nil
 }
 
 // findPlace returns the index of the step in the prediction. Each change before that step must be skippable.
