@@ -134,6 +134,10 @@ var resumeCases = map[string]resumeCase{
 	"a check for the work of a finished step": {
 		script: `step("s", function() assert(h:query("count") == "1") run("set y") end) run("need ready")`, toggled: "z", continued: "need ready",
 	},
+	"a reading that a finished step has used and altered": {
+		script: `local v step("s", function() v = h:query("count") run("set y") end) run("need ready") run("log " .. v)`, toggled: "z",
+		continued: "need ready,log 1",
+	},
 	"a new value that the run had changed too": {
 		script: `local v = h:query("count") run("save " .. v) run("set y") run("need ready") run("log " .. v)`, toggled: "z",
 		asks: resume.AnswerChanged, continued: "need ready,log 1", startedOver: "save 3,set y,need ready,log 3",
@@ -225,6 +229,18 @@ func TestTheRulesOfAResume(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestThePlanAnnouncesNoRetryThatANewAnswerDrops(t *testing.T) {
+	const src = resumeHelpers + `local v = get("x") run("one") run(v == "yes" and "need y" or "two")`
+	r := newRecordedRun(t, "x")
+	_, err := r.process(src)
+	require.ErrorContains(t, err, "not ready")
+	r.flags["x"], r.choice = false, resume.ChoiceContinue
+	_, err = r.process(src)
+	require.NoError(t, err)
+	require.Equal(t, []string{"one", "two"}, r.changes)
+	require.False(t, slices.ContainsFunc(r.items, func(item resume.Item) bool { return item.Action == resume.Retry }), r.items)
 }
 
 func TestAChoiceHoldsForLaterResumesButAnswersNoNewDoubt(t *testing.T) {

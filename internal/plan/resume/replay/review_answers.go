@@ -143,7 +143,7 @@ func (r answerReview) reviewNewAnswers(changed []*pastCall) {
 		r.usePresentAnswer(c)
 	}
 	if len(doubtsToUpdate) > 0 {
-		r.updateRetryDescriptions()
+		r.forgetDroppedRetries()
 	}
 }
 
@@ -164,25 +164,12 @@ func (r *reviewer) usePresentAnswer(c *pastCall) {
 	}
 }
 
-// updateRetryDescriptions keeps the plan from announcing the retry of a failed "install 1.0" that the script no longer calls.
-// It compares the changes that the script would make with the first answers and with the present ones.
-func (r answerReview) updateRetryDescriptions() {
-	// A new dry run sees the answers that usePresentAnswer has just recorded. r.predictedResume was made before that.
-	withPresentAnswers := r.dryRunWith()
-	withFirstAnswers := r.predictedResume
-	before, after := withFirstAnswers.plannedChanges(), withPresentAnswers.plannedChanges()
-	for i, at := range before {
-		recorded := r.past.calls[at]
-		isRetry := recorded != nil && !recorded.facts.Finished
-		isGone := !withPresentAnswers.failed() && withPresentAnswers.reached[at] == nil
-		if !isRetry || !isGone {
-			continue
-		}
-		switch {
-		case len(after) == len(before): // Assume that the change at the same index, "install 1.1", has replaced the call.
-			r.descriptions[at] = r.descriptions[after[i]]
-		case len(after) < len(before): // Assume that the script omits the call.
-			delete(r.descriptions, at)
+// forgetDroppedRetries keeps the plan from announcing the retry of a failed "install 1.0" that the script no longer calls.
+func (r answerReview) forgetDroppedRetries() {
+	withPresentAnswers := r.dryRunWith() // r.predictedResume still has the first answers
+	for _, c := range r.callsMissedBy(withPresentAnswers) {
+		if !c.facts.Finished && !withPresentAnswers.failed() {
+			delete(r.descriptions, c.address())
 		}
 	}
 }
