@@ -86,7 +86,7 @@ func TestWhatIsWrongWithANodeThatCameBack(t *testing.T) {
 		accept string
 	}{
 		"without a link":        {lab.Fault{Kind: "link-down"}, []string{"is healthy within 1m: links", "--accept links:pve2:1", "check: corosync-cfgtool -n"}, "links:pve2:1"},
-		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "missing: vmbr2; there: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, "links:* network:*"},
+		"a card got a new name": {lab.Fault{Kind: "nic-renamed", Value: "vmbr2=enp5s0"}, []string{": network", "vmbr2 is missing (present: enp5s0, lo, vmbr0, vmbr1", "link 1 from pve2"}, "links:* network:*"},
 		"a service fails":       {lab.Fault{Kind: "unit-fails", Value: "pvestatd"}, []string{": services", "pvestatd is not running", "check: systemctl status pvestatd", ": units", "failed: pvestatd.service"}, "services:* units:* storage:*"},
 		"any unit fails":        {lab.Fault{Kind: "unit-fails", Value: "cron"}, []string{": units", "failed: cron.service", "--accept units:pve2:cron.service"}, "units:pve2:cron.service"},
 		"pmxcfs does not mount": {lab.Fault{Kind: "unit-fails", Value: "pve-cluster"}, []string{": pmxcfs", "/etc/pve is not mounted", "pve-cluster is not running"}, ""},

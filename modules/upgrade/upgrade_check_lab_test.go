@@ -116,7 +116,7 @@ func TestBaselineExcusesOnlyWhatWasWrongBeforeTheDrain(t *testing.T) {
 		tgt.RunID = ""
 		_, err := tgt.Plan(upgradeCheck(), "")
 		require.NoError(t, err)
-		require.Regexp(t, "pve-ha-lrm is not running.*old.service has failed; eno9 is missing; chrony", fmt.Sprint(tgt.Warnings()))
+		require.Regexp(t, "pve-ha-lrm is not running.*; eno9 is missing .*; failed: old.service; chrony", fmt.Sprint(tgt.Warnings()))
 
 		drained := ledger{Run: "run1", Node: "pve2"}
 		require.NoError(t, writeLedger(t.Context(), tgt, drained))

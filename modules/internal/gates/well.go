@@ -259,7 +259,7 @@ func missingInterfaces(node string, text []byte) (missing []pve.Finding, count i
 	}
 	for _, name := range wanted {
 		if base, _, _ := strings.Cut(name, ":"); !slices.Contains(there, base) { // the name may be an alias
-			saw := "missing: " + name + "; there: " + strings.Join(lists.SortedSet(there), ", ")
+			saw := name + " is missing (present: " + strings.Join(lists.SortedSet(there), ", ") + ")"
 			missing = append(missing, pve.Finding{Node: node, Check: "network", Subject: name, Saw: saw})
 		}
 	}
