@@ -35,7 +35,6 @@ func loseSecondLink(f *Facts, id int) {
 }
 
 func silenceMaster(f *Facts, age time.Duration) {
-	f.Clocks = map[string]time.Time{"pve1": f.HA.Now}
 	f.HA.Resources, f.HA.Manager = []ha.Resource{{SID: "vm:100"}}, &ha.Manager{Master: "pve1", Time: f.HA.Now.Add(-age)}
 }
 
