@@ -34,7 +34,9 @@ type StepEffect struct {
 // NoteEffect adds the effect of the scope's step to the dry run, if any. s may be nil.
 func (s *Scope) NoteEffect(effect StepEffect) {
 	if s != nil && s.dryRun != nil {
-		s.dryRun.stepEffects[s.name] = effect // only the thread that holds the interpreter uses this map
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.dryRun.stepEffects[s.name] = effect
 	}
 }
 
