@@ -24,13 +24,18 @@ const runtimeMinimum = 4 << 20
 // tickPercent lets a tick read a large site without a collection. It runs every minute and keeps nothing.
 const tickPercent = 800
 
-// The garbage may grow with a heap that holds a large site. With a fixed amount, the number of collections and the cost of each
-// would both grow with the site.
+// Above smallHeap, the garbage grows with the heap up to siteGarbage. With a fixed amount, the number of collections and the cost
+// of each would both grow with the site.
 const (
+	smallHeap   = 24 << 20
 	siteGarbage = 96 << 20
+)
+
+// A command that does little besides loading a site collects seldom, until it nears siteLimit. Only a limit also makes Go return
+// the gaps that the tokens of large files leave. It keeps an import of 3,000 guests below 400 MB.
+const (
 	sitePercent = 200
-	// smallHeap is the size up to which other commands prefer little memory to few collections.
-	smallHeap = 24 << 20
+	siteLimit   = 296 << 20
 )
 
 // Tune suits the collector to the command.
@@ -40,7 +45,11 @@ func Tune(args []string) {
 	case has("schedule") && has("tick"):
 		debug.SetGCPercent(tickPercent)
 	case has("import"), has("init"), has("validate"):
-		keepSmall(percentForSite)
+		usersLimit := debug.SetMemoryLimit(-1)
+		keepSmall(func(scanned, _ uint64) int {
+			debug.SetMemoryLimit(min(usersLimit, limitFor(scanned)))
+			return sitePercent
+		})
 	default:
 		keepSmall(percentFor)
 	}
@@ -71,10 +80,8 @@ func scanned() (bytes uint64) {
 	return bytes
 }
 
-// percentForSite is percentFor for a command that ends soon, and does little besides loading a site.
-func percentForSite(scanned, collections uint64) int {
-	return max(percentFor(scanned, collections), min(sitePercent, int(siteGarbage*100/max(scanned, runtimeMinimum))))
-}
+// limitFor leaves a larger site enough garbage, or the collector would run all the time.
+func limitFor(scanned uint64) int64 { return int64(max(siteLimit, scanned*4/3)) }
 
 // percentFor is the percentage of the scanned bytes that allows the garbage due after so many collections.
 func percentFor(scanned, collections uint64) int {

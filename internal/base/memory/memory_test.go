@@ -25,7 +25,7 @@ func TestGarbageGrowsWithCollectionsAndLargeHeapsStaySmall(t *testing.T) {
 	}
 }
 
-func TestTheGarbageOfAnImportHasALimit(t *testing.T) {
-	require.Equal(t, sitePercent, percentForSite(siteGarbage/4, 0))
-	require.Equal(t, 50, percentForSite(2*siteGarbage, 0))
+func TestTheLimitOfAnImportGrowsWithALargerSite(t *testing.T) {
+	require.EqualValues(t, siteLimit, limitFor(siteLimit/2))
+	require.EqualValues(t, 4*siteLimit, limitFor(3*siteLimit))
 }

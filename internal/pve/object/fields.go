@@ -39,13 +39,14 @@ type Field struct {
 type Fields []Field
 
 // FieldsOf reads the tags of A. It panics on a wrong one, which the test of all modules finds.
+// All callers share the fields, and must not change them.
 func FieldsOf[A any]() Fields {
 	t := reflect.TypeFor[A]()
 	known, ok := fieldsByType.Load(t)
 	if !ok {
 		known, _ = fieldsByType.LoadOrStore(t, fieldsOf(t))
 	}
-	return slices.Clone(known.(Fields))
+	return slices.Clip(known.(Fields))
 }
 
 var fieldsByType sync.Map

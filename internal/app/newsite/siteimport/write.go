@@ -79,7 +79,10 @@ func Write(ctx context.Context, f *Found, l Login, try Planner) (text []byte, no
 	w.highAvailability()
 	w.replication()
 	w.objects(false)
-	w.root, w.book = nil, nil // The tree takes fifty times the memory of its text.
+	w.root, w.book = nil, nil // The tree takes fifty times the memory of its text, and the plan needs that memory.
+	for i := range f.Objects {
+		f.Objects[i].Tasks = nil
+	}
 	text, err = w.check(ctx, hclwrite.Format(file.Bytes()), try)
 	w.noteFreeText()
 	w.rest()
