@@ -84,7 +84,7 @@ var groups = []group{
 		{"runs show of that upgrade", after(upgradeLine+" --limit pve1", "runs show last")},
 	}},
 	{speed: "20", mostGuests: 500, commands: []command{{"upgrade of all nodes", upgradeAll}}},
-	{mostGuests: 500, commands: []command{{"rehearse one node, with its lab", line("rehearse --snapshot one.json" + upgradeArgs)}}},
+	{mostGuests: 500, commands: []command{{"rehearse one node, with its lab", line("rehearse --snapshot one.json --arg containers=restart_container --arg soak=0s")}}},
 }
 
 // trial is the site of one size, in the current folder.
