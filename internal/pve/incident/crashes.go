@@ -147,13 +147,13 @@ var endingTasks = []string{
 	"vzstop", "vzshutdown", "vzreboot", "vzsuspend", "vzrollback", "vzmigrate",
 }
 
-// askedBy also holds for a start that has failed, which is judged as such.
+// askedBy also holds for a start that has failed, which is judged as such, but not for one that Proxmox VE has refused.
 func (e end) askedBy(t task) bool {
 	if t.guest() != e.guest || !e.during(t) {
 		return false
 	}
 	if t.Failed() {
-		return t.starts()
+		return t.starts() && !notTried(t.Result)
 	}
 	leftCluster := t.Kind == "qmigrate" && e.terminated // a remote migration keeps the config, so a cleanup follows
 	return leftCluster || slices.Contains(endingTasks, t.Kind)

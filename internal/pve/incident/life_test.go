@@ -78,6 +78,7 @@ func TestEventsAtTheEndOfAVM(t *testing.T) {
 	tellLives(t, "vm100", []lifeStory{
 		{name: "power-off", want: "pve1 powered-off@99", happens: vmEndsWith(afterPoweroff)},
 		{name: "SIGKILL", want: "pve1 crashed@99", detail: died, happens: vmDies},
+		{name: "after a needless start", want: "pve1 crashed@99", happens: inOrder(runs(95, "qmstart:100", "VM 100 already running"), vmDies)},
 		{name: "SIGTERM", want: "pve1 crashed@99", detail: "terminated", happens: terminated},
 		{name: "no witness", want: "pve1 vanished@99", happens: vmEndsWith(notRecorded)},
 		{name: "an unplugged NIC is no witness", want: "pve1 vanished@99", happens: inOrder(logs(98, "tap100i0: left allmulticast mode"), vmEndsWith(notRecorded))},
