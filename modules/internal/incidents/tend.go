@@ -18,21 +18,26 @@ func (w *Watch) Tending(tend Tend) *Watch {
 	return w
 }
 
+// briefTending is how long the care for the guests may take before the reading is outdated.
+const briefTending = 3 * time.Second
+
 // settleAndTend is settle, followed by the care for the guests. After an incident, the end of the run takes care of them,
 // so that no rollback has to wait.
 func (w *Watch) settleAndTend(ctx context.Context, t module.Target) error {
 	if err := w.settle(ctx, t); err != nil || w.tend == nil {
 		return err
 	}
-	ends := w.reading.UnexplainedEnds(w.record.Baseline)
+	ends, began := w.reading.UnexplainedEnds(w.record.Baseline), t.WallTime()
 	endedAgain, acted, err := w.tend(ctx, t, w.reading, ends > w.ends)
 	if err != nil { // The end of a soak cancels its poll, and the next call begins again.
 		return err
 	}
-	if w.ends = ends; !acted {
+	w.ends = ends
+	if acted {
+		w.endedAgain = endedAgain
+	} else if t.WallTime().Sub(began) < briefTending {
 		return nil
 	}
-	w.endedAgain = endedAgain
 	if err := w.look(ctx, t); err != nil {
 		return err
 	}
