@@ -170,6 +170,9 @@ func (f *evacuation) lockedGuest(ctx context.Context, t module.Target, except ma
 		if !slices.Contains(f.failed, g.SID()) || except[g.SID()] {
 			continue
 		}
+		if g.Lock == "migrate" { // An earlier migration may have left that lock, and the HA manager tries again by itself.
+			unlockOwn(ctx, t, g)
+		}
 		if (g.Lock != "" && g.Lock != "migrate") || moves.Syncing(ctx, t, g) {
 			return &g, nil
 		}

@@ -118,6 +118,8 @@ var keptWithOwners = []uint64{
 	24335, // Containers end while backups in the mode "snapshot" read them.
 	24370, // A rollback begins while the HA master, which was reset, waits for its lock.
 	25105, // A container that the update has ended twice closes the gate of the rollback.
+	25253, // A VM powers off right after an owner's needless start.
+	25289, // A crash of corosync leaves an HA guest locked on the node that is rolled back.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 
