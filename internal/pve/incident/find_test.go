@@ -134,7 +134,7 @@ func TestQuietEndsOfContainers(t *testing.T) {
 		{name: "backed up while it ran", want: crash, after: third(runs(303, "vzdump:200", "OK"))},
 		{name: "rebooted", after: third(func(w *world) { w.pve1.container(305, unitStarted) })},
 		{name: "rebooted as its start ends", after: func(w *world) { twice(w); w.pve1.lives(300, 1); w.pve1.container(302, unitStarted) }},
-		{name: "another is backed up", want: crash, after: third(func(w *world) { w.pve1.task(303, "vzdump:100", "OK") })},
+		{name: "another is backed up", want: crash, after: third(inOrder(runs(303, "vzdump:100", "OK"), stoppedForBackup))},
 		{name: "a short job", before: func(w *world) { w.pve1.text["i_running"] = "" }, after: third(func(*world) {})},
 	})
 }
