@@ -103,6 +103,12 @@ func (s search) failedBackups(n node) (all []candidate) {
 	return all
 }
 
+// cutByReboot is for a backup that began in the last seconds before a reboot. An unplanned boot is an incident of its own.
+func (search) cutByReboot(c candidate) bool {
+	cuts := func(boot time.Time) bool { return boot.After(c.task.Start) && !boot.After(c.task.End.Add(time.Second)) }
+	return c.task.Result == "unexpected status" && slices.ContainsFunc(c.node.bootTimes(), cuts)
+}
+
 func (search) beforeQuorum(c candidate) bool {
 	uptime := c.task.Start.Sub(c.node.booted)
 	return uptime >= 0 && uptime < settlesWithin && withoutQuorum.MatchString(c.failure)

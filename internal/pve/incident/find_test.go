@@ -227,6 +227,7 @@ func TestBackupsAndRedundancy(t *testing.T) {
 		{name: "a backup", want: "backup:pve1:100", before: broken, after: func(w *world) { w.pve1.backupFails(99, 100, "got timeout") }},
 		{name: "no such guest", after: func(w *world) { w.pve1.task(99, "vzdump:999", "job errors") }},
 		{name: "no such storage", after: func(w *world) { w.pve1.task(99, "vzdump:100", "storage 'typo' does not exist") }},
+		{name: "its worker dies", want: "backup:pve1", after: runs(99, "vzdump:", "unexpected status")},
 		{name: "a whole job", want: "backup:pve1", after: func(w *world) { w.pve1.task(99, "vzdump:", "could not activate storage 'pbs'") }},
 		{name: "on an old node", after: func(w *world) { w.pve2.backupFails(99, 101, "got timeout") }},
 		{name: "in a soak", want: "backup:pve2:101", after: func(w *world) { w.run = Run{}; w.pve2.backupFails(99, 101, "got timeout") }},

@@ -83,6 +83,7 @@ var rules = []rule{
 	{"invalid-guest", []Kind{Start}, search.invalidGuest},
 	{"invalid-backup", []Kind{Backup}, search.invalidBackup},
 	{"guest-locked", []Kind{Backup}, search.guestLocked},
+	{"cut-by-reboot", []Kind{Backup}, search.cutByReboot},
 	{"before-quorum", []Kind{Backup}, search.beforeQuorum},
 	{"server-stopped", []Kind{Backup}, search.backupServerStopped},
 	{"replication-outage", []Kind{Replication}, search.replicationOutage},

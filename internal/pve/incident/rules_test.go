@@ -120,6 +120,7 @@ var examples = map[string]story{
 	"invalid-guest":  {after: runs(99, "qmstart:300", "MAX 4 vcpus allowed per VM")},
 	"invalid-backup": {after: runs(99, "vzdump:999", jobErrors)},
 	"guest-locked":   {after: inOrder(runs(97, "qmigrate:101", "OK"), runs(99, "vzdump:101", jobErrors))},
+	"cut-by-reboot":  {after: inOrder(reboots, func(w *world) { w.pve1.task(w.pve1.booted-2, "vzdump:", "unexpected status") })},
 	"before-quorum":  {after: inOrder(reboots, func(w *world) { w.pve1.backupFails(170, 100, "no quorum") })},
 	"server-stopped": {after: inOrder(runs(90, "qmshutdown:300", "OK"), cannotActivate(99, "nas"))},
 	"not-upgraded":   {after: func(w *world) { w.pve2.backupFails(99, 101, "got timeout") }},
