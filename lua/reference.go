@@ -159,7 +159,7 @@ func (r *referencePage) list(name string, params []Param, item func(Param) strin
 
 // fields is the indented list of a table's fields.
 func (r *referencePage) fields(name string, table Param) (text string) {
-	list := ""
+	var list string
 	if first := r.earlier(table.fieldItems(), name); first != "" && len(table.Fields) > 1 {
 		list = "- the same fields as in `" + first + "`\n"
 	} else {

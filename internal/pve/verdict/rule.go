@@ -161,7 +161,7 @@ func (h *history) decide() (_ asfound.Cause, detail string) {
 		return asfound.Backup, ""
 	case f.Task != "" && g.Lock != "backup" && h.cause != asfound.Person && !h.noted:
 		return asfound.Busy, f.Task
-	case h.found.Disabled, g.ByHA() && (h.cause == "" || h.cause == asfound.Person || h.cause == asfound.PowerOff || h.cause == asfound.Unknown):
+	case h.found.Disabled, g.ByHA() && slices.Contains([]asfound.Cause{"", asfound.Person, asfound.PowerOff, asfound.Unknown}, h.cause):
 		return asfound.Restart, "" // The tasks of the HA manager look like a person's.
 	case h.migration != nil && h.migration.Done && h.migration.Node == g.Node && g.Lock == "migrate":
 		return asfound.Person, "" // It runs in another cluster now.
