@@ -197,8 +197,11 @@ func (r *report) printCommand(name string, row series) {
 		if i == 0 {
 			continue
 		}
-		ratio := cpu(m) / cpu(row[i-1])
-		if growth += fmt.Sprintf("  %4.1f ×", ratio); ratio > []float64{nodesGrowth, guestsGrowth}[i-1] {
+		ratio, limit := cpu(m)/cpu(row[i-1]), float64(guestsGrowth)
+		if i == 1 {
+			limit = nodesGrowth
+		}
+		if growth += fmt.Sprintf("  %4.1f ×", ratio); ratio > limit {
 			growth += " GROWS TOO FAST"
 		}
 		if name == importName && megabytes(m) > importMemory {

@@ -28,7 +28,7 @@ func served(ask func(context.Context, client) error) func(context.Context, *tria
 		defer cancel()
 		start := func(words ...string) *exec.Cmd {
 			argv := t.pxrun(words...)[0]
-			return exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the benchmark's own command line
+			return exec.CommandContext(ctx, argv[0], argv[1:]...)
 		}
 		token, err := start("serve", "token", "create", "bench", "--role", "administer").Output()
 		if err != nil {

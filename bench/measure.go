@@ -31,7 +31,7 @@ func run(ctx context.Context, lines [][]string, codes ...int) (measure, error) {
 
 // runOne is run for one command line. It also returns the output.
 func runOne(ctx context.Context, argv []string, codes ...int) (_ measure, output string, _ error) {
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the benchmark's own command line
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	out := &strings.Builder{}
 	cmd.Stdout, cmd.Stderr = out, out
 	began := time.Now()
