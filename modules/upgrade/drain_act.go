@@ -156,12 +156,14 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 // shutDownScript notes when the guest ($2, with the program $1, $3 in the HA manager) was stopped, and shuts it down within $4 seconds.
 // The note stays if that fails: the guest may go down later. Under HA, the command would become a request that ends in a hard stop.
 // A guest that somebody else has stopped, or is stopping, gets no note, so pxrun does not start it again.
+// A second attempt keeps the first note if it meets a backup, whose QEMU may be all that runs.
 var shutDownScript = guest.RunningFunc + haStateScript + `managed=$(ha_state "$3") || exit 1
 [ "${managed:-ignored}" = ignored ] || { echo "it was put under HA in the meantime" >&2; exit 1; }
 running=$(running_guests) || exit 1
 printf '%s\n' "$running" | grep -qx "$3" || exit 0
 if ! grep -qsE "^UPID(:[^:]*){4}:(qm|vz)(shutdown|stop):$2:[^ ]* [01]\$" /var/log/pve/tasks/active; then
-	mkdir -p ` + notesDir + ` && date +%s >"` + stoppedNotes + `$3" || exit 1
+	{ [ -e "` + stoppedNotes + `$3" ] && grep -qs '^lock: backup' "/etc/pve/qemu-server/$2.conf"; } ||
+		{ mkdir -p ` + notesDir + ` && date +%s >"` + stoppedNotes + `$3"; } || exit 1
 fi
 "$1" shutdown "$2" --timeout "$4"`
 

@@ -120,6 +120,7 @@ var keptWithOwners = []uint64{
 	25105, // A container that the update has ended twice closes the gate of the rollback.
 	25253, // A VM powers off right after an owner's needless start.
 	25289, // A crash of corosync leaves an HA guest locked on the node that is rolled back.
+	26199, // A backup starts the QEMU of a VM in the second in which pxrun has shut the VM down.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 
