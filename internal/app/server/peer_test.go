@@ -39,9 +39,10 @@ func TestTheOwnerOfASocketIsKnownWhileItIsOpen(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
 		t.Run(address, func(t *testing.T) {
 			listener, err := net.Listen("tcp", address)
-			if err != nil {
-				t.Skip(err)
+			if err != nil && address == "[::1]:0" {
+				t.Skip("needs IPv6:", err)
 			}
+			require.NoError(t, err)
 			defer listener.Close()
 			client, err := net.Dial("tcp", listener.Addr().String())
 			require.NoError(t, err)
