@@ -61,7 +61,7 @@ type Mirror struct {
 	groups      map[string][]string // candidates by cluster
 	pinned      []string            // hosts without a cluster that have a temporary change
 	steps       map[string][]string // hosts of the tasks under way
-	atWork      map[string]bool     // hosts in their turn of a rolling block
+	atWork      map[string]bool     // the hosts on which a rolling block is working
 	scriptUndos map[string]bool     // the IDs of the undos of hooks and scripts
 	version     version
 	header      header // revision 0 until the mirror has started
