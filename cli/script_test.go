@@ -70,6 +70,7 @@ func runScripts(t *testing.T, dir string) {
 			env.Setenv("TERM", "xterm")
 			env.Setenv("GOGC", os.Getenv("GOGC"))
 			env.Setenv("GOMAXPROCS", os.Getenv("GOMAXPROCS"))
+			env.Setenv("MUTANT", os.Getenv("MUTANT")) // for tools/mutants
 			env.Setenv(swiftEnv, swift())
 			env.Setenv(raceEnv, os.Getenv(raceEnv))
 			env.Defer(func() { endLabs(state) })

@@ -88,15 +88,27 @@ func (s safeguard) folder() string { return "./" + path.Clean(cmp.Or(s.testFolde
 
 // mutate returns the file without the safeguard.
 func (s safeguard) mutate(root string) (string, error) {
-	if s.text == s.replacement {
-		return "", errors.New("the replacement changes nothing")
-	}
 	source, err := os.ReadFile(filepath.Join(root, s.file))
 	if err != nil {
 		return "", err
 	}
-	if count := strings.Count(string(source), s.text); count != 1 {
+	return s.replaceIn(string(source))
+}
+
+func (s safeguard) replaceIn(source string) (string, error) {
+	if s.text == s.replacement {
+		return "", errors.New("the replacement changes nothing")
+	}
+	if count := strings.Count(source, s.text); count != 1 {
 		return "", fmt.Errorf("%s has `%s` %d times, not once: update the entry", s.file, s.text, count)
 	}
-	return strings.Replace(string(source), s.text, s.replacement, 1), nil
+	return strings.Replace(source, s.text, s.replacement, 1), nil
+}
+
+func groupBy(safeguards []safeguard, key func(safeguard) string) map[string][]safeguard {
+	groups := map[string][]safeguard{}
+	for _, s := range safeguards {
+		groups[key(s)] = append(groups[key(s)], s)
+	}
+	return groups
 }

@@ -11,7 +11,10 @@
 //	- text that occurs once in the file, within one line
 //	+ what replaces it
 //
-// A test of another package follows its folder: `test test/rolling TestName`. Such a mutant takes longer to compile.
+// A test of another package follows its folder: `test test/rolling TestName`.
+//
+// The mutants within Go functions are compiled together, and an environment variable selects one for each run of a test.
+// Any other mutant, such as one of a constant or a script, needs a build of its own, which takes much longer.
 package main
 
 import (
@@ -46,5 +49,10 @@ func run(only string, topics []string) error {
 	if len(safeguards) == 0 {
 		return fmt.Errorf("no entry in %s is selected", listFolder)
 	}
-	return tryAll(ctx, ".", safeguards, os.Stdout)
+	shared, err := sharedBuild(ctx, ".", safeguards)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "%d mutants, of which %d need a build of their own\n", len(safeguards), len(safeguards)-len(shared.switches))
+	return tryAll(ctx, shared, safeguards, os.Stdout)
 }

@@ -1,36 +1,33 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/sourcegraph/conc/stream"
+	"github.com/sourcegraph/conc/pool"
 )
 
-const (
-	testLimit    = 5 * time.Minute
-	commandLimit = 30 * time.Minute // includes compiling
-	// Most of the time goes to compiling the project's packages, so they are not optimized.
-	unoptimized = "-gcflags=./...=-N -l -dwarf=false"
-)
+const testLimit = 5 * time.Minute
 
 // tryAll reports on each safeguard, and fails unless all mutants are caught.
-func tryAll(ctx context.Context, root string, safeguards []safeguard, out io.Writer) error {
-	baselines := lazyBaselines(ctx, root, safeguards)
+func tryAll(ctx context.Context, shared build, safeguards []safeguard, out io.Writer) error {
+	var reporting sync.Mutex
 	var survived, broken int
 	report := func(s safeguard, caught bool, err error) {
+		reporting.Lock()
+		defer reporting.Unlock()
 		switch {
 		case ctx.Err() != nil: // an interrupted test has no verdict
 		case err != nil:
@@ -43,16 +40,15 @@ func tryAll(ctx context.Context, root string, safeguards []safeguard, out io.Wri
 			fmt.Fprintf(out, "SURVIVED  %s\n  %s: %s passes without it\n", s.prevents, s.place, s.test)
 		}
 	}
-	// Compiling and linking one mutant is mostly serial work, so each processor gets its own. The stream reports in the list's order.
-	trials := stream.New().WithMaxGoroutines(runtime.GOMAXPROCS(0))
-	for _, s := range safeguards {
-		trials.Go(func() stream.Callback {
-			caught, err := try(ctx, root, s, baselines[s.folder()]())
-			return func() { report(s, caught, err) }
-		})
+	// Each processor takes a package. The largest go first, so that none is left to run alone.
+	packages := slices.SortedFunc(maps.Values(groupBy(safeguards, safeguard.folder)), func(a, b []safeguard) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a[0].folder(), b[0].folder()))
+	})
+	trials := pool.New().WithErrors().WithMaxGoroutines(runtime.GOMAXPROCS(0))
+	for _, entries := range packages {
+		trials.Go(func() error { return tryPackage(ctx, shared, entries, report) })
 	}
-	trials.Wait()
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(trials.Wait(), ctx.Err()); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "%d of %d caught\n", len(safeguards)-survived-broken, len(safeguards))
@@ -62,104 +58,77 @@ func tryAll(ctx context.Context, root string, safeguards []safeguard, out io.Wri
 	return nil
 }
 
-// lazyBaselines returns a function for each package that runs its listed tests once, with all safeguards in place.
-func lazyBaselines(ctx context.Context, root string, safeguards []safeguard) map[string]func() results {
-	tests := map[string][]string{}
-	for _, s := range safeguards {
-		tests[s.folder()] = append(tests[s.folder()], s.test)
-	}
-	baselines := map[string]func() results{}
-	for folder, names := range tests {
-		baselines[folder] = sync.OnceValue(func() results { return goTest(ctx, root, folder, names) })
-	}
-	return baselines
-}
-
-// try reports whether the test fails without the safeguard. Only the test's own verdict counts: `go test` also fails
-// when it cannot compile.
-func try(ctx context.Context, root string, s safeguard, baseline results) (caught bool, err error) {
-	if baseline.verdicts[s.test] != "pass" {
-		return false, fmt.Errorf("%s is missing, skipped or failing with the safeguard in place\n%s", s.test, baseline.log)
-	}
+// tryPackage reports on safeguards whose tests are in one package. First it runs those tests with all safeguards in place.
+func tryPackage(ctx context.Context, shared build, safeguards []safeguard, report func(safeguard, bool, error)) (err error) {
 	work, err := os.MkdirTemp("", "mutants")
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	overlay, err := writeOverlay(root, work, s)
-	if err != nil {
-		return false, err
+	folder := safeguards[0].folder()
+	program := filepath.Join(work, "shared.test")
+	var baseline results
+	if err := shared.link(ctx, folder, program); err != nil {
+		baseline.log = err.Error()
+	} else {
+		baseline = runTests(ctx, shared.root, program, "", safeguards)
 	}
-	mutated := goTest(ctx, root, s.folder(), []string{s.test}, "-overlay", overlay, "-failfast")
+	for _, s := range safeguards {
+		if baseline.verdicts[s.test] != "PASS" {
+			report(s, false, fmt.Errorf("%s is missing, skipped or failing with the safeguard in place\n%s", s.test, baseline.log))
+			continue
+		}
+		caught, err := try(ctx, shared, program, s)
+		report(s, caught, err)
+	}
+	return nil
+}
+
+// try reports whether the test fails without the safeguard. Only the test's own verdict counts: its program also fails when it crashes.
+func try(ctx context.Context, shared build, program string, s safeguard) (caught bool, err error) {
+	if !slices.Contains(shared.switches, s.name()) {
+		own, err := shared.without(s)
+		if err != nil {
+			return false, err
+		}
+		program = filepath.Join(filepath.Dir(program), "own.test")
+		if err := own.link(ctx, s.folder(), program); err != nil {
+			return false, fmt.Errorf("the mutant does not compile: %w", err)
+		}
+	}
+	mutated := runTests(ctx, shared.root, program, s.name(), []safeguard{s}, "-test.failfast")
 	switch mutated.verdicts[s.test] {
-	case "fail":
+	case "FAIL":
 		return true, nil
-	case "pass":
+	case "PASS":
 		return false, nil
 	default:
-		return false, fmt.Errorf("the mutant does not compile, or %s does not run to its end\n%s", s.test, mutated.log)
+		return false, fmt.Errorf("%s does not run to its end\n%s", s.test, mutated.log)
 	}
 }
 
-// writeOverlay returns the file for the flag -overlay.
-func writeOverlay(root, work string, s safeguard) (string, error) {
-	source, err := s.mutate(root)
-	if err != nil {
-		return "", err
-	}
-	mutant := filepath.Join(work, filepath.Base(s.file))
-	if err := os.WriteFile(mutant, []byte(source), 0o600); err != nil {
-		return "", err
-	}
-	content, err := json.Marshal(map[string]any{"Replace": map[string]string{s.file: mutant}})
-	if err != nil {
-		return "", err
-	}
-	overlay := filepath.Join(work, "overlay.json")
-	return overlay, os.WriteFile(overlay, content, 0o600)
-}
-
-// results are those of one `go test`.
+// results are those of one run of a test program.
 type results struct {
-	verdicts map[string]string // pass, fail or skip, for each test that ended
+	verdicts map[string]string // PASS, FAIL or SKIP, for each test that ended
 	log      string
 }
 
-func goTest(ctx context.Context, root, folder string, tests []string, flags ...string) results {
-	ctx, cancel := context.WithTimeout(ctx, commandLimit)
-	defer cancel()
+var verdictLine = regexp.MustCompile(`\x16\s*--- (PASS|FAIL|SKIP): (\S+) `) // -test.v=test2json marks the lines of package testing with ^V
+
+// runTests runs the tests of some safeguards as `make test` does: on one thread, because a second one costs a lab much processor time.
+func runTests(ctx context.Context, root, program, mutant string, safeguards []safeguard, flags ...string) results {
 	var patterns []string
-	for _, test := range tests {
-		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^")+"$")
+	for _, s := range safeguards {
+		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(s.test), "/", "$/^")+"$")
 	}
-	args := []string{"test", "-json", "-vet=off", unoptimized, "-short", "-timeout", testLimit.String()}
-	args = append(args, flags...)
-	args = append(args, "-run", strings.Join(patterns, "|"), folder)
-	command := exec.CommandContext(ctx, "go", args...)
-	command.Dir = root
-	command.WaitDelay = time.Second
-	output, err := command.CombinedOutput()
-	found := readEvents(output)
+	flags = append(flags, "-test.v=test2json", "-test.short", "-test.parallel=8", "-test.timeout="+testLimit.String(), "-test.run="+strings.Join(patterns, "|"))
+	output, err := execute(ctx, filepath.Join(root, safeguards[0].folder()), []string{"GOMAXPROCS=1", selector + "=" + mutant}, program, flags...)
+	found := results{verdicts: map[string]string{}, log: strings.ReplaceAll(output, "\x16", "")}
+	for _, match := range verdictLine.FindAllStringSubmatch(output, -1) {
+		found.verdicts[match[2]] = match[1]
+	}
 	if err != nil {
-		found.log += "go test: " + err.Error()
+		found.log += err.Error()
 	}
 	return found
-}
-
-func readEvents(output []byte) results {
-	verdicts := map[string]string{}
-	var log strings.Builder
-	for line := range bytes.Lines(output) {
-		var event struct{ Action, Test, Output string }
-		if json.Unmarshal(line, &event) != nil {
-			log.Write(line) // the go command's own complaint
-			continue
-		}
-		log.WriteString(event.Output)
-		switch event.Action {
-		case "pass", "fail", "skip":
-			verdicts[event.Test] = event.Action
-		}
-	}
-	return results{verdicts: verdicts, log: log.String()}
 }
