@@ -26,7 +26,20 @@ func (r Run) Next(s event.Summary, run, flags string, resume rollbacks.Way) (*re
 	if r.RollbackFirst(s) {
 		slices.Reverse(ways)
 	}
-	return BesideRollback(s.Remedy, s.Rollback), ways
+	return BesideRollback(s.Remedy, s.Rollback), append(ways, releasesDespiteIncident(s, run, flags)...)
+}
+
+// releasesDespiteIncident return the nodes that the run has drained and not upgraded, if the incident is elsewhere.
+// A resume that an incident refuses does not revert the drain of an earlier process.
+func releasesDespiteIncident(s event.Summary, run, flags string) (ways []rollbacks.Way) {
+	for _, n := range s.Nodes {
+		isUnchanged := n.State == nodestate.Draining || n.State == nodestate.Drained
+		isSuspect := slices.ContainsFunc(s.Refused, func(r *module.Refusal) bool { return r.Host == n.Name })
+		if RulesOutRelease(s.Refused) && n.Run == run && isUnchanged && !isSuspect && n.Down == "" && n.Fits(nodestate.Release) {
+			ways = append(ways, rollbacks.Way{Lead: "To return " + n.Name + " to service without the update:", Command: "pxrun release " + n.Name + flags})
+		}
+	}
+	return ways
 }
 
 func isHalfInstalled(n nodestate.Node) bool { return n.State == nodestate.HalfInstalled }
