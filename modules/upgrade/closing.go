@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/verdict"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -144,7 +145,8 @@ func (c closing) read(ctx context.Context) guestStates {
 	if len(ids) == 0 {
 		return guestStates{world: &world{Site: &guest.Site{}}, cluster: verdict.Cluster{Record: record}}
 	}
-	return c.judge(ctx, readGuests(ctx, c.t, ids, c.selects == nil), record, ids)
+	// A stored answer may be older than the end that has prompted this read.
+	return c.judge(ctx, readGuests(transport.Afresh(ctx), c.t, ids, c.selects == nil), record, ids)
 }
 
 func (c closing) selected(record *asfound.Record) []int {
