@@ -14,7 +14,7 @@ import (
 )
 
 // betweenNodes implements incidents.Tend: it is the closing step after a soak and before an installation. A container that has
-// ended soon after its start on an upgraded node is started once more, and the next node waits to see whether it ends again.
+// ended soon after its start on an upgraded node is started again, and the next node waits to see whether it ends again.
 func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, newEnds bool) (endedAgain map[string]time.Time, acted bool, _ error) {
 	record := t.Upgrade().Guests().Record()
 	members := gateMembers(t)
@@ -28,7 +28,8 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 	c := newClosing(t)
 	c.allTraces, c.mayBeCancelled = newEnds, true
 	c.selects = func(id int, g asfound.Guest) bool {
-		isMissing := (g.Cause == "" || opensGates) && !now.Runs(g.Kind+strconv.Itoa(id)) && !g.Stops
+		awaitsNode := g.Stops && now.Report.OutOfService[g.Home]
+		isMissing := (g.Cause == "" || opensGates) && !now.Runs(g.Kind+strconv.Itoa(id)) && !awaitsNode
 		return isMissing || newEnds && g.Kind == "ct" || g.Cause == asfound.EarlyEnd
 	}
 	ids := c.selected(record)
@@ -44,31 +45,59 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 		l, err := readLedger(ctx, t, v.Guest.Node)
 		return v.Cause != asfound.Migration && v.Cause != asfound.Pxrun && !v.WouldEndAgain() && err == nil && (l == nil || l.InPlace)
 	}
-	f, err := c.run(ctx)
-	if err != nil {
-		return nil, false, err
-	}
-	acted = len(f.attempts) > 0
-	c.allTraces = true
-	isWatched := func(v verdict.Verdict) bool { return v.WatchUntil.After(v.Now) }
-	if acted {
-		f = c.read(ctx)
-	}
-	if v, found := lists.Find(f.verdicts, isWatched); found {
-		acted = true
-		watch := module.Condition{Name: v.Guest.String() + " keeps running", Timeout: 15 * time.Minute, Every: 15 * time.Second, Check: func(ctx context.Context) error {
-			f = c.read(ctx)
-			if v, watched := lists.Find(f.verdicts, isWatched); watched && len(f.endedAgain()) == 0 {
-				return errors.New(v.Guest.String() + " had stopped soon after its start")
-			}
-			return nil
-		}}
-		if err := t.WaitFor(ctx, watch); err != nil {
-			return nil, true, err
+	answered := map[int]time.Time{}
+	// Each round answers a new early end, and a container has at most two.
+	for range 2*len(ids) + 1 {
+		f, err := c.run(ctx)
+		if err != nil {
+			return nil, acted, err
+		}
+		c.allTraces = true
+		if len(f.attempts) > 0 {
+			f, acted = c.read(ctx), true
+		}
+		f, waited, err := c.watchRestarted(ctx, f, answered)
+		if acted = acted || waited; err != nil {
+			return nil, acted, err
+		}
+		news := c.newEarlyEnds(f, answered)
+		if endedAgain = f.endedAgain(); len(endedAgain) > 0 || len(news) == 0 {
+			break
+		}
+		for _, v := range news {
+			answered[v.Guest.ID] = v.Since
 		}
 	}
-	endedAgain = f.endedAgain()
 	return endedAgain, acted || len(endedAgain) > 0, nil
+}
+
+// watchRestarted waits until the restarted containers have outlived their earlier lives, or until a container ends.
+func (c closing) watchRestarted(ctx context.Context, f guestStates, answered map[int]time.Time) (_ guestStates, waited bool, _ error) {
+	watched := func() (verdict.Verdict, bool) {
+		v, found := lists.Find(f.verdicts, func(v verdict.Verdict) bool { return v.WatchUntil.After(v.Now) })
+		return v, found && len(f.endedAgain()) == 0 && len(c.newEarlyEnds(f, answered)) == 0
+	}
+	first, found := watched()
+	if !found {
+		return f, false, nil
+	}
+	// The limit allows for two lives, since HA may restart its container between two reads.
+	watch := module.Condition{Name: first.Guest.String() + " keeps running", Timeout: 25 * time.Minute, Every: 15 * time.Second, Check: func(ctx context.Context) error {
+		f = c.read(ctx)
+		if v, found := watched(); found {
+			return errors.New(v.Guest.String() + " had stopped soon after its start")
+		}
+		return nil
+	}}
+	err := c.t.WaitFor(ctx, watch)
+	return f, true, err
+}
+
+// newEarlyEnds are the containers that wait for a start after an end that no round has answered.
+func (c closing) newEarlyEnds(f guestStates, answered map[int]time.Time) []verdict.Verdict {
+	return lists.Filter(f.verdicts, func(v verdict.Verdict) bool {
+		return v.Cause == asfound.EarlyEnd && v.Starts && v.Failure == "" && answered[v.Guest.ID].Unix() != v.Since.Unix() && c.mayStart(v)
+	})
 }
 
 // endedAgain is by names such as "ct200".

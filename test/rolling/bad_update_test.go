@@ -121,6 +121,10 @@ var keptWithOwners = []uint64{
 	25253, // A VM powers off right after an owner's needless start.
 	25289, // A crash of corosync leaves an HA guest locked on the node that is rolled back.
 	26199, // A backup starts the QEMU of a VM in the second in which pxrun has shut the VM down.
+	26029, // An owner powers a container off, and again after its restart.
+	26120, // An owner migrates a container to a node where the update lets none start.
+	26246, // An incident of Ceph refuses the resume of a drain.
+	26257, // A short-lived VM ends in the second in which its migration begins.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

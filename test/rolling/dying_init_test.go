@@ -1,6 +1,8 @@
 package rolling_test
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -42,4 +44,49 @@ func TestScenarioReleaseNodesFailsWhileAGuestIsDown(t *testing.T) {
 		out = admin.expect(partly, "apply", "release_nodes", "--auto-approve", "-i", w.path("site.hcl"))
 		require.Empty(t, w.lab.Guests().Where(102), out)
 	})
+}
+
+func TestScenarioAnInitThatDiesAfterVaryingTimesStopsTheUpgrade(t *testing.T) {
+	for name, c := range map[string]struct {
+		lives []time.Duration
+		code  int
+	}{
+		"two ends":                {[]time.Duration{20 * time.Second, 70 * time.Second}, done},
+		"three ends":              {[]time.Duration{20 * time.Second, 70 * time.Second, 2 * time.Minute}, partly},
+		"the second end is early": {[]time.Duration{50 * time.Second, 2 * time.Second, 80 * time.Second}, partly},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, three(noHA, shortUpdate, with("containers=shutdown", "soak=1m")), func(t *testing.T, w *world) {
+				w.watch.addExcuse(102, "the update ends it")
+				home := w.lab.Guests().Where(102)[0]
+				ctx, stop := context.WithCancel(t.Context())
+				var ending sync.WaitGroup
+				ending.Go(func() { w.endLives(ctx, home, c.lives) })
+				code, out := w.controller().upgrade()
+				stop()
+				ending.Wait()
+				require.Equal(t, c.code, code, out)
+				installed := lists.Filter([]string{"pve1", "pve2", "pve3"}, func(node string) bool { return w.has(node, "/var/log/dpkg.log")() })
+				require.Equal(t, code == done, len(installed) == 3, out)
+				require.Equal(t, code == done, len(w.lab.Guests().Where(102)) == 1, out)
+			})
+		})
+	}
+}
+
+// endLives powers container 102 off after each of its next starts, until it has had all lives.
+func (w *world) endLives(ctx context.Context, node string, lives []time.Duration) {
+	boots := func() int {
+		return lists.First(w.lab.Guests().List(), func(s guest.State) bool { return s.ID == 102 }).Boots
+	}
+	for _, life := range lives {
+		for before := boots(); boots() == before; {
+			if w.lab.Clock().Sleep(ctx, time.Second) != nil {
+				return
+			}
+		}
+		if w.lab.Clock().Sleep(ctx, life) == nil {
+			w.arm(lab.Fault{Kind: dyingInit.kind, Target: node, Value: "102"})
+		}
+	}
 }

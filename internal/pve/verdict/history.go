@@ -19,6 +19,8 @@ const (
 	suspectWithin    = 10 * time.Minute
 	// watchMargin is how much longer than its last life a restarted container must run.
 	watchMargin = time.Minute
+	// A fault tends to end each life after the same time, and an owner does not. Lives that differ take mostEnds to prove it.
+	mostEnds = 3
 )
 
 // Outage is a time in which a guest was down, although nobody had planned that.
@@ -61,9 +63,10 @@ type history struct {
 	// young says that the guest may exist for one short job. probation says that pxrun has caused its present start, on an
 	// upgraded node or after a suspect end.
 	young, probation, startedAtHome bool
-	// lived is the length of the life that has ended suspiciously, until a later life has outlasted it. endedAgain is when
-	// a later life has ended in the same way.
+	// lived is the longest of the lives that have ended suspiciously, until a later life has outlasted it, and ends is their
+	// number. endedAgain is when an end has confirmed the suspicion.
 	lived      time.Duration
+	ends       int
 	endedAgain time.Time
 	// endedWithUpdate says that the first of those ends was on an upgraded node.
 	endedWithUpdate bool
@@ -318,17 +321,23 @@ func (h *history) endsSoon(e incident.Event) bool {
 
 func (h *history) endedOnProbation(e incident.Event) {
 	switch lived := e.At.Sub(h.started); {
+	case h.lived > 0 && h.ends+1 < mostEnds && !areAlike(lived, h.lived):
+		h.lived, h.ends = max(h.lived, lived), h.ends+1
+		h.end(asfound.EarlyEnd, e)
 	case h.lived > 0:
-		h.endedAgain, e.Detail = e.At, "it stopped again soon after its restart"
+		h.endedAgain, h.ends, e.Detail = e.At, mostEnds, "it stopped again soon after its restart"
 		h.end(asfound.Crash, e)
 	case lived < suspectWithin:
-		h.lived = max(lived, time.Second) // The times of tasks are rounded.
+		h.lived, h.ends = max(lived, time.Second), 1 // The times of tasks are rounded.
 		h.endedWithUpdate = h.facts.Upgraded(e.Node, e.At)
 		h.end(asfound.EarlyEnd, e)
 	default:
 		h.end(asfound.PowerOff, e)
 	}
 }
+
+// areAlike allows for a tenth of a life, and for the varying duration of a start.
+func areAlike(a, b time.Duration) bool { return (a - b).Abs() <= max(10*time.Second, b/10) }
 
 func (h *history) end(cause asfound.Cause, e incident.Event) {
 	wasRunning := h.cause == "" || h.cause == asfound.Unseen

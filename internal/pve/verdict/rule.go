@@ -106,7 +106,8 @@ func Judge(found asfound.Guest, f Facts) Verdict {
 	case asfound.Pxrun:
 		v.Starts, v.Difference = true, true
 	case asfound.Migration:
-		v.Starts, v.Difference = found.Moves, true
+		failedOnUpdate := h.failure != "" && f.Upgraded(h.failedOn, f.Now)
+		v.Starts, v.Difference = found.Moves || failedOnUpdate, true
 	case asfound.Crash, asfound.NodeDown, asfound.EarlyEnd, asfound.Restart:
 		v.Starts, v.Difference = !isOld, true
 	case asfound.Paused, asfound.Offline:
@@ -169,6 +170,8 @@ func (h *history) decide() (_ asfound.Cause, detail string) {
 		return h.cause, h.detail
 	case h.migration != nil && !h.movedOffline():
 		return asfound.Migration, ""
+	case h.migration != nil && h.young && !f.Upgraded(h.node, h.migration.At): // Neither pxrun nor the update had touched it.
+		return asfound.PowerOff, "or its QEMU has ended without a trace"
 	}
 	return asfound.Unknown, f.Unread
 }

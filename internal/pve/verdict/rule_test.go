@@ -70,6 +70,12 @@ func (s *sample) inBackupWithoutEnd() *sample {
 	return s
 }
 
+func (s *sample) failsToStart() *sample {
+	s.at(2, incident.StartFailed)
+	s.Events[len(s.Events)-1].Detail = "startup failed"
+	return s
+}
+
 func (s *sample) with(change func(*sample)) *sample {
 	change(s)
 	return s
@@ -89,6 +95,7 @@ func TestRule(t *testing.T) {
 	nextDay := func(s *sample) { s.Now = found.Add(25 * time.Hour) }
 	unseen := func(s *sample) { s.Cause, s.Moves = asfound.Unseen, false }
 	withoutUpdate := func(s *sample) { s.Upgraded = func(string, time.Time) bool { return false } }
+	allUpgraded := func(s *sample) { s.Upgraded = func(string, time.Time) bool { return true } }
 	for name, c := range map[string]struct {
 		*sample
 		want answer
@@ -118,6 +125,10 @@ func TestRule(t *testing.T) {
 		"pxrun's migration has failed":     {ct().at(1, incident.Migrating).with(func(s *sample) { s.Moves = true }), started(asfound.Migration)},
 		"a person's migration failed":      {ct().at(1, incident.Migrating), named(asfound.Migration)},
 		"it had ended before it moved":     {vm().moved().with(func(s *sample) { s.Events = s.Events[:1] }), named(asfound.Unknown)},
+		"a job had ended before it moved":  {vm().at(-30, incident.Started).moved().with(func(s *sample) { s.Events = s.Events[:2] }), left(asfound.PowerOff)},
+		"that job had run on the update":   {vm().at(-30, incident.Started).moved().with(func(s *sample) { s.Events = s.Events[:2] }).with(allUpgraded), named(asfound.Unknown)},
+		"a person's restart has failed":    {ct().at(1, incident.Migrating).failsToStart(), named(asfound.Migration)},
+		"it has failed on the update":      {ct().at(1, incident.Migrating).failsToStart().with(allUpgraded), started(asfound.Migration)},
 		"its target's traces are unread":   {vm().moved().with(func(s *sample) { s.Events, s.Unread = s.Events[:1], "the task log" }), started(asfound.Migration)},
 		"it is stopped again during a job": {vm().at(0, incident.Stopped).inBackupWithoutEnd(), left(asfound.Person)},
 		"a container ends early":           {ct().moved().at(2, incident.Ended), started(asfound.EarlyEnd)},
@@ -158,6 +169,21 @@ func TestRestartedContainerIsWatchedForItsLifeAndAMinute(t *testing.T) {
 	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started)
 	s.Retried, s.Runs = 1, true
 	require.Equal(t, found.Add(9*time.Minute), s.judge().WatchUntil)
+}
+
+func TestLivesOfDifferentLengthsNeedAThirdEnd(t *testing.T) {
+	s := newSample(guest.CT).moved().at(2, incident.Ended).at(3, incident.Started).at(7, incident.Ended)
+	s.Retried = 1
+	v := s.judge()
+	require.Equal(t, asfound.EarlyEnd, v.Cause)
+	require.True(t, v.Starts)
+	require.Zero(t, v.EndedAgain)
+
+	s.at(8, incident.Started).Runs = true
+	require.Equal(t, found.Add(13*time.Minute), s.judge().WatchUntil, "the longer life, and a minute")
+
+	s.at(10, incident.Ended).Runs = false
+	require.True(t, s.judge().WouldEndAgain())
 }
 
 func TestAMigrationDoesNotEndTheWatchOfAContainer(t *testing.T) {
