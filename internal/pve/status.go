@@ -60,7 +60,7 @@ type Finding struct {
 	Passing bool `json:"-"`
 	// UpgradeSafe says that an upgrade does not make the state more dangerous, and only warns of it even if it is critical.
 	UpgradeSafe bool `json:"-"`
-	// Group is the beginning of Saw that findings share which people read as one line. Their Subject is its end.
+	// Group is the beginning of a line that stands for several findings. Their Subjects are its end.
 	Group string `json:"-"`
 	// Run is the run that it is about, if any.
 	Run string `json:"-"`

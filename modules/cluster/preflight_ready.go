@@ -215,8 +215,12 @@ func (v siteView) backups(ctx context.Context, t module.Target, nodes []readyNod
 			}
 		}
 	}
-	for _, id := range storage.Stale(slices.Sorted(maps.Keys(wanted)), newest, now, limit) {
-		f := found.refuse(checkBackups, "", storage.DescribeAge(id, newest, now), "a backup of every guest, at most "+humanize.Span(limit)+" old",
+	for _, id := range slices.Sorted(maps.Keys(wanted)) {
+		why := storage.TooOld(id, newest[id].Time, now, limit)
+		if why == "" {
+			continue
+		}
+		f := found.refuse(checkBackups, "", why, "a backup of every guest, at most "+humanize.Span(limit)+" old",
 			"pvesm list <storage> --content backup", fmt.Sprintf("back up the guest: vzdump %d --storage <storage>", id))
 		f.Fault = pve.BackupsProblem(wanted[id], "")
 		if _, exists := newest[id]; exists {

@@ -176,9 +176,9 @@ func (d *drill) age() time.Duration { return d.site.Now.Sub(d.backup.Time) }
 func (d *drill) judge() error {
 	b, claims := d.backup, d.nodes[d.backup.nodes[0]].claims
 	show := "pvesm extractconfig " + b.Volume
-	switch {
-	case d.MaxAge > 0 && d.age() > d.MaxAge:
-		return d.refuse(fmt.Sprintf("the guest's newest backup, %s, is %s old", b.Volume, humanize.Span(d.age())), "a backup no older than "+humanize.Span(d.MaxAge),
+	switch old := storage.TooOld(d.Guest, b.Time, d.site.Now, d.MaxAge); {
+	case d.MaxAge > 0 && old != "":
+		return d.refuse(old+": "+b.Volume, "a backup no older than "+humanize.Span(d.MaxAge),
 			"pvenode task list --typefilter vzdump", fmt.Sprint("create a backup: vzdump ", d.Guest))
 	case b.template:
 		return d.refuse(b.Volume+" is the backup of a template", "a guest that can be started", show, "test a clone of the template instead")

@@ -12,14 +12,15 @@ import (
 
 func TestWhichBackupsADrillRefuses(t *testing.T) {
 	for want, change := range map[string]func(*drill){
-		"":                          func(*drill) {},
-		"the guest's newest backup": func(d *drill) { d.MaxAge = time.Minute },
-		"backup of a template":      func(d *drill) { d.backup.template = true },
-		"contains no disk":          func(d *drill) { d.backup.size = 0 },
-		"has no guest agent":        func(d *drill) { d.Command = []string{"true"} },
-		"is in use":                 func(d *drill) { d.nodes = map[string]drillNode{"pve1": {claims: []string{"jobs.cfg"}}} },
+		"":                     func(*drill) {},
+		"the newest backup":    func(d *drill) { d.MaxAge = time.Minute },
+		"backup of a template": func(d *drill) { d.backup.template = true },
+		"contains no disk":     func(d *drill) { d.backup.size = 0 },
+		"has no guest agent":   func(d *drill) { d.Command = []string{"true"} },
+		"is in use":            func(d *drill) { d.nodes = map[string]drillNode{"pve1": {claims: []string{"jobs.cfg"}}} },
 	} {
 		d := &drill{site: &storage.Site{}, backup: drillBackup{nodes: []string{"pve1"}, kind: guest.VM, size: 1}}
+		d.backup.Time = time.Unix(1_800_000_000, 0)
 		d.site.Now = d.backup.Time.Add(time.Hour)
 		change(d)
 		testkit.Refused(t, d.judge(), want)

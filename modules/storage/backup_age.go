@@ -30,6 +30,7 @@ type ages struct {
 	newest  map[int]storage.Backup
 	stale   []int
 	now     time.Time
+	limit   time.Duration
 	// absenceAccepted says that the backups could not be listed, and that the site accepts the absence of their storage.
 	absenceAccepted bool
 }
@@ -37,7 +38,7 @@ type ages struct {
 // readAges lists the backups on the job's storage, from a node that may use it. The list is asked of Proxmox: only it knows
 // where backups lie on each type of storage, and when they were made.
 func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, job config.Section) (ages, error) {
-	out := ages{covered: storage.Covered(job, w.Guests, w.Pools), now: w.Now}
+	out := ages{covered: storage.Covered(job, w.Guests, w.Pools), now: w.Now, limit: a.NewestWithin}
 	s, there := w.Storage(a.Storage)
 	if !there {
 		return out, fmt.Errorf("storage %s does not exist", a.Storage)
@@ -49,16 +50,15 @@ func (w *world) readAges(ctx context.Context, t module.Target, a backupJobArgs, 
 	}
 	out.newest, err = health.ReadUsableBackups(ctx, conn, host, a.Storage)
 	out.absenceAccepted = err != nil && acceptsAbsence(t, host, a.Storage)
-	_, hung := errors.AsType[*transport.TimeoutError](err)
 	switch refusal, refused := errors.AsType[*api.Error](err); {
-	case hung:
+	case storage.TimedOut(err):
 		return out, fmt.Errorf("%s: storage %s does not respond (check on %s: timeout 30 pvesm list %s --content backup)", host, a.Storage, host, a.Storage)
 	case refused:
 		return out, fmt.Errorf("%s: the backups on storage %s could not be listed: %s", host, a.Storage, refusal.Message)
 	case err != nil:
 		return out, fmt.Errorf("%s: storage %s: %w", host, a.Storage, err)
 	}
-	out.stale = storage.Stale(out.covered, out.newest, w.Now, a.NewestWithin)
+	out.stale = lists.Filter(out.covered, func(id int) bool { return out.tooOld(id) != "" })
 	return out, nil
 }
 
@@ -122,7 +122,7 @@ func (w *world) checkAges(ctx context.Context, t module.Target, a backupJobArgs,
 	if len(found.stale) == 0 {
 		return nil
 	}
-	return w.stale(t, a, gate(found.tell()))
+	return w.stale(t, a, gate(strings.Join(lists.Map(found.stale, found.tooOld), "; ")))
 }
 
 // awaitsFirstRun reports whether a guest's config is recent, and newer than the job's last run on its node. Proxmox VE
@@ -154,10 +154,7 @@ func (w *world) stale(t module.Target, a backupJobArgs, refusal *module.Refusal)
 	return module.Refusals{refusal}
 }
 
-// tell says which guests have no backup that is new enough, and how old the newest is.
-func (f ages) tell() string {
-	return strings.Join(lists.Map(f.stale, func(id int) string { return storage.DescribeAge(id, f.newest, f.now) }), "; ")
-}
+func (f ages) tooOld(id int) string { return storage.TooOld(id, f.newest[id].Time, f.now, f.limit) }
 
 func readBackupJob(ctx context.Context, t module.Target, a backupJobArgs) (backupJobOut, error) {
 	out := backupJobOut{Covered: []int{}, Newest: map[string]int64{}, Stale: []int{}}

@@ -52,6 +52,8 @@ func (b Backups) Missing() int {
 }
 
 type backupLog struct {
+	// written and now are by the clock of the node that has the log.
+	written, now     time.Time
 	age              time.Duration
 	finished, failed bool
 }
@@ -70,7 +72,8 @@ func (u *Maintenance) backupLogs(s Snapshot) (newest map[string]backupLog, compl
 			name, value, _ := strings.Cut(strings.TrimSpace(line), ".log:")
 			log := own[name]
 			if written, err := strconv.ParseInt(value, 10, 64); err == nil {
-				log.age = n.Time.Sub(time.Unix(written, 0))
+				log.written, log.now = time.Unix(written, 0), n.Time
+				log.age = log.now.Sub(log.written)
 			}
 			log.finished, log.failed = strings.HasPrefix(value, "INFO"), strings.HasPrefix(value, "ERROR")
 			own[name] = log
@@ -143,9 +146,11 @@ func (u *Maintenance) backups(s Snapshot) {
 	}
 	gaps, results := backupGaps(jobs), u.backupTasks(s, jobs)
 	logs, complete := u.backupLogs(s)
+	tooOld := map[string]string{}
 	for _, g := range source.Guests {
 		log, logged := logs[g.Type+"-"+g.ID]
-		recent := logged && log.age <= gaps[g.ID]+backupGrace
+		tooOld[g.ID] = storage.TooOld(int(number(g.ID)), log.written, log.now, gaps[g.ID]+backupGrace)
+		recent := tooOld[g.ID] == ""
 		switch {
 		case gaps[g.ID] == 0:
 			b.Uncovered = append(b.Uncovered, g.ID)
@@ -171,10 +176,12 @@ func (u *Maintenance) backups(s Snapshot) {
 		Check: "backup", Group: "guests whose last backup failed",
 		Look: tasks + " --errors 1; grep ERROR /var/log/vzdump/*.log", Remedy: "fix the cause, then run the job",
 	})
-	u.warnOfBackups(b.Overdue, "overdue", pve.Finding{
-		Check: "backup", Group: "guests whose backup is overdue",
-		Look: tasks, Remedy: "check the job's storage and the pvescheduler service, then run the job",
-	})
+	for _, id := range b.Overdue {
+		u.warnOfBackups([]string{id}, "overdue", pve.Finding{
+			Check: "backup", Group: "guests whose backup is overdue", Saw: tooOld[id],
+			Look: tasks, Remedy: "check the job's storage and the pvescheduler service, then run the job",
+		})
+	}
 }
 
 // guestsApart are the guests of nodes that do not share the backup jobs of source.

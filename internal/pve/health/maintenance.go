@@ -144,14 +144,15 @@ func (u *Maintenance) warnUnder(check string, p checks.Problem, saw, look, remed
 	})
 }
 
-// warnOfBackups adds a finding for each guest. They share the Group of f.
+// warnOfBackups adds a finding for each guest. They share the Group of f, from which their Saw follows by default.
 func (u *Maintenance) warnOfBackups(ids []string, fault string, f pve.Finding) {
 	f.Severity = cmp.Or(f.Severity, pve.Warning)
+	saw := f.Saw
 	for _, text := range ids {
 		id, _, _ := strings.Cut(text, " ")
 		f.Fault = pve.BackupsProblem(guestKey(u.guests, id), fault)
 		f.Subject = text
-		f.Saw = f.Group + ": " + text
+		f.Saw = cmp.Or(saw, f.Group+": "+text)
 		u.Findings = append(u.Findings, f)
 	}
 }

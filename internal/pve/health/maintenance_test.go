@@ -83,6 +83,7 @@ func TestUpkeepFindings(t *testing.T) {
 		{"u_subscription", subscription("active", "2027-06-01", 21), "not been checked"},
 		{"u_subscription", subscription("active", "2027-06-01", 21) + `"signature":"`, ""},
 		{"u_subscription", "rc1|present\nbase64: invalid input", "cannot read /etc/subscription"},
+		{"u_backups", backupLog(3, "INFO"), "the newest backup of guest 100 is "},
 		{"u_jobs", "vzdump: j\n\tall 1\n\tenabled 0\n", "without an enabled backup job: 100"},
 	} {
 		found := readMaintenanceOf(t, map[string]string{c.read: c.answer}, nil).Findings

@@ -205,22 +205,15 @@ func Covered(job config.Section, guests []pve.Guest, pools map[string][]int) []i
 	return out
 }
 
-// Stale lists the guests without a backup that is newer than a limit.
-func Stale(guests []int, newest map[int]Backup, now time.Time, limit time.Duration) []int {
-	var out []int
-	for _, id := range guests {
-		if b, there := newest[id]; !there || now.Sub(b.Time) > limit {
-			out = append(out, id)
-		}
-	}
-	return out
-}
-
-// DescribeAge says how old the newest backup of a guest is.
-func DescribeAge(guest int, newest map[int]Backup, now time.Time) string {
-	b, exists := newest[guest]
-	if !exists {
+// TooOld judges the age of a guest's newest backup, which was made at the given time, or never if that is zero. It says what is
+// wrong, or returns "".
+func TooOld(guest int, made, now time.Time, limit time.Duration) string {
+	switch age := now.Sub(made); {
+	case made.IsZero():
 		return fmt.Sprintf("guest %d has no backup", guest)
+	case age > limit:
+		shown := cmp.Or(age.Truncate(time.Minute), age.Truncate(time.Second))
+		return fmt.Sprintf("the newest backup of guest %d is %s old", guest, humanize.Span(shown))
 	}
-	return fmt.Sprintf("the newest backup of guest %d is %s old", guest, humanize.Span(now.Sub(b.Time).Truncate(time.Minute)))
+	return ""
 }

@@ -161,8 +161,23 @@ func TestBackupJobs(t *testing.T) {
 	require.NoError(t, err)
 	newest := Newest(backups)
 	require.Equal(t, "nas:backup/b", newest[100].Volume)
-	require.Equal(t, []int{101}, Stale([]int{100, 101}, newest, time.Unix(2500, 0), 10*time.Minute))
-	require.Equal(t, []int{100, 101}, Stale([]int{100, 101}, newest, time.Unix(3500, 0), 10*time.Minute))
+}
+
+func TestTooOld(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	for name, test := range map[string]struct {
+		made  time.Time
+		limit time.Duration
+		want  string
+	}{
+		"never":          {time.Time{}, time.Hour, "guest 100 has no backup"},
+		"at the limit":   {now.Add(-time.Hour), time.Hour, ""},
+		"beyond it":      {now.Add(-61*time.Minute - time.Second), time.Hour, "the newest backup of guest 100 is 1h1m old"},
+		"a short limit":  {now.Add(-20 * time.Second), time.Second, "the newest backup of guest 100 is 20s old"},
+		"a clock behind": {now.Add(time.Minute), time.Second, ""},
+	} {
+		require.Equal(t, test.want, TooOld(100, test.made, now, test.limit), name)
+	}
 }
 
 func snapshot(parts ...string) []byte {
