@@ -206,7 +206,7 @@ func classifyListed(cluster string, node NodeState, members []NodeState) JoinSta
 			Remedy:    "open UDP 5405 to 5412 between the nodes on every link and compare sha256sum /etc/corosync/authkey; the node then becomes quorate automatically",
 			Resumable: true,
 		}
-	case !node.Mounted || !node.Writable || node.Quorum == nil || !node.Quorum.Quorate || offline(node, members):
+	case !node.IsQuorate() || IsOffline(node.Hostname, members):
 		return JoinState{
 			Phase: PhaseOffline, Saw: fmt.Sprintf("%s is a member of %q but is offline or not quorate", node.Host, cluster),
 			Look:   "pvecm status; corosync-cfgtool -n; systemctl status corosync pve-cluster",
@@ -234,16 +234,9 @@ func canDecide(members []NodeState) bool {
 	return BallotOf(conf, online, slices.ContainsFunc(members, NodeState.HasDeviceVote)).Quorate()
 }
 
-func anyWritable(states []NodeState) bool {
-	return slices.ContainsFunc(states, func(s NodeState) bool { return s.Mounted && s.Writable })
-}
+func anyWritable(states []NodeState) bool { return len(WithQuorum(states)) > 0 }
 
 func seesOthers(s NodeState) bool { return s.Quorum != nil && s.Quorum.Nodes > 1 }
-
-// offline reports whether a quorate member does not see a node that is quorate itself: see Witnesses.
-func offline(node NodeState, members []NodeState) bool {
-	return slices.ContainsFunc(members, func(m NodeState) bool { return m.Writable && !m.Members.Online(node.Hostname) })
-}
 
 // createCutOff reports whether a node is the only one of a cluster that does not work: pvecm create was cut off after it
 // had written the configuration, or has only just ended.
@@ -258,37 +251,13 @@ func createCutOff(s NodeState) bool {
 
 // JoinedEverywhere says what is still missing until a node is a member in every node's view: it is online on each,
 // each is quorate, all have one version of the configuration, and its certificate is there. Empty means complete.
-func JoinedEverywhere(hostname string, states []NodeState) []string {
-	var missing []string
-	versions := map[int]bool{}
+func JoinedEverywhere(hostname string, states []NodeState) (missing []string) {
+	conf := NewestConf(states)
 	for _, s := range states {
-		switch {
-		case s.Err != nil:
-			missing = append(missing, s.Err.Error())
-			continue
-		case s.Conf == nil || !s.Mounted:
-			missing = append(missing, s.Host+": /etc/pve shows no cluster")
-			continue
-		case !s.Writable:
-			missing = append(missing, s.Host+": /etc/pve is read-only")
-		case s.Quorum == nil || !s.Quorum.Quorate:
-			missing = append(missing, s.Host+": not quorate")
-		case !s.ConfsEqual:
-			missing = append(missing, s.Host+": /etc/corosync/corosync.conf does not match the cluster's version yet")
-		}
-		if !s.Members.Online(hostname) {
-			missing = append(missing, s.Host+": does not see "+hostname+" online")
-		}
-		if !slices.Contains(s.Certs, hostname) {
+		missing = append(missing, s.LacksToRun(conf, hostname)...)
+		if s.Conf != nil && !slices.Contains(s.Certs, hostname) {
 			missing = append(missing, s.Host+": no certificate for "+hostname)
 		}
-		versions[s.Conf.Version] = true
-		if s.Members != nil && s.Members.Cluster != nil {
-			versions[s.Members.Cluster.Version] = true
-		}
-	}
-	if len(versions) > 1 {
-		missing = append(missing, "the nodes have different versions of the configuration")
 	}
 	return missing
 }

@@ -151,13 +151,14 @@ func TestJoinedEverywhere(t *testing.T) {
 		spoil func(*NodeState)
 		want  string
 	}{
-		"read-only":     {func(s *NodeState) { s.Writable = false }, "pve2: /etc/pve is read-only"},
+		"read-only":     {func(s *NodeState) { s.Writable = false }, "pve2: the cluster is not quorate on this node"},
 		"unmounted":     {func(s *NodeState) { s.Mounted = false }, "pve2: /etc/pve shows no cluster"},
-		"not quorate":   {func(s *NodeState) { s.Quorum = nil }, "pve2: not quorate"},
-		"files differ":  {func(s *NodeState) { s.ConfsEqual = false }, "pve2: /etc/corosync/corosync.conf does not match the cluster's version yet"},
+		"not quorate":   {func(s *NodeState) { s.Quorum = nil }, "pve2: the cluster is not quorate on this node"},
+		"files differ":  {func(s *NodeState) { s.ConfsEqual = false }, "pve2: /etc/corosync/corosync.conf is not the same as /etc/pve/corosync.conf"},
 		"not online":    {func(s *NodeState) { s.Members = nil }, "pve2: does not see pve2 online"},
 		"no cert":       {withoutCert("pve2"), "pve2: no certificate for pve2"},
-		"other version": {func(s *NodeState) { s.Conf = old }, "the nodes have different versions of the configuration"},
+		"other version": {func(s *NodeState) { s.Conf = old }, "pve2: corosync.conf has version 1 on pve2, but 2 on another node"},
+		"not loaded":    {func(s *NodeState) { s.Members = member("pve2", old).Members }, "pve2: /etc/pve/.members shows another configuration version"},
 		"unreachable":   {func(s *NodeState) { s.Err = errors.New("pve2: refused") }, "pve2: refused"},
 	}
 	for name, tt := range tests {

@@ -3,17 +3,34 @@ package pve
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 )
 
 // Witnesses are the members whose view of the others counts: those that are quorate, since a node that is cut off sees
 // neither the others nor the QDevice. Without quorum it is all of them.
 func Witnesses(members []NodeState) []NodeState {
-	if !anyWritable(members) {
-		return members
+	if quorate := WithQuorum(members); len(quorate) > 0 {
+		return quorate
 	}
-	return slices.DeleteFunc(slices.Clone(members), func(m NodeState) bool { return !m.Mounted || !m.Writable })
+	return members
+}
+
+// WithQuorum are the nodes that can write to /etc/pve.
+func WithQuorum(states []NodeState) []NodeState {
+	return lists.Filter(states, func(s NodeState) bool { return s.Writable })
+}
+
+// IsQuorate reports whether pmxcfs and corosync both have quorum on the node. It needs the read of the votes.
+func (s NodeState) IsQuorate() bool { return s.Writable && s.Quorum != nil && s.Quorum.Quorate }
+
+// IsOffline reports whether another node that is quorate does not see a member online.
+func IsOffline(name string, observers []NodeState) bool {
+	return slices.ContainsFunc(observers, func(s NodeState) bool {
+		return s.Err == nil && s.Writable && s.Name() != name && !s.Members.Online(name)
+	})
 }
 
 // SeenBy returns a test of whether one of the nodes sees a member online.
@@ -83,6 +100,39 @@ func (s NodeState) MembershipFindings(conf *CorosyncConf, peers []string) (found
 		}
 	}
 	return found
+}
+
+// Lacks is MembershipFindings for those who wait for a member. It takes a node in any state, and wants corosync's own word on quorum.
+func (s NodeState) Lacks(conf *CorosyncConf, peers ...string) []string {
+	switch {
+	case s.Err != nil:
+		return []string{s.Err.Error()}
+	case s.Conf == nil || !s.Mounted:
+		return []string{s.Host + ": /etc/pve shows no cluster"}
+	}
+	s.Writable = s.IsQuorate()
+	return lists.Map(s.MembershipFindings(conf, peers), func(f Finding) string { return s.Host + ": " + strings.TrimPrefix(f.Saw, s.Host+" ") })
+}
+
+// LacksToRun is Lacks, and also wants corosync to have loaded the configuration.
+func (s NodeState) LacksToRun(conf *CorosyncConf, peers ...string) []string {
+	missing := s.Lacks(conf, peers...)
+	if len(missing) == 0 && (s.Members == nil || s.Members.Cluster == nil || s.Members.Cluster.Version != conf.Version) {
+		return []string{s.Host + ": /etc/pve/.members shows another configuration version"}
+	}
+	return missing
+}
+
+// PmxcfsFindings has a finding unless /etc/pve is mounted and writable, which a node needs with or without a cluster.
+func (s NodeState) PmxcfsFindings() []Finding {
+	f := Finding{Severity: Critical, Node: s.Host, Check: "pmxcfs", Saw: "/etc/pve is not mounted", Look: "stat /etc/pve/local; journalctl -u pve-cluster"}
+	switch {
+	case s.Writable:
+		return nil
+	case s.Mounted:
+		f.Saw = "/etc/pve is mounted but not writable: the node is not quorate"
+	}
+	return []Finding{f}
 }
 
 // IsStaleCopy reports whether one of the MembershipFindings is about the local copy of corosync.conf, which pmxcfs renews

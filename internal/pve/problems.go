@@ -42,6 +42,14 @@ func MembershipProblem(node string) checks.Problem {
 	return checks.Problem{Check: "membership", Node: node}
 }
 
+// AbsenceProblem names a member that the others do not see, by whether it has answered. name is its name in the cluster.
+func AbsenceProblem(states []NodeState, name string) checks.Problem {
+	if s, asked := stateOf(states, name); asked && s.Err == nil {
+		return MembershipProblem(s.Host)
+	}
+	return OfflineProblem(HostOf(states, name))
+}
+
 // NoQuorumProblem is a cluster without quorum.
 func NoQuorumProblem() checks.Problem { return checks.Problem{Check: "quorum", Level: Worse} }
 

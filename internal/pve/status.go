@@ -240,7 +240,7 @@ func (r *Report) unformed(states []NodeState) {
 
 func (r *Report) votes(members, witnesses []NodeState, conf *CorosyncConf) {
 	casting := slices.ContainsFunc(witnesses, NodeState.HasDeviceVote)
-	b := BallotOf(conf, SeenBy(lists.Filter(members, func(m NodeState) bool { return m.Writable })), casting)
+	b := BallotOf(conf, SeenBy(WithQuorum(members)), casting)
 	r.Quorate = anyWritable(members)
 	r.Votes = VoteReport{Expected: b.Expected(), Total: b.Total(), Quorum: b.Quorum(), Bearable: b.Bearable(), DeviceVotes: b.Device, DeviceOnline: b.DeviceOnline}
 	if !r.Quorate {

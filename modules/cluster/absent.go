@@ -33,8 +33,7 @@ func attend(states []pve.NodeState) (a attendance) {
 // formed reports whether the nodes that answer are all quorate members of the cluster.
 func (a attendance) formed(cluster string) bool {
 	members := pve.MembersOf(a.present, cluster)
-	return len(members) > 0 && len(members) == len(a.present) &&
-		!slices.ContainsFunc(members, func(s pve.NodeState) bool { return !s.Writable })
+	return len(members) > 0 && len(members) == len(a.present) && len(pve.WithQuorum(members)) == len(members)
 }
 
 // spared reports whether a recovery forms the cluster without the absent nodes. None may be a member yet, and they must

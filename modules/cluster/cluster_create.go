@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -330,12 +329,7 @@ func awaitCluster(ctx context.Context, t module.Target, name, first string, time
 		Name: fmt.Sprintf("cluster %q on %s is quorate and writable", name, first), Timeout: timeout, Every: time.Second,
 		Check: func(ctx context.Context) error {
 			s := readBrief(ctx, t, []string{first})[0]
-			switch {
-			case s.Err != nil:
-				return s.Err
-			case s.Members == nil || s.Members.Cluster == nil:
-				return errors.New("/etc/pve shows no cluster yet")
-			case s.Members.Cluster.Name != name:
+			if s.Members != nil && s.Members.Cluster != nil && s.Members.Cluster.Name != name {
 				return module.Fatal(fmt.Errorf("/etc/pve shows cluster %q", s.Members.Cluster.Name))
 			}
 			return unmet(pve.JoinedEverywhere(s.Hostname, []pve.NodeState{s}))

@@ -281,8 +281,10 @@ func (r *deviceRun) await(ctx context.Context, t module.Target, name string, o p
 				if err := holds(m); err != nil {
 					return err
 				}
-				if m.Conf.Version != conf.Version || !m.ConfsEqual {
-					return fmt.Errorf("%s: the node does not have the latest corosync configuration yet", m.Host)
+				for _, f := range m.MembershipFindings(conf, nil) {
+					if f.Check == pve.CheckConfiguration { // without the QDevice, the node may have no quorum
+						return fmt.Errorf("%s: %s", m.Host, f.Saw)
+					}
 				}
 			}
 			return nil

@@ -97,9 +97,7 @@ func resolutionFindings(s pve.NodeState) (found findings) {
 
 // freshNodeFindings checks a node that is to create or join a cluster. Only the node that creates it keeps its guests.
 func freshNodeFindings(s pve.NodeState, joins bool) (found findings) {
-	if !s.Mounted || !s.Writable {
-		found.refuse(checkPmxcfs, s.Host, "/etc/pve is not mounted or cannot be written", "a running pve-cluster service", "systemctl status pve-cluster", "")
-	}
+	found.adopt(checkPmxcfs, "a running pve-cluster service", s.PmxcfsFindings()...)
 	if joins && len(s.Guests) > 0 {
 		found.refuse(checkGuests, s.Host, guestsText(s.Guests), guestlessJoiner, "qm list; pct list",
 			"back up and remove the guests, join the node, then restore the guests").Fault = checks.Problem{Check: "join_guests", Node: s.Host}

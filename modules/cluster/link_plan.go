@@ -268,17 +268,9 @@ func (v *linkView) fits(w linkWork) {
 func settledLinks(members []pve.NodeState, conf *pve.CorosyncConf) []string {
 	var missing []string
 	for _, m := range members {
-		switch {
-		case m.Err != nil:
-			missing = append(missing, m.Err.Error())
-			continue
-		case m.Conf == nil || m.Conf.Version != conf.Version || !m.ConfsEqual:
-			missing = append(missing, m.Host+": the node does not have the latest corosync configuration yet")
-			continue
-		case m.Members == nil || m.Members.Cluster == nil || m.Members.Cluster.Version != conf.Version:
-			missing = append(missing, m.Host+": /etc/pve/.members shows another configuration version")
-		case !m.Writable || m.Quorum == nil || !m.Quorum.Quorate:
-			missing = append(missing, m.Host+": not quorate")
+		missing = append(missing, m.LacksToRun(conf)...)
+		if m.Conf == nil || m.Conf.Version != conf.Version {
+			continue // its links are those of another configuration
 		}
 		for _, problem := range unconnected(m, conf, conf.LinkNumbers()) {
 			missing = append(missing, m.Host+": "+problem)

@@ -212,13 +212,11 @@ func (v siteView) whole(members []pve.NodeState, pending []string) (found findin
 	conf := pve.NewestConf(members)
 	for _, m := range members {
 		for _, f := range m.MembershipFindings(conf, lists.Without(m.Peers(members, conf), slices.Concat(pending, v.absent)...)) {
-			switch unseen := pve.HostOf(v.states, f.Subject); {
+			switch {
 			case f.Check == pve.CheckQuorum && len(pending) > 0:
 				continue
-			case f.Check == pve.CheckMembership && slices.Contains(hostsOf(v.states), unseen):
-				f.Fault = pve.MembershipProblem(unseen)
 			case f.Check == pve.CheckMembership:
-				f.Fault = pve.OfflineProblem(unseen)
+				f.Fault = pve.AbsenceProblem(v.states, f.Subject)
 			case f.IsStaleCopy():
 				f.Severity = pve.Warning
 			}

@@ -16,7 +16,7 @@ func TestWhichNodesCannotCreateACluster(t *testing.T) {
 		"user id 1000":       func(s *pve.NodeState) { s.UID = 1000 },
 		"is not installed":   func(s *pve.NodeState) { s.Packages = nil },
 		`hostname is "pve"`:  func(s *pve.NodeState) { s.Hostname = "pve" },
-		"cannot be written":  func(s *pve.NodeState) { s.Writable = false },
+		"not writable":       func(s *pve.NodeState) { s.Writable = false },
 	} {
 		first := pve.NodeState{
 			Host: "pve1", Hostname: "pve1", Mounted: true, Writable: true, Packages: map[string]string{"pve-manager": "9.1.4"},

@@ -70,14 +70,11 @@ func (v *removal) proved(ctx context.Context, t module.Target) error {
 			}
 			conf := pve.NewestConf(members)
 			for _, m := range members {
-				_, listed := m.Conf.Node(node)
-				switch {
-				case listed:
+				if _, listed := m.Conf.Node(node); listed {
 					return fmt.Errorf("%s: /etc/pve/corosync.conf still has %s", m.Host, node)
-				case m.Conf.Version != conf.Version || !m.ConfsEqual:
-					return fmt.Errorf("%s: the node does not have the latest corosync configuration yet", m.Host)
-				case !m.Writable || m.Quorum == nil || !m.Quorum.Quorate:
-					return fmt.Errorf("%s: not quorate (check: pvecm status)", m.Host)
+				}
+				if err := unmet(m.Lacks(conf)); err != nil {
+					return err
 				}
 			}
 			return nil

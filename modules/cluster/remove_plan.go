@@ -74,7 +74,7 @@ func (v *removal) online(name string) bool { return pve.SeenBy(pve.Witnesses(v.m
 
 // actor is the member by which the node is removed.
 func (v *removal) actor() (pve.NodeState, bool) {
-	return lists.Find(v.members, func(m pve.NodeState) bool { return m.Mounted && m.Writable && m.Quorum != nil && m.Quorum.Quorate })
+	return lists.Find(v.members, pve.NodeState.IsQuorate)
 }
 
 // ballot counts the votes of a cluster of these nodes.

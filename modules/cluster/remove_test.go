@@ -141,7 +141,7 @@ func TestARemovalIsRefused(t *testing.T) {
 		},
 		"a member runs with the old file": {
 			Given: canned.After(`delnode`, canned.Read("localconf@pve3", confOf(3, ""))),
-			Fails: "does not have the latest corosync configuration",
+			Fails: "/etc/corosync/corosync.conf is not the same",
 		},
 		"a member has gone with it": {
 			Given: canned.After(`delnode`, canned.Silent("pve3")),

@@ -236,10 +236,7 @@ const lrmAge = 30 * time.Second
 // votesOf counts the votes of a cluster as its members see them.
 func votesOf(states []pve.NodeState, cluster string) pve.Ballot {
 	members := pve.MembersOf(states, cluster)
-	online := func(name string) bool {
-		return slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Writable && m.Members.Online(name) })
-	}
-	return failure.BallotOf(members, online)
+	return failure.BallotOf(members, pve.SeenBy(pve.WithQuorum(members)))
 }
 
 // refuseUnhealthy refuses the problems of the cluster that are not accepted.

@@ -124,8 +124,7 @@ func look(ctx context.Context, t module.Target, also ...transport.Command) (*wor
 		w.coming = "earlier tasks change the cluster first"
 		w.noNewGuests = !forecast.Of(t).AnyFor(forecast.Need{Thing: traits.Guest})
 	}
-	quorate := slices.ContainsFunc(members, func(m pve.NodeState) bool { return m.Writable })
-	if !quorate && len(planned) > 0 {
+	if len(pve.WithQuorum(members)) == 0 && len(planned) > 0 {
 		// There is no cluster yet, or its making was cut off and an earlier task finishes it.
 		w.actor = planned[0]
 	} else if err := w.read(ctx, t, members, also); err != nil {
@@ -149,10 +148,7 @@ func placesBy(mode ha.Mode, s *ha.State) bool {
 func (w *world) read(ctx context.Context, t module.Target, members []pve.NodeState, also []transport.Command) error {
 	var failed []error
 	var out []string
-	for _, m := range members {
-		if !m.Writable {
-			continue
-		}
+	for _, m := range pve.WithQuorum(members) {
 		if !t.Selected(m.Host) {
 			out = append(out, m.Host)
 			continue

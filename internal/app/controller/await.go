@@ -12,6 +12,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/journal"
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/plan/nodestate"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -166,13 +167,10 @@ func stillAway(states []pve.NodeState, host string) string {
 		return "has not shut down yet"
 	case node.Conf == nil && node.LocalConf == nil:
 		return ""
-	case !node.Writable || node.Quorum == nil || !node.Quorum.Quorate:
-		return notRejoined
 	}
-	for _, s := range states {
-		if s.Err == nil && s.Writable && s.ClusterName() == node.ClusterName() && !s.Members.Online(node.Hostname) {
-			return notRejoined
-		}
+	members := lists.Filter(states, func(s pve.NodeState) bool { return s.ClusterName() == node.ClusterName() })
+	if !node.IsQuorate() || !node.Members.Online(node.Hostname) || pve.IsOffline(node.Hostname, members) {
+		return notRejoined
 	}
 	return ""
 }

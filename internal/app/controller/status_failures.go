@@ -57,7 +57,7 @@ func (m *Monitor) predictFailures(ctx context.Context, s *monitoredSite, cluster
 func readFailureModel(
 	ctx context.Context, connect connectPrefetch, cluster *inventory.Cluster, members []pve.NodeState, askCeph bool,
 ) (failure.Cluster, error) {
-	quorate := lists.Filter(members, func(s pve.NodeState) bool { return s.Writable })
+	quorate := pve.WithQuorum(members)
 	hosts := lists.Map(quorate, func(s pve.NodeState) string { return s.Host })
 	if len(hosts) == 0 {
 		return failure.Cluster{}, errors.New("no reachable member has quorum")

@@ -12,7 +12,7 @@ const linksLook = "corosync-cfgtool -n"
 // links looks at corosync's links between the nodes that stay.
 func (f Facts) links(o Options) Verdict {
 	const want = "every corosync link connected between the remaining nodes"
-	nodes := lists.Filter(f.witnesses(o), func(s pve.NodeState) bool { return s.Err == nil })
+	nodes := f.answering(o)
 	bad := f.unreportedLinks(nodes)
 	// The node's own view tells which end has lost a link.
 	nodes = append(nodes, lists.Filter(f.States, func(s pve.NodeState) bool { return s.Host == f.Node && s.Writable })...)

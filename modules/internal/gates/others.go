@@ -26,17 +26,13 @@ func (f Facts) inMaintenance(name string) bool {
 // Absent names the problems of the other members that are down or do not answer, by their names in the cluster.
 func (f Facts) Absent(away []string) map[string]checks.Problem {
 	absent := map[string]checks.Problem{}
-	for _, name := range slices.Concat(f.Offline, f.down(Options{Away: away})) {
-		absent[name] = pve.OfflineProblem(f.hostOf(name))
-	}
 	for _, s := range f.States {
-		_, down := absent[s.Name()]
-		switch {
-		case down && s.Err == nil:
-			absent[s.Name()] = pve.MembershipProblem(s.Host)
-		case !down && s.Err != nil && s.Host != f.Node:
+		if s.Err != nil && s.Host != f.Node {
 			absent[s.Name()] = pve.UnreachableProblem(s.Host)
 		}
+	}
+	for _, name := range slices.Concat(f.Offline, f.down(Options{Away: away})) {
+		absent[name] = pve.AbsenceProblem(f.States, name)
 	}
 	return absent
 }

@@ -63,25 +63,23 @@ func (f Facts) witnesses(o Options) []pve.NodeState {
 	})
 }
 
+// answering are the witnesses that could be read.
+func (f Facts) answering(o Options) []pve.NodeState {
+	return lists.Filter(f.witnesses(o), func(s pve.NodeState) bool { return s.Err == nil })
+}
+
 // down are the other nodes that a quorate node sees offline.
 func (f Facts) down(o Options) []string {
 	conf := f.conf()
 	if conf == nil {
 		return nil
 	}
+	others := lists.Without(conf.Names(), f.own())
 	if f.besideSpare() {
-		return slices.DeleteFunc(conf.Names(), func(name string) bool { return name == f.own() })
+		return others
 	}
-	var out []string
-	for _, name := range conf.Names() {
-		offline := func(s pve.NodeState) bool {
-			return s.Err == nil && s.Writable && s.Host != f.Node && !slices.Contains(o.Away, s.Host) && s.Name() != name && !s.Members.Online(name)
-		}
-		if name != f.own() && slices.ContainsFunc(f.States, offline) {
-			out = append(out, name)
-		}
-	}
-	return out
+	observers := lists.Filter(f.States, func(s pve.NodeState) bool { return s.Host != f.Node && !slices.Contains(o.Away, s.Host) })
+	return lists.Filter(others, func(name string) bool { return pve.IsOffline(name, observers) })
 }
 
 // disagreement says what keeps the nodes that stay from agreeing on a quorate cluster; "" if they do.
@@ -95,7 +93,7 @@ func (f Facts) disagreement(staying []pve.NodeState) string {
 			return "corosync on " + s.Host + ": " + s.Unread["quorum"]
 		case s.Quorum == nil:
 			return "corosync is not responding on " + s.Host
-		case !s.Quorum.Quorate || !s.Writable:
+		case !s.IsQuorate():
 			return s.Host + " is not quorate"
 		case first == nil:
 			first = &staying[i]
@@ -185,8 +183,7 @@ func (f Facts) lostToItsPeer() bool {
 		return false
 	}
 	q := peers[0].Quorum
-	ownQuorate := slices.ContainsFunc(f.States, func(s pve.NodeState) bool { return s.Writable })
-	return q != nil && !q.Quorate && len(q.Members) == 1 && !ownQuorate
+	return q != nil && !q.Quorate && len(q.Members) == 1 && len(pve.WithQuorum(f.States)) == 0
 }
 
 // VotesOf are the votes as a node counts them.

@@ -147,46 +147,34 @@ type well struct {
 	o WellOptions
 }
 
-// others are the nodes that can be asked about the node: all but those under way, and those that do not answer anyway.
-func (w well) others() []pve.NodeState {
-	return slices.DeleteFunc(w.f.witnesses(Options{Away: w.o.Away}), func(s pve.NodeState) bool { return s.Err != nil })
-}
+// others are the nodes that can be asked about the node.
+func (w well) others() []pve.NodeState { return w.f.answering(Options{Away: w.o.Away}) }
 
 func (w well) pmxcfs() Verdict {
-	var bad faults
-	switch s, problem := w.f.ownState(), (checks.Problem{Check: "pmxcfs", Node: w.f.Node}); {
-	case !s.Mounted:
-		bad.add(problem, "/etc/pve is not mounted")
-	case !s.Writable:
-		bad.add(problem, "/etc/pve is mounted but not writable: the node is not quorate")
-	}
-	return bad.verdict(WellPmxcfs, "mounted and writable", "/etc/pve mounted and writable", "stat /etc/pve/local; journalctl -u pve-cluster", "")
+	return faultsOf(w.f.ownState().PmxcfsFindings()).verdict(WellPmxcfs, "mounted and writable", "/etc/pve mounted and writable", "", "")
 }
 
 // membership wants the node online for all others, and everybody with the same configuration and votes.
 func (w well) membership() Verdict {
 	const want, look = "the node seen as online by all other nodes, with the same configuration and votes", "cat /etc/pve/.members; corosync-quorumtool -s"
-	name, self, others := w.f.own(), w.f.ownState(), w.others()
-	var bad []string
+	self, others := w.f.ownState(), w.others()
+	nodes := append(slices.Clone(others), self)
 	var all faults
 	for _, gone := range lists.Without(w.f.down(Options{Away: w.o.Away}), w.f.namesIn(w.o.Away)...) {
 		all.add(w.f.Absent(w.o.Away)[gone], gone+" is down")
 	}
+	conf := pve.NewestConf(nodes)
+	bad := self.Lacks(conf, lists.Map(others, pve.NodeState.Name)...)
 	for _, s := range others {
-		switch {
-		case !s.Members.Online(name):
-			bad = append(bad, s.Host+" does not see the node online")
-		case s.Conf == nil || self.Conf == nil || s.Conf.Version != self.Conf.Version || s.ConfSum != self.ConfSum:
-			bad = append(bad, s.Host+" has a different corosync.conf")
-		}
+		s.ConfsEqual = true // another node's local copy does not count against this node
+		bad = append(bad, s.Lacks(conf, self.Name())...)
 	}
-	for _, f := range self.MembershipFindings(self.Conf, lists.Map(others, pve.NodeState.Name)) {
-		if f.Check != pve.CheckQuorum { // the votes are compared below
-			bad = append(bad, f.Saw)
-		}
-	}
-	if why := w.f.disagreement(append(slices.Clone(others), self)); why != "" && len(bad) == 0 {
+	switch why := w.f.disagreement(nodes); {
+	case len(bad) > 0:
+	case why != "":
 		bad = append(bad, why)
+	case slices.ContainsFunc(others, func(s pve.NodeState) bool { return s.ConfSum != self.ConfSum }):
+		bad = append(bad, "the nodes have different files corosync.conf of the same version")
 	}
 	if len(others) == 0 && !w.f.besideSpare() {
 		bad = append(bad, "no other node can be queried")

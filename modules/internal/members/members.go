@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 )
@@ -121,13 +122,7 @@ func LeftOut(gate string, nodes []string) module.Refusals {
 }
 
 func writable(states []pve.NodeState) []string {
-	var out []string
-	for _, s := range states {
-		if s.Err == nil && s.Mounted && s.Writable {
-			out = append(out, s.Host)
-		}
-	}
-	return out
+	return lists.Map(pve.WithQuorum(states), func(s pve.NodeState) string { return s.Host })
 }
 
 // Online reports whether a node is one of the cluster and can be reached.
