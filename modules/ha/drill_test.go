@@ -25,7 +25,8 @@ func TestCorosyncIsStoppedOnlyWhereTheWatchdogWatches(t *testing.T) {
 		"the LRM is idle":          {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "wait_for_agent_lock", Time: now} }, saw: `in state "wait_for_agent_lock"`},
 		"the LRM is silent":        {change: func(w *world, _ *watchState) { w.LRMs["pve3"] = ha.LRM{State: "active", Time: now.Add(-time.Minute)} }, saw: "has not updated its status for 1m"},
 		"the LRM is not known":     {change: func(w *world, _ *watchState) { delete(w.LRMs, "pve3") }, saw: `in state ""`},
-		"the time is not known":    {change: func(w *world, _ *watchState) { w.Now = time.Time{} }, saw: "has not updated its status for"},
+		"the time is not known":    {change: func(w *world, _ *watchState) { w.Now = time.Time{} }, saw: "clock cannot be read"},
+		"the clock was set back":   {change: func(w *world, _ *watchState) { w.Now = now.Add(-time.Hour) }, saw: "in the future"},
 		"it could not be read":     {err: errors.New("no answer"), saw: "cannot read the node's watchdog state: no answer"},
 		"systemd has the watchdog": {change: func(_ *world, d *watchState) { d.systemd = "RuntimeWatchdogSec=20" }, saw: "systemd uses the watchdog"},
 	} {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/base/secret"
@@ -21,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/boot"
 	"github.com/pxrun/pxrun/internal/pve/failure"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
@@ -213,6 +213,7 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	lrm, known := w.LRMs[node]
 	// After a maintenance, an LRM stays in that state for as long as it has services, and holds its watchdog (pve-ha-manager 5.2.0, LRM.pm, work).
 	returned := lrm.State == "maintenance" && lrm.Mode == "active" && len(w.startedOn(node)) > 0
+	silence := ha.Silence(lrm.Time, w.Now, ha.WritesWithin)
 	switch refusal := dog.refusal(node); {
 	case err != nil:
 		r.Saw = "cannot read the node's watchdog state: " + err.Error()
@@ -220,8 +221,10 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 		r.Saw = refusal.Saw
 	case !known || lrm.State != "active" && !returned:
 		r.Saw = fmt.Sprintf("the node's LRM is in state %q, in which it does not arm the watchdog", lrm.State)
-	case w.Now.IsZero() || w.Now.Sub(lrm.Time) > lrmAge:
-		r.Saw = "the node's LRM has not updated its status for " + humanize.Span(w.Now.Sub(lrm.Time).Round(time.Second))
+	case w.Now.IsZero():
+		r.Saw = "cannot check the status of the node's LRM: the cluster's clock cannot be read"
+	case silence != "":
+		r.Saw = "the node's LRM " + silence
 	case !dog.armed:
 		r.Saw = "the node's watchdog is not armed: /run/watchdog-mux.active does not exist"
 	default:
@@ -229,9 +232,6 @@ func (w *world) fencesItself(node string, dog watchState, err error) *module.Ref
 	}
 	return r
 }
-
-// lrmAge is the age from which an LRM's word is old: it writes every ten seconds (reference §5.4).
-const lrmAge = 30 * time.Second
 
 // votesOf counts the votes of a cluster as its members see them.
 func votesOf(states []pve.NodeState, cluster string) pve.Ballot {

@@ -47,7 +47,6 @@ type evacuation struct {
 // minutes to come up when one has died (reference §5.5, §5.6).
 const (
 	takeUpWithin = 4 * time.Minute
-	lrmFresh     = 30 * time.Second
 	// haEvery is the longest pause between two looks at the HA manager: a node's turn waits for it four times.
 	haEvery = 200 * time.Millisecond
 	// vainTries are how often it may fail to move a guest: it would go on forever.
@@ -368,11 +367,8 @@ func (f *evacuation) writes(ctx context.Context, t module.Target, s *ha.State) e
 	if now == 0 {
 		return fmt.Errorf("the state of the HA agent is unknown: the node's clock could not be read "+look, f.node)
 	}
-	switch age := time.UnixMilli(now).Sub(s.LRMs[f.node].Time); {
-	case age > lrmFresh:
-		return fmt.Errorf("the node's HA agent has not updated its status for %s "+look, humanize.Span(age.Round(time.Second)), f.node)
-	case age < -lrmFresh:
-		return fmt.Errorf("the HA agent's status is dated %s in the future: the node's clock was set back "+look, humanize.Span((-age).Round(time.Second)), f.node)
+	if why := ha.Silence(s.LRMs[f.node].Time, time.UnixMilli(now), ha.WritesWithin); why != "" {
+		return fmt.Errorf("the node's HA agent %s "+look, why, f.node)
 	}
 	return nil
 }

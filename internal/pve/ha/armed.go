@@ -4,12 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 )
-
-// writesWithin is how old the status of an HA daemon can be that still runs: it writes every ten seconds.
-// ha-manager status has the same limit.
-const writesWithin = 30 * time.Second
 
 // Armed says why a node may reset itself when it loses quorum; "" if none would. The master and every agent that is
 // not idle hold a watchdog, and keep it for some minutes after the last resource is removed.
@@ -20,11 +15,11 @@ func (s *State) Armed() string {
 	if len(s.Resources) > 0 {
 		return "HA manages " + slices.MinFunc(s.Resources, func(a, b Resource) int { return cmp.Compare(a.SID, b.SID) }).SID
 	}
-	if m := s.Manager; m != nil && s.Now.Sub(m.Time) < writesWithin {
+	if m := s.Manager; m != nil && s.Now.Sub(m.Time) < WritesWithin {
 		return "the HA master on " + m.Master + " is still active"
 	}
 	for _, node := range slices.Sorted(maps.Keys(s.LRMs)) {
-		if lrm := s.LRMs[node]; lrm.State != "wait_for_agent_lock" && s.Now.Sub(lrm.Time) < writesWithin {
+		if lrm := s.LRMs[node]; lrm.State != "wait_for_agent_lock" && s.Now.Sub(lrm.Time) < WritesWithin {
 			return "the HA agent on " + node + " is still active"
 		}
 	}
@@ -41,11 +36,11 @@ func (s *State) ArmedOn(node string) string {
 	switch {
 	case len(s.Unread) > 0:
 		return "the HA state cannot be read"
-	case lrm.State != "wait_for_agent_lock" && s.Now.Sub(lrm.Time) < writesWithin:
+	case lrm.State != "wait_for_agent_lock" && s.Now.Sub(lrm.Time) < WritesWithin:
 		return "the HA agent on " + node + " is active"
 	case m != nil && m.Disarmed != "":
 		return ""
-	case m != nil && m.Master == node && s.Now.Sub(m.Time) < writesWithin:
+	case m != nil && m.Master == node && s.Now.Sub(m.Time) < WritesWithin:
 		return "the HA master on " + node + " is active"
 	}
 	for _, r := range s.Resources {

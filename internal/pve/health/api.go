@@ -1,8 +1,6 @@
 package health
 
 import (
-	"slices"
-
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/function"
 )
@@ -11,8 +9,7 @@ import (
 // finding would refuse the update or rollback that repairs it.
 func (r *Report) deadAPI(n Node) {
 	api := function.Named(function.API)
-	stopped := slices.ContainsFunc(api.Units, func(unit string) bool { return !n.Units[unit].Running() })
-	if stopped || !n.Mounted {
+	if len(n.ServiceFindings(api.Units)) > 0 || !n.Mounted {
 		return
 	}
 	if result := function.ResultOf(api.Name, n.answers); result.Failure != "" && !result.Unclear {

@@ -7,12 +7,10 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/humanize"
+	"github.com/pxrun/pxrun/internal/base/wallclock"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 )
-
-// stale is the age from which the word of an HA daemon counts as old: they write every ten seconds.
-const stale = 30 * time.Second
 
 // Takeover is how long another CRM may need to become the master.
 const Takeover = 3 * time.Minute
@@ -47,36 +45,33 @@ func (r *Report) haDaemons(s *ha.State, members []pve.NodeState) {
 	if len(s.Resources) == 0 || s.Now.IsZero() {
 		return
 	}
-	switch {
-	case s.Manager == nil:
+	// Now is the time of one node, so a later status only shows that the clocks differ.
+	silence := func(written time.Time) string {
+		return ha.Silence(written, wallclock.Later(s.Now, written), ha.WritesWithin)
+	}
+	if s.Manager == nil {
 		r.add(pve.Finding{
 			Severity: pve.Critical, Check: "ha", Fault: pve.HAProblem("master"), Saw: "guests are managed by HA, but no CRM has ever run",
 			Look: "systemctl status pve-ha-crm", Remedy: "systemctl enable --now pve-ha-crm pve-ha-lrm (run this on each node)",
 		})
-	case s.Now.Sub(s.Manager.Time) > stale:
+	} else if why := silence(s.Manager.Time); why != "" {
 		follows := pve.CauseOf(r.Lost, s.Manager.Master)
 		if r.Stale != "" && !r.Quorate {
 			follows = pve.CauseQuorum
 		}
 		r.add(pve.Finding{
-			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: fmt.Sprintf("the HA master has not updated its status for %s", humanize.Span(s.Now.Sub(s.Manager.Time).Round(time.Second))),
+			Severity: pve.Critical, Node: s.Manager.Master, Check: "ha", Follows: follows, Saw: "the HA master " + why,
 			Look: "ha-manager status; systemctl status pve-ha-crm", Remedy: "if the HA master is down, another node takes over within two minutes",
 			Fault: pve.HAProblem("master"), Passing: s.Now.Sub(s.Manager.Time) < Takeover,
 		})
 	}
-	for _, m := range members {
-		l, there := s.LRMs[m.Hostname]
-		if !m.Writable || there && s.Now.Sub(l.Time) <= stale {
-			continue
+	for _, m := range pve.WithQuorum(members) {
+		if why := silence(s.LRMs[m.Hostname].Time); why != "" {
+			r.add(pve.Finding{
+				Severity: pve.Critical, Node: m.Host, Check: "ha", Saw: "the LRM " + why, Look: "systemctl status pve-ha-lrm",
+				Remedy: "systemctl enable --now pve-ha-lrm; never stop watchdog-mux", Fault: pve.LRMProblem(m.Host),
+			})
 		}
-		saw := "the LRM has never reported its status"
-		if there {
-			saw = fmt.Sprintf("the LRM has not updated its status for %s", humanize.Span(s.Now.Sub(l.Time).Round(time.Second)))
-		}
-		r.add(pve.Finding{
-			Severity: pve.Critical, Node: m.Host, Check: "ha", Saw: saw, Look: "systemctl status pve-ha-lrm",
-			Remedy: "systemctl enable --now pve-ha-lrm; never stop watchdog-mux", Fault: pve.LRMProblem(m.Host),
-		})
 	}
 }
 

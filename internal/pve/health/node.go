@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -104,21 +105,15 @@ func (r *Report) watchdog(n Node, l *Load) {
 	}
 }
 
-// down reports whether it has been told already that a service does not run.
-func (r *Report) down(host, unit string) bool {
-	return slices.ContainsFunc(r.Nodes, func(n pve.NodeReport) bool {
-		running, known := n.Services[unit]
-		return n.Name == host && known && !running
-	})
-}
-
 func (r *Report) failedUnits(n Node) {
 	text, err := n.text("h_failed")
 	if err != nil {
 		return
 	}
+	expected := pve.ExpectedServices(cmp.Or(n.Conf, n.LocalConf))
 	failed := slices.DeleteFunc(FailedUnits(text), func(unit string) bool {
-		return r.down(n.Host, strings.TrimSuffix(unit, ".service"))
+		service := strings.TrimSuffix(unit, ".service")
+		return slices.Contains(expected, service) && n.IsDown(service) // the check of services reports it
 	})
 	for _, unit := range failed {
 		f := pve.FailedUnitFinding(n.Host, unit)

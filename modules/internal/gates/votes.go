@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
-	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -230,9 +229,9 @@ func unread(s *ha.State, name string) string {
 // managerAge is the age from which the HA master counts as dead: it writes every ten seconds.
 const managerAge = time.Minute
 
-// age is how old a timestamp is that a daemon on a node has written, by that node's own clock: by that of another, which is wrong, a dead
-// daemon could look alive. Of a node that tells no time the most is taken that the others' clocks say.
-func (f Facts) age(node string, written time.Time) time.Duration {
+// clockOf is the time against which the status of a daemon on a node is judged: by the clock of another node, which is wrong, a dead
+// daemon could look alive. For a node that tells no time, it is the latest time of the others.
+func (f Facts) clockOf(node string) time.Time {
 	now := f.stateOf(f.hostOf(node)).Time
 	if now.IsZero() {
 		now = f.HA.Now
@@ -242,18 +241,7 @@ func (f Facts) age(node string, written time.Time) time.Duration {
 			}
 		}
 	}
-	return now.Truncate(time.Second).Sub(written)
-}
-
-// silence is what is wrong with the age of a daemon's timestamp; "" if it is no older than a limit, and not of the future.
-func silence(age, limit time.Duration) string {
-	switch {
-	case age > limit:
-		return "has not updated its status for " + humanize.Span(age.Round(time.Second))
-	case age < -limit:
-		return "has a status dated " + humanize.Span((-age).Round(time.Second)) + " in the future because the node's clock was set back: cannot determine whether it is running"
-	}
-	return ""
+	return now.Truncate(time.Second)
 }
 
 // ha looks whether the HA manager is at work on something else.
@@ -279,11 +267,11 @@ func (f Facts) ha(o Options) Verdict {
 // managerFaults are those that the status of the HA master shows.
 func (f Facts) managerFaults(o Options) (bad faults) {
 	m := f.HA.Manager
-	age := f.age(m.Master, m.Time)
-	if why := silence(age, managerAge); len(f.HA.Resources) > 0 && why != "" {
+	now := f.clockOf(m.Master)
+	if why := ha.Silence(m.Time, now, managerAge); len(f.HA.Resources) > 0 && why != "" {
 		answers := !f.stateOf(f.hostOf(m.Master)).Time.IsZero() // otherwise another node is about to take over
 		present := answers && !slices.Contains(f.namesIn(o.Away), m.Master)
-		awaitsLock := age > 0 && age < health.Takeover // as after a reset, which the node's own lock outlasts
+		awaitsLock := now.After(m.Time) && now.Sub(m.Time) < health.Takeover // as after a reset, which the node's own lock outlasts
 		bad.add(pve.HAProblem("master"), "the HA master "+m.Master+" "+why).standing = present && !awaitsLock
 	}
 	if m.Disarmed != "" {
@@ -316,7 +304,7 @@ func (f Facts) deadAgents(o Options) (out faults) {
 	for _, s := range f.witnesses(o) {
 		lrm, known := f.HA.LRMs[s.Name()]
 		if name := s.Name(); known && busy[name] && s.Err == nil {
-			if why := silence(f.age(name, lrm.Time), managerAge); why != "" {
+			if why := ha.Silence(lrm.Time, f.clockOf(name), managerAge); why != "" {
 				out.add(pve.LRMProblem(s.Host), "the HA agent of "+name+" "+why).standing = true
 			}
 		}

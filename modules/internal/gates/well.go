@@ -15,6 +15,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
 	"github.com/pxrun/pxrun/internal/pve/frame"
+	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/health"
 	"github.com/pxrun/pxrun/internal/pve/major"
 	"github.com/pxrun/pxrun/internal/pve/storage"
@@ -198,9 +199,6 @@ func (w well) services() Verdict {
 	return bad.verdict(WellServices, strings.Join(services, ", "), "all services of Proxmox VE active", "", "")
 }
 
-// lrmLimit is the age from which an LRM counts as dead: it writes every ten seconds (reference §5.4).
-const lrmLimit = 30 * time.Second
-
 func (w well) lrm() Verdict {
 	const want, look = "a current status from the node's HA agent (LRM)", "ha-manager status; systemctl status pve-ha-lrm"
 	const unit = "pve-ha-lrm"
@@ -208,13 +206,9 @@ func (w well) lrm() Verdict {
 	if w.f.HA == nil {
 		return closed(WellLRM, "no other quorate node could report the HA agent's status", want, look, "").about(problem)
 	}
-	lrm, known := w.f.HA.LRMs[w.f.own()]
-	why := silence(w.f.age(w.f.own(), lrm.Time), lrmLimit)
-	if !known {
-		why = "has not written a status"
-	}
+	lrm := w.f.HA.LRMs[w.f.own()]
 	var bad faults
-	if why != "" {
+	if why := ha.Silence(lrm.Time, w.f.clockOf(w.f.own()), ha.WritesWithin); why != "" {
 		bad.add(problem, "the HA agent "+why).old = stopped(w.o.Before.state.Units[unit]) && !w.f.ownState().Units[unit].Running()
 	}
 	return bad.verdict(WellLRM, fmt.Sprintf("%s (%s)", lrm.State, lrm.Mode), want, look, "")
