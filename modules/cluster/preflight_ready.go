@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -168,9 +167,8 @@ func (n readyNode) storages(full int64) (found findings) {
 	if unread := forms.EssentialUnreadIn(n.unlisted); unread != nil {
 		return pve.WithUnread(nil, n.host, unread)
 	}
-	_, late := errors.AsType[*transport.TimeoutError](n.unlisted)
 	for _, f := range n.local().UnusableStorages(n.states, n.unlisted) {
-		if n.unlisted != nil && !late {
+		if n.unlisted != nil && !storage.TimedOut(n.unlisted) {
 			f.Fault.Causes = append(f.Fault.Causes, checks.Problem{Check: function.Check, Node: n.host, Subject: function.API})
 		}
 		found.adopt(checkStorages, "every storage of the node active", f)

@@ -2,7 +2,6 @@ package health
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -10,7 +9,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/storage"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // StorageConfigRead lets Local name a share as its storage, wherever it is mounted.
@@ -51,7 +49,7 @@ func (l Local) UnusableStorages(states []storage.State, unlisted error) (found [
 			Saw: saw, Look: "pvesm status", Remedy: "fix the storage, or disable it",
 		})
 	}
-	if _, late := errors.AsType[*transport.TimeoutError](unlisted); late {
+	if storage.TimedOut(unlisted) {
 		for _, f := range l.Findings() {
 			if f.Check == CheckShares {
 				add(f.Problem().Subject, hangs)

@@ -35,6 +35,11 @@ func faultsOf(found []pve.Finding) faults {
 	return lists.Map(found, func(f pve.Finding) fault { return fault{problem: f.Problem(), saw: f.Saw, look: f.Look, fix: f.Remedy} })
 }
 
+// closedBy is the verdict for one such finding, whose check is its gate.
+func closedBy(f pve.Finding, want string) Verdict {
+	return closed(f.Check, f.Saw, want, f.Look, f.Remedy).about(f.Problem())
+}
+
 // since marks the faults whose problems a node already had.
 func (all faults) since(before []pve.Finding) faults {
 	for i, f := range all {

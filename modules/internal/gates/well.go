@@ -99,13 +99,12 @@ func localVerdicts(f Facts, before Baseline) (verdicts []Verdict) {
 	const want = "no severe problem, and no new problem since the drain"
 	stopping, tolerated := health.LocalOf(f.Node, f.Own).Since(before.local)
 	for _, found := range stopping {
-		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem())
+		v := closedBy(found, want)
 		v.Lasting = found.Check == WellReloads // Nothing repeats a reload.
 		verdicts = append(verdicts, v)
 	}
 	for _, found := range tolerated {
-		v := closed(found.Check, found.Saw, want, found.Look, found.Remedy).about(found.Problem())
-		verdicts = append(verdicts, overridden(v, NotNew))
+		verdicts = append(verdicts, overridden(closedBy(found, want), NotNew))
 	}
 	return verdicts
 }
