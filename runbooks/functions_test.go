@@ -47,6 +47,7 @@ func TestFunctions(t *testing.T) {
 		`element(["a", "b"], 3)`: `"b"`, `flatten([[1], [2, [3]]])`: `[1,2,3]`, `index(["a", "b"], "b")`: `1`, `keys({ b = 1, a = 2 })`: `["a","b"]`,
 		`values({ b = 1, a = 2 })`: `[2,1]`, `length("héé")`: `3`, `length([1, 2])`: `2`, `length({ a = 1 })`: `1`, `lookup({ a = 1 }, "b", 5)`: `5`,
 		`lookup({ a = 1 }, "a")`: `1`, `lookup(tomap({ a = "x" }), "b", "y")`: `"y"`, `merge({ a = 1 }, { b = 2 })`: `{"a":1,"b":2}`,
+		`range(0)`: `[]`, `range(-2)`: `[0,-1]`, `range(1.5)`: `[0,1]`, `range(1, 3)`: `[1,2]`, `range(1024)[1023]`: `1023`,
 		`range(3)`: `[0,1,2]`, `reverse([1, 2])`: `[2,1]`, `setintersection(["a", "b"], ["b"])`: `["b"]`, `setproduct(["a"], ["x", "y"])`: `[["a","x"],["a","y"]]`,
 		`setsubtract(["a", "b"], ["b"])`: `["a"]`, `setunion(["a"], ["b"])`: `["a","b"]`, `slice(["a", "b", "c"], 1, 2)`: `["b"]`, `sort(["b", "a"])`: `["a","b"]`,
 		`zipmap(["a"], [1])`: `{"a":1}`, `one([])`: `null`, `one(["a"])`: `"a"`, `alltrue([true, false])`: `false`, `anytrue([true, false])`: `true`, `alltrue([])`: `true`,

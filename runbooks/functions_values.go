@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"math/big"
 	"net/url"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -122,6 +124,30 @@ func elements(v cty.Value) ([]cty.Value, error) {
 	}
 	return v.AsValueSlice(), nil
 }
+
+// longestRange is the most numbers that stdlib.RangeFunc returns.
+const longestRange = 1024
+
+var firstNumbers = sync.OnceValue(func() []cty.Value {
+	all, _ := stdlib.Range(cty.NumberIntVal(longestRange)) // within its limit
+	return all.AsValueSlice()
+})
+
+// rangeFunc is stdlib.RangeFunc, except that the lists of range(n) share their numbers. Nested loops make many such lists.
+var rangeFunc = function.New(&function.Spec{
+	Description:  stdlib.RangeFunc.Description(),
+	VarParam:     stdlib.RangeFunc.VarParam(),
+	Type:         function.StaticReturnType(cty.List(cty.Number)),
+	RefineResult: (*cty.RefinementBuilder).NotNull,
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		if len(args) == 1 {
+			if n, accuracy := args[0].AsBigFloat().Int64(); accuracy == big.Exact && n > 0 && n <= longestRange {
+				return cty.ListVal(firstNumbers()[:n]), nil
+			}
+		}
+		return stdlib.RangeFunc.Call(args)
+	},
+})
 
 var sumFunc = function.New(&function.Spec{
 	Params: []function.Parameter{anyParam("list")},

@@ -83,6 +83,7 @@ func TestValuesBeyondTheLimitsAreRefused(t *testing.T) {
 		`[typed]`:                                                                   "Value too large",
 		`[deep]`:                                                                    "Nested too deeply",
 		`1e400 * 1e400 * 1e400`:                                                     "Number too large",
+		`[1e-400 * 1e-400 * 1e-400]`:                                                "Number too large",
 	} {
 		_, diags := New(t.Context(), small).Evaluate(parse(t, src), testScope())
 		require.Len(t, diags, 1, src)
@@ -191,4 +192,16 @@ func FuzzPrescanAcceptsNothingThatTheLexerRefuses(f *testing.F) {
 			require.Empty(t, checkTokens(tokens))
 		}
 	})
+}
+
+func TestATupleIsAsLargeAsAWalkThroughItFinds(t *testing.T) {
+	for _, src := range []string{
+		`[]`, `[1, null, lines, [later, hidden], { a = [] }]`, `[for a in range(4) : [for b in range(a) : [b, "x${b}"] if b != 1]]`,
+		`[for a in [] : a]`, `{ for a in ["x", "y"] : a => [a] }`, `[for a in later : a]`, `[true ? [1] : [2]]`,
+	} {
+		m := &meter{budget: New(t.Context(), small)}
+		v, diags := m.run(parse(t, src), testScope())
+		require.Empty(t, diags, src)
+		require.Equal(t, sizeOf(v, small.Memory).bytes, m.held, src)
+	}
 }

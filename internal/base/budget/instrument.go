@@ -1,6 +1,9 @@
 package budget
 
-import "github.com/hashicorp/hcl/v2/hclsyntax"
+import (
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pxrun/pxrun/internal/base/lists"
+)
 
 // element instruments an expression whose value becomes part of another. It is measured even if it is only a reference: ten
 // references to one list are ten lists to whatever converts or prints the result.
@@ -27,7 +30,16 @@ func (m *meter) elements(exprs []hclsyntax.Expression) []hclsyntax.Expression {
 }
 
 func (m *meter) measure(expr hclsyntax.Expression) hclsyntax.Expression {
-	return &measured{around(expr), m}
+	return &measured{ParenthesesExpr: around(expr), meter: m}
+}
+
+// measureTuple is measure for an expression that makes a tuple of the values of items, which are results of element.
+func (m *meter) measureTuple(expr hclsyntax.Expression, items ...hclsyntax.Expression) hclsyntax.Expression {
+	tuple := &measured{ParenthesesExpr: around(expr), meter: m}
+	for _, item := range items {
+		item.(*measured).tuple = tuple
+	}
+	return tuple
 }
 
 // instrument returns a copy of an expression in which every node that builds a value is measured.
@@ -42,8 +54,8 @@ func (m *meter) instrument(expr hclsyntax.Expression) hclsyntax.Expression {
 		return m.measure(&c)
 	case *hclsyntax.TupleConsExpr:
 		c := *e
-		c.Exprs = m.elements(e.Exprs)
-		return m.measure(&c)
+		c.Exprs = lists.Map(e.Exprs, m.element)
+		return m.measureTuple(&c, c.Exprs...)
 	case *hclsyntax.ObjectConsExpr:
 		c := *e
 		c.Items = make([]hclsyntax.ObjectConsItem, len(e.Items))
@@ -54,7 +66,7 @@ func (m *meter) instrument(expr hclsyntax.Expression) hclsyntax.Expression {
 	case *hclsyntax.ForExpr:
 		c := *e
 		c.CollExpr, c.KeyExpr, c.ValExpr, c.CondExpr = m.instrument(e.CollExpr), m.element(e.KeyExpr), m.element(e.ValExpr), m.element(e.CondExpr)
-		return m.measure(&c)
+		return m.measureTuple(&c, c.ValExpr)
 	case *hclsyntax.SplatExpr:
 		c := *e
 		c.Source, c.Each = m.instrument(e.Source), m.element(e.Each)

@@ -82,6 +82,30 @@ func (m *meter) checkTime() {
 type measured struct {
 	hclsyntax.ParenthesesExpr
 	meter *meter
+	// tuple, if set, is the node of whose value this one is an item. Adding the items up spares it a second walk through them.
+	tuple *measured
+	items itemSum
+}
+
+// itemSum is the size of the items that a tuple has received in its present evaluation.
+type itemSum struct {
+	size
+	count int
+}
+
+// sizeOf measures the node's value, and counts it as an item.
+func (n *measured) sizeOf(v cty.Value, limit int64) size {
+	s := size{bytes: elementSize + n.items.bytes, depth: 1 + n.items.depth}
+	if v, _ = v.Unmark(); n.items.count == 0 || !v.Type().IsTupleType() || v.Type().Length() != n.items.count {
+		s = sizeOf(v, limit)
+	}
+	if n.tuple != nil {
+		sum := &n.tuple.items
+		sum.bytes += s.bytes
+		sum.depth = max(sum.depth, s.depth)
+		sum.count++
+	}
+	return s
 }
 
 func (n *measured) UnwrapExpression() hcl.Expression { return n.Expression }
@@ -92,13 +116,14 @@ func (n *measured) Value(scope *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 		return cty.DynamicVal, nil //nolint:nilerr // the meter reports its failure once, at the end
 	}
 	before := m.held
+	n.items = itemSum{}
 	v, diags := n.Expression.Value(scope)
 	if m.failure != nil {
 		return cty.DynamicVal, nil //nolint:nilerr // the meter reports its failure once, at the end
 	}
 	diags = diags[:min(len(diags), maxErrors)]
 	m.held = before
-	s := sizeOf(v, m.budget.limits.Memory-before)
+	s := n.sizeOf(v, m.budget.limits.Memory-before)
 	s.bytes += int64(len(diags)) * errorSize
 	if !m.fits(s, n.SrcRange) {
 		return cty.DynamicVal, nil

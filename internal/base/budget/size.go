@@ -1,6 +1,10 @@
 package budget
 
-import "github.com/zclconf/go-cty/cty"
+import (
+	"math/big"
+
+	"github.com/zclconf/go-cty/cty"
+)
 
 // elementSize is what each value counts besides the bytes of its string.
 const elementSize = 64
@@ -38,8 +42,9 @@ func (s *size) addValue(v cty.Value, depth int, limit int64) {
 	case t == cty.String:
 		s.bytes += int64(len(v.AsString()))
 	case t == cty.Number:
-		exponent := v.AsBigFloat().MantExp(nil)
-		s.hugeNumber = s.hugeNumber || max(exponent, -exponent) > maxExponent
+		s.hugeNumber = s.hugeNumber || isHuge(v)
+	case t.IsListType(), t.IsTupleType():
+		s.addSequence(v, depth+1, limit)
 	case t.IsObjectType():
 		for name := range t.AttributeTypes() { // an iterator would sort the names
 			s.bytes += int64(len(name))
@@ -54,6 +59,28 @@ func (s *size) addValue(v cty.Value, depth int, limit int64) {
 			s.addValue(item, depth+1, limit)
 		}
 	}
+}
+
+// addSequence counts the elements of a list or tuple. An iterator would allocate a number for each index.
+func (s *size) addSequence(v cty.Value, depth int, limit int64) {
+	index := new(big.Float)
+	key := cty.NumberVal(index) // Index does not keep its key, so the key may change.
+	for i, n := 0, v.LengthInt(); i < n && s.bytes <= limit; i++ {
+		index.SetInt64(int64(i))
+		s.addValue(v.Index(key), depth, limit)
+	}
+}
+
+// Most numbers lie between these, and need not be copied to see their exponent.
+var smallNumber, largeNumber = cty.NumberFloatVal(0x1p-64), cty.NumberFloatVal(0x1p64)
+
+// isHuge reports whether a number has too many digits, before or after its point.
+func isHuge(number cty.Value) bool {
+	if number.GreaterThan(smallNumber) == cty.True && number.LessThan(largeNumber) == cty.True {
+		return false
+	}
+	exponent := number.AsBigFloat().MantExp(nil)
+	return max(exponent, -exponent) > maxExponent
 }
 
 // addType counts a value without content by its type, which can be doubled just like a value.
