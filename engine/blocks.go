@@ -168,9 +168,22 @@ func (n *node) isInProcedureOfBlock() bool {
 
 // Tasks lists the tasks of the runbook in their order, also those inside of blocks.
 func (rb *Runbook) Tasks() []*Task {
-	b := &book{byTask: map[*Task]*node{}}
-	b.flatten(rb.Steps, nil)
-	return lists.Map(b.nodes, func(n *node) *Task { return n.task })
+	return appendTasks(nil, rb.Steps)
+}
+
+// appendTasks has the order of book.flatten.
+func appendTasks(tasks []*Task, steps []Step) []*Task {
+	for _, s := range steps {
+		switch s := s.(type) {
+		case *Task:
+			tasks = append(tasks, s)
+		case *Parallel:
+			tasks = appendTasks(tasks, s.Steps)
+		case *Rolling:
+			tasks = appendTasks(appendTasks(tasks, s.Steps), s.Between)
+		}
+	}
+	return tasks
 }
 
 // blockFailures holds the failures so far, by the outermost block around the failed task.

@@ -225,7 +225,7 @@ func (l *loader) loadRunbook(b *hcl.Block, fallback *clusterDecl) {
 	bu.declareOutputs(content, position{}.with(made))
 	bu.hooksDone()
 	for _, check := range bu.checks {
-		if !l.stopped() {
+		if !l.stopped() && l.taskCount <= maxExpandedTasks {
 			check()
 		}
 	}
