@@ -69,13 +69,17 @@ func ofTwoNumbers(f func(a, b float64) float64) lua.LGFunction {
 
 func extreme(beats func(a, b float64) bool) lua.LGFunction {
 	return func(l *lua.LState) int {
-		best := checkNumber(l, 1)
-		for arg := 2; arg <= l.GetTop(); arg++ {
+		best, winner := checkNumber(l, 1), 1
+		for arg, last := 2, l.GetTop(); arg <= last; arg++ {
 			if n := checkNumber(l, arg); beats(n, best) {
-				best = n
+				best, winner = n, arg
 			}
 		}
-		l.Push(lua.LNumber(best))
+		if v := l.Get(winner); is[lua.LNumber](v) {
+			l.Push(v) // a new value would be allocated
+		} else {
+			l.Push(lua.LNumber(best))
+		}
 		return 1
 	}
 }
