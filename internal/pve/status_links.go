@@ -16,9 +16,13 @@ type linkView struct {
 	from, to string
 }
 
+// linkViews lists the links that are down or slow.
 func linkViews(states []NodeState, conf *CorosyncConf) (all []linkView) {
 	for _, s := range states {
 		for _, l := range s.Links {
+			if l.Connected && l.RTT < WarnRTT { // A cluster has thousands of links.
+				continue
+			}
 			peer := fmt.Sprintf("node %d", l.NodeID)
 			if n, member := lists.Find(conf.Nodes, func(n ConfNode) bool { return n.ID == l.NodeID }); member {
 				peer = n.Name

@@ -15,7 +15,11 @@ import (
 // A requirement is a path such as "ids.*.node", in which * stands for all members or elements, and ? follows an optional
 // member. "=a|b" after the path lists the known words, and "=#" requires a number.
 func document(requirements ...string) shape {
+	outline := outlineOf(requirements)
 	return func(text string) (string, string) {
+		if outline.clearlyDescribes(text) {
+			return text, ""
+		}
 		root, source := findJSON(unread.FiniteJSON(text))
 		if source == "" {
 			return text, firstContent(text)

@@ -66,6 +66,14 @@ func (r Read) SectionsOf(guest int) Read {
 	return r.Narrowed(fmt.Sprintf(`sed -nE "/^[a-z]+:[[:space:]]*%d([^0-9]|\$)/,/^\$/p" "$f"`, guest))
 }
 
+// Replacing returns a copy of some reads, in which the read of a name is edited.
+func Replacing(reads []Read, name string, edit func(Read) Read) []Read {
+	reads = slices.Clone(reads)
+	i := slices.IndexFunc(reads, func(r Read) bool { return r.Name == name })
+	reads[i] = edit(reads[i])
+	return reads
+}
+
 // GuestSeconds is the time limit of a read that opens a file of each guest. pmxcfs serves them one at a time.
 const GuestSeconds = 60
 

@@ -124,7 +124,7 @@ func unpack(r transport.Result) (transport.Result, progress) {
 	if err != nil || r.Dropped > 0 {
 		return r, allAnswered // Split reports the error
 	}
-	answers, err := parse(slices.Concat(r.Stdout, missingEnd(marker, r.Exit)))
+	answers, err := parse(append(r.Stdout, missingEnd(marker, r.Exit)...))
 	state := allAnswered
 	if err != nil {
 		if r.Exit == 0 || r.Exit == finishedStatus {

@@ -109,7 +109,11 @@ func (t FunctionTests) failingOn(host string) map[string]time.Time {
 // lastProved are the nodes whose functions were tried after an update, the latest first.
 func (m Baseline) lastProved() []string {
 	provedAt := func(host string) int64 {
-		return slices.Max(slices.AppendSeq([]int64{0}, maps.Values(m.Nodes[host].Works)))
+		var latest int64
+		for _, at := range m.Nodes[host].Works {
+			latest = max(latest, at)
+		}
+		return latest
 	}
 	hosts := lists.Filter(slices.Sorted(maps.Keys(m.Nodes)), func(host string) bool {
 		return provedAt(host) > m.Nodes[host].Tried.Unix()
