@@ -239,7 +239,7 @@ func (f *evacuation) readFrom(ctx context.Context, t module.Target, from string,
 	if !s.Quorate {
 		return nil, fmt.Errorf("%s has no quorum: its data is stale", from)
 	}
-	for _, name := range []string{"manager", "lrm", "guests"} {
+	for _, name := range []string{"manager", "lrm"} {
 		if why := s.Unread[name]; why != "" {
 			return nil, fmt.Errorf("the HA manager's %s cannot be read on %s: %s", name, from, why)
 		}
@@ -386,7 +386,7 @@ func (f *evacuation) followAll(ctx context.Context, t module.Target, s *ha.State
 func (f *evacuation) follow(t module.Target, s *ha.State, sid string, svc ha.Service) {
 	if to, failed := f.tries.Observe(sid, svc); failed && svc.Node == f.node {
 		f.failed = append(f.failed, sid)
-		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: to, Way: "ha", Why: "drain", Error: "the HA migration failed"})
+		t.Record(f.node, module.Moved{Guest: f.drain.w.nameOf(sid), From: f.node, To: to, Way: "ha", Why: "drain", Error: "the HA migration failed"})
 	}
 	if moves.Migrating(svc) && svc.Node == f.node {
 		f.busy = s.Now
@@ -401,19 +401,17 @@ func (f *evacuation) follow(t module.Target, s *ha.State, sid string, svc ha.Ser
 			set = f.begun // it went between two looks
 		}
 		took := s.Now.Sub(set)
-		t.Record(f.node, module.Moved{Guest: f.name(s, sid), From: f.node, To: svc.Node, Way: "ha", Why: "drain", Took: took})
-		f.migrated = append(f.migrated, haMigration{sid: sid, guest: f.name(s, sid), from: f.node, to: svc.Node, took: took})
+		t.Record(f.node, module.Moved{Guest: f.drain.w.nameOf(sid), From: f.node, To: svc.Node, Way: "ha", Why: "drain", Took: took})
+		f.migrated = append(f.migrated, haMigration{sid: sid, guest: f.drain.w.nameOf(sid), from: f.node, to: svc.Node, took: took})
 	}
 }
 
-func (f *evacuation) name(s *ha.State, sid string) string {
-	kind, id, _ := strings.Cut(sid, ":")
-	for _, g := range s.Guests {
-		if g.SID == sid && g.Name != "" {
-			return fmt.Sprintf("%s %s (%s)", kind, id, g.Name)
-		}
-	}
-	return kind + " " + id
+// nameOf names the guest of an HA service for people.
+func (w *world) nameOf(sid string) string {
+	named := guest.Named(ha.Guest{SID: sid})
+	g, _ := w.Guest(named.ID)
+	named.Name = g.Name
+	return named.String()
 }
 
 // explain adds what the HA manager's journal says of the node and its guests.

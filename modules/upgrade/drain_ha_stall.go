@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -48,9 +49,10 @@ func cancelMigration(ctx context.Context, t module.Target, node, sid string) err
 
 // findStalled returns a VM whose migration from the node has stalled, or nil.
 func (f *evacuation) findStalled(ctx context.Context, t module.Target, s *ha.State) *guest.Guest {
-	for _, g := range f.drain.w.Guests {
-		svc, _ := s.Service(g.SID())
-		if svc.Node == f.node && hasStalled(ctx, t, g.SID(), svc, s.Now.Sub(f.started[g.SID()]), f.drain.args.Move) {
+	for _, sid := range slices.Sorted(maps.Keys(f.started)) {
+		svc, _ := s.Service(sid)
+		g, known := f.drain.w.Guest(guest.Named(ha.Guest{SID: sid}).ID)
+		if known && svc.Node == f.node && hasStalled(ctx, t, sid, svc, s.Now.Sub(f.started[sid]), f.drain.args.Move) {
 			return &g
 		}
 	}

@@ -128,7 +128,7 @@ func (f filling) haHome(ctx context.Context, t module.Target, v *evacuation, bef
 				if set.IsZero() {
 					set = before.Now // it came between two looks
 				}
-				m := haMigration{sid: sid, guest: v.name(s, sid), from: from[sid], to: f.node, took: s.Now.Sub(set)}
+				m := haMigration{sid: sid, guest: f.w.nameOf(sid), from: from[sid], to: f.node, took: s.Now.Sub(set)}
 				t.Record(f.node, module.Moved{Guest: m.guest, From: m.from, To: m.to, Way: "ha", Why: "return", Took: m.took})
 				v.migrated = append(v.migrated, m)
 				delete(from, sid)

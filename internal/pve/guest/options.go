@@ -156,7 +156,14 @@ var wildcards = strings.NewReplacer(".", "[.]", "#", "[0-9]+", "*", "[^:= ]*")
 // ConfigsCommand prints all guests' configs as ParseConfigs reads them. Harmless options stay on the node, except for
 // those that match also, an extended regular expression: that keeps the answer for thousands of guests short.
 // Of opaque and unknown options, and of harmless pending changes, only the names leave it.
-func ConfigsCommand(also string) string {
+func ConfigsCommand(also string) string { return configsCommand(also, "*") }
+
+// configsCommand is ConfigsCommand for some nodes, which are shell words.
+func configsCommand(also string, nodes ...string) string {
+	var files string
+	for _, node := range nodes {
+		files += " /etc/pve/nodes/" + node + "/qemu-server/*.conf /etc/pve/nodes/" + node + "/lxc/*.conf"
+	}
 	needed, harmless := map[string]bool{}, map[string]bool{}
 	for _, table := range knownOptions {
 		for _, row := range table.rows {
@@ -170,7 +177,7 @@ func ConfigsCommand(also string) string {
 		}
 	}
 	whole := strings.TrimSuffix(keyPattern(slices.Sorted(maps.Keys(needed)))+"|"+also, "|")
-	return `sh -c 'head -v -n 100000 /etc/pve/nodes/*/qemu-server/*.conf /etc/pve/nodes/*/lxc/*.conf 2>/dev/null | sed -nE` +
+	return `sh -c 'head -v -n 100000` + files + ` 2>/dev/null | sed -nE` +
 		` -e "/^(` + whole + `) *[:=]/{p;d;}"` +
 		` -e "/^[[](PENDING|pve:pending)]/,/^(==> |[[])/!{/^(` + keyPattern(slices.Sorted(maps.Keys(harmless))) + `) *[:=]/d;}"` +
 		` -e "/^(==> |[[])/{p;d;}"` +

@@ -67,8 +67,10 @@ func Read(ctx context.Context, node string, conn transport.Conn) (*Site, error) 
 	return siteOf(node, answers), nil
 }
 
-func siteOf(node string, answers frame.Answers) *Site {
-	s := &Site{From: node, HA: ha.Of(node, answers), Nodes: map[string]*Node{}, NotUnderstood: answers.NotUnderstood()}
+func siteOf(node string, answers frame.Answers) *Site { return siteWith(ha.Of(node, answers), answers) }
+
+func siteWith(state *ha.State, answers frame.Answers) *Site {
+	s := &Site{From: state.From, HA: state, Nodes: map[string]*Node{}, NotUnderstood: answers.NotUnderstood()}
 	s.Unread = answers.Unread("members", "storages", "datacenter", "users", "mappings", "configs", "replication")
 	s.Now, s.Quorate = s.HA.Now, s.HA.Quorate
 	for name, why := range s.HA.Unread {

@@ -20,16 +20,17 @@ const (
 	probeTimeout = 40 * time.Second
 )
 
-// lrmScript prints the status of each node's agent below the name of the node's folder. It reads a file again while pmxcfs replaces it.
-const lrmScript = frame.Present + `for d in /etc/pve/nodes/*/; do
+// lrmCommand prints the status of the agents of some nodes, each below the name of its node's folder. nodes is a shell word.
+// It reads a file again while pmxcfs replaces it.
+func lrmCommand(nodes string) string {
+	return `sh -c '` + frame.Present + `for d in /etc/pve/nodes/` + nodes + `/; do
 	f=${d}lrm_status
 	present "$f" || continue
 	echo "#$d"
 	for try in 1 2 3; do cat "$f" 2>/dev/null && break; reappears "$f" || break; done
 	echo
-done`
-
-const lrmCommand = `sh -c '` + lrmScript + `'`
+done'`
+}
 
 const resourcesFile = "/etc/pve/ha/resources.cfg"
 
@@ -48,7 +49,7 @@ var reads = []frame.Read{
 	pve.HARulesFile.Read("ha_rules"),
 	managerRead,
 	frame.File("ha_commands", "/etc/pve/ha/crm_commands"),
-	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: lrmCommand},
+	frame.Read{Name: "ha_lrm", Seconds: readSeconds, Pmxcfs: true, Command: lrmCommand("*")},
 	pve.GuestsFile.Read("ha_guests"),
 	pve.RRDFile.Read("ha_rrd"),
 }

@@ -82,7 +82,7 @@ type following struct {
 // state reads what the HA manager does with the guest. arrived is set when it is done.
 func (f *following) state(ctx context.Context, t module.Target) (w *guest.Site, g guest.Guest, err error) {
 	m := f.m
-	if w, err = Again(ctx, t, m.Actor, m.Guest.Node, m.Target); err != nil {
+	if w, err = m.readRoute(ctx, t); err != nil {
 		return nil, g, err
 	}
 	if w.HA.Manager != nil {

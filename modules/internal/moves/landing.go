@@ -37,7 +37,7 @@ func (m *Move) settle(ctx context.Context, t module.Target, failed error) error 
 	err := t.WaitFor(ctx, module.Condition{
 		Name: fmt.Sprintf("%s is on %s", m.Guest, m.Target), Timeout: limit,
 		Check: func(ctx context.Context) error {
-			w, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
+			w, err := m.readRoute(ctx, t)
 			if err != nil {
 				return err
 			}

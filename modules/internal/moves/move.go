@@ -115,7 +115,7 @@ func (m *Move) prepareReplica(ctx context.Context, t module.Target) error {
 
 func (m *Move) attempt(ctx context.Context, t module.Target) error {
 	m.lockedOut = false
-	site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
+	site, err := m.readRoute(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -354,7 +354,7 @@ func (m *Move) end(ctx context.Context, t module.Target, lines []string) error {
 		if active, err := JobActive(ctx, t, m.Guest); err != nil || active {
 			return errors.Join(err, errors.New("the migration is running (check: "+m.look()+")"))
 		}
-		site, err := Again(ctx, t, m.Actor, m.Guest.Node, m.Target)
+		site, err := m.readRoute(ctx, t)
 		if err != nil {
 			return err
 		}
