@@ -58,23 +58,27 @@ func tryAll(ctx context.Context, shared build, safeguards []safeguard, out io.Wr
 	return nil
 }
 
-// tryPackage reports on safeguards whose tests are in one package. First it runs those tests with all safeguards in place.
+// tryPackage reports on safeguards whose tests are in one package. Each test must first pass with all safeguards in place.
 func tryPackage(ctx context.Context, shared build, safeguards []safeguard, report func(safeguard, bool, error)) (err error) {
 	work, err := os.MkdirTemp("", "mutants")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	folder := safeguards[0].folder()
 	program := filepath.Join(work, "shared.test")
-	var baseline results
-	if err := shared.link(ctx, folder, program); err != nil {
-		baseline.log = err.Error()
-	} else {
-		baseline = runTests(ctx, shared.root, program, "", safeguards)
-	}
+	unlinked := shared.link(ctx, safeguards[0].folder(), program)
+	baselines := map[string]result{} // by test
 	for _, s := range safeguards {
-		if baseline.verdicts[s.test] != "PASS" {
+		if unlinked != nil {
+			report(s, false, unlinked)
+			continue
+		}
+		baseline, known := baselines[s.test]
+		if !known {
+			baseline = runTest(ctx, shared.root, program, s, "")
+			baselines[s.test] = baseline
+		}
+		if baseline.verdict != "PASS" {
 			report(s, false, fmt.Errorf("%s is missing, skipped or failing with the safeguard in place\n%s", s.test, baseline.log))
 			continue
 		}
@@ -96,8 +100,8 @@ func try(ctx context.Context, shared build, program string, s safeguard) (caught
 			return false, fmt.Errorf("the mutant does not compile: %w", err)
 		}
 	}
-	mutated := runTests(ctx, shared.root, program, s.name(), []safeguard{s}, "-test.failfast")
-	switch mutated.verdicts[s.test] {
+	mutated := runTest(ctx, shared.root, program, s, s.name())
+	switch mutated.verdict {
 	case "FAIL":
 		return true, nil
 	case "PASS":
@@ -107,25 +111,22 @@ func try(ctx context.Context, shared build, program string, s safeguard) (caught
 	}
 }
 
-// results are those of one run of a test program.
-type results struct {
-	verdicts map[string]string // PASS, FAIL or SKIP, for each test that ended
-	log      string
+// result is that of one run of a test.
+type result struct {
+	verdict string // PASS, FAIL or SKIP; "" if the test has not ended
+	log     string
 }
 
-var verdictLine = regexp.MustCompile(`\x16\s*--- (PASS|FAIL|SKIP): (\S+) `) // -test.v=test2json marks the lines of package testing with ^V
-
-// runTests runs the tests of some safeguards as `make test` does: on one thread, because a second one costs a lab much processor time.
-func runTests(ctx context.Context, root, program, mutant string, safeguards []safeguard, flags ...string) results {
-	var patterns []string
-	for _, s := range safeguards {
-		patterns = append(patterns, "^"+strings.ReplaceAll(regexp.QuoteMeta(s.test), "/", "$/^")+"$")
-	}
-	flags = append(flags, "-test.v=test2json", "-test.short", "-test.parallel=8", "-test.timeout="+testLimit.String(), "-test.run="+strings.Join(patterns, "|"))
-	output, err := execute(ctx, filepath.Join(root, safeguards[0].folder()), []string{"GOMAXPROCS=1", selector + "=" + mutant}, program, flags...)
-	found := results{verdicts: map[string]string{}, log: strings.ReplaceAll(output, "\x16", "")}
-	for _, match := range verdictLine.FindAllStringSubmatch(output, -1) {
-		found.verdicts[match[2]] = match[1]
+// runTest runs the test of a safeguard as `make test` does: on one thread, because a second one costs a lab much processor time.
+func runTest(ctx context.Context, root, program string, s safeguard, mutant string) result {
+	const mark = "\x16" // With -test.v=test2json, it begins the lines of package testing.
+	name := regexp.QuoteMeta(s.test)
+	output, err := execute(ctx, filepath.Join(root, s.folder()), []string{"GOMAXPROCS=1", selector + "=" + mutant}, program,
+		"-test.v=test2json", "-test.short", "-test.failfast", "-test.parallel=8", "-test.timeout="+testLimit.String(),
+		"-test.run=^"+strings.ReplaceAll(name, "/", "$/^")+"$")
+	found := result{log: strings.ReplaceAll(output, mark, "")}
+	if match := regexp.MustCompile(mark + `\s*--- (PASS|FAIL|SKIP): ` + name + " ").FindStringSubmatch(output); match != nil {
+		found.verdict = match[1]
 	}
 	if err != nil {
 		found.log += err.Error()
