@@ -89,6 +89,43 @@ func TestAGuestSurvivesItsWayBack(t *testing.T) {
 	}
 }
 
+func TestOnlyARollbackLeavesAGuestThatCannotMigrateBack(t *testing.T) {
+	t.Parallel()
+	for name, rollsBack := range map[string]bool{"upgrade": false, "rollback": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt := oneGuest(t, "qemu", false)
+				tgt.Converge(drainModule(), restartAndReturn)
+				tgt.Fault(lab.Fault{Kind: "fail", Value: "255:ERROR: migration aborted", Phase: "migrate:transfer:100", Every: true})
+				tgt.InRollback = rollsBack
+				err := planAndApply(tgt, release(), "")
+				require.Equal(t, rollsBack, err == nil, "%v", err)
+				require.Equal(t, []string{"pve1"}, tgt.Lab.Guests().Where(100))
+			})
+		})
+	}
+}
+
+func TestAFailedRunStartsAGuestOnANodeThatItsDrainHasPutIntoMaintenance(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tgt := oneGuest(t, "qemu", false)
+		addGuest(t, tgt, "pve3", onSAN(101))
+		tgt.Must("pve1", "ha-manager add 101 --state started") // Without HA resources, a drain enables no maintenance mode.
+		tgt.Eventually("pve1", "ha-manager status | grep -q ':101 (pve3, started)'")
+		tgt.Converge(drainModule(), restartAndReturn)
+		target := tgt.Lab.Guests().Where(100)[0]
+		happen(tgt, []guestEvent{noStartOn(target), crashesOn(target)})
+
+		c := newClosing(tgt)
+		c.failed = true
+		_, err := c.run(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"pve2"}, tgt.Lab.Guests().Where(100))
+		tgt.Must("pve1", "ha-manager status | grep -q 'lrm pve2 (maintenance'")
+	})
+}
+
 // withoutProbe is a target on which the test of a node's functions cannot run.
 type withoutProbe struct{ module.Target }
 

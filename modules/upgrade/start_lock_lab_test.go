@@ -250,9 +250,9 @@ func TestAGuestThatCrashedBeforeItsBackupIsRestarted(t *testing.T) {
 					at = "pve2"
 				}
 				tgt.Fault(lab.Fault{Kind: "guest-crash", Target: at, Value: "100"})
-				tgt.BeginBackup(at, 100, "4m")
+				tgt.BeginBackup(at, 100, "12m") // longer than the wait for a busy guest
 				require.NoError(t, c.start(tgt, drain[:1]))
-				require.NoError(t, tgt.Sleep(t.Context(), 5*time.Minute))
+				require.NoError(t, tgt.Sleep(t.Context(), 13*time.Minute))
 				require.Equal(t, []string{at}, tgt.Lab.Guests().Where(100))
 			})
 		})

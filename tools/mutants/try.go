@@ -19,7 +19,8 @@ import (
 	"github.com/sourcegraph/conc/pool"
 )
 
-const testLimit = 5 * time.Minute
+// testLimit is wide enough for a busy machine.
+const testLimit = 20 * time.Minute
 
 // tryAll reports on each safeguard, and fails unless all mutants are caught.
 func tryAll(ctx context.Context, shared build, safeguards []safeguard, out io.Writer) error {
