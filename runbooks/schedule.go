@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/cron"
 	"github.com/pxrun/pxrun/internal/base/diag"
 	"github.com/pxrun/pxrun/internal/base/input"
+	"github.com/pxrun/pxrun/internal/base/safefile"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -62,6 +64,7 @@ func (l scheduleLoader) schedule(name string, b *hcl.Block) []Schedule {
 	content, diags := contentOf(b, scheduleSchema)
 	l.report(diags)
 	s := Schedule{Schedule: schedule.Schedule{Name: name, Enabled: true}, Range: b.DefRange}
+	s.Folder = filepath.Base(filepath.Dir(safefile.Absolute(l.src.open(b.DefRange.Filename))))
 	if attr, ok := content.Attributes["runbook"]; ok {
 		s.Runbook = l.scheduledRunbook(attr.Expr)
 	}

@@ -17,6 +17,17 @@ type PauseScope struct {
 	Except []string `json:"except,omitempty"`
 	// Resumed are the schedules whose pause a person has ended or replaced since. They do not inherit it again.
 	Resumed []string `json:"resumed,omitempty"`
+	// Traits are those of the paused schedule on the controllers that have seen the pause. Earlier releases store none.
+	Traits []string `json:"traits,omitempty"`
+}
+
+// traits tell a renamed schedule from another site's new schedule, because sites have no identity. A rename keeps at least one:
+// the time if it changes only the name, and the folder on the same controller. They are a stored format.
+func (s Schedule) traits() []string { return []string{s.timing(), "in " + s.Folder} }
+
+func (p *PauseScope) includes(s Schedule) bool {
+	isSameSite := len(p.Traits) == 0 || slices.ContainsFunc(s.traits(), func(trait string) bool { return slices.Contains(p.Traits, trait) })
+	return isSameSite && p.Work == s.describeWork() && !slices.Contains(p.Except, s.Name)
 }
 
 // describeWork is the key by which the board stores what a schedule runs. It is a stored format, and must not be reworded.
@@ -56,6 +67,7 @@ func (b *Board) FollowRenames(site []Schedule, now time.Time) {
 				e.PauseScope = s.pauseScope(b, site)
 			}
 			e.PauseScope.Work = s.describeWork()
+			e.PauseScope.Traits = lists.AppendNew(e.PauseScope.Traits, s.traits()...)
 		}
 	}
 }
@@ -79,6 +91,7 @@ func (b *Board) SetPause(s Schedule, site []Schedule, pause *Pause) {
 	e.Pause, e.PauseScope = pause, nil
 	if pause != nil {
 		e.PauseScope = s.pauseScope(b, site)
+		e.PauseScope.Traits = s.traits()
 	}
 }
 
@@ -112,7 +125,7 @@ func (s Schedule) inheritsPauseOf(b *Board, name string) bool {
 	case slices.Contains(s.Formerly, name):
 		return true
 	case old.PauseScope != nil:
-		return old.PauseScope.Work == s.describeWork() && !slices.Contains(old.PauseScope.Except, s.Name)
+		return old.PauseScope.includes(s)
 	default:
 		return s.mayHaveSameRunbook(old)
 	}

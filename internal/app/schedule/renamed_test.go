@@ -113,11 +113,40 @@ func TestSitesThatShareAClusterKeepTheirOwnPauses(t *testing.T) {
 	b.FollowRenames(theirs, approvedDue)
 	require.Nil(t, b.Entry("ran").Pause)
 	require.Nil(t, b.Entry("checked").Pause)
-	require.NotNil(t, b.Entry("new").Pause, "the board cannot distinguish this from a rename")
+	require.NotNil(t, b.Entry("new").Pause, "at the same time, the board cannot distinguish this from a rename")
 	b.SetPause(theirs[2], theirs, nil)
 	b.FollowRenames(theirs, approvedDue)
 	require.Nil(t, b.Entry("new").Pause)
 	require.NotNil(t, b.Entry("ours").Pause)
+}
+
+func TestANewScheduleOfAnotherSiteInheritsNoPause(t *testing.T) {
+	declared := func(name, folder, cron string, formerly ...string) []schedule.Schedule {
+		s := approvedSchedule(name, "up")
+		s.Folder, s.Cron, s.Formerly = folder, cron, formerly
+		return []schedule.Schedule{s}
+	}
+	const night, noon = "0 2 * * *", "0 12 * * *"
+	ours := declared("old", "infra", night)
+	for name, c := range map[string]struct {
+		site   []schedule.Schedule
+		paused bool
+	}{
+		"another site":                 {declared("new", "databases", noon), false},
+		"renamed, in another checkout": {declared("new", "checkout", night), true},
+		"renamed and moved":            {declared("new", "infra", noon), true},
+		"a controller that saw it":     {declared("new", "timer", noon), true},
+		"a timer that knows the name":  {declared("new", "checkout", noon, "old"), true},
+	} {
+		set := &schedule.Board{}
+		set.SetPause(ours[0], ours, &schedule.Pause{By: "ann"})
+		stored := boardWithOld(t, `{"pause":{"by":"ann"},"pause_scope":{"work":"up","traits":["at \"0 2 * * *\" UTC","in infra"]}}`)
+		for _, b := range []*schedule.Board{set, stored} {
+			b.FollowRenames(declared("old", "timer", night), approvedDue)
+			b.FollowRenames(c.site, approvedDue)
+			require.Equal(t, c.paused, b.Entry("new").Pause != nil, name)
+		}
+	}
 }
 
 func TestStoredPauseOfAKnownFormerName(t *testing.T) {

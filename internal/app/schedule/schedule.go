@@ -32,6 +32,8 @@ type Schedule struct {
 	Settings *Settings
 	// Formerly names the schedules that this one has replaced, as far as this machine's timer has seen.
 	Formerly []string
+	// Folder is the name of the folder that has the schedule's file, without its parents.
+	Folder string
 
 	// Family is the name of the schedule block if the block has several clusters. Such a block yields one Schedule per
 	// cluster.
