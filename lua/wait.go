@@ -17,7 +17,6 @@ type runningWait struct {
 	condition *lua.LFunction
 	timeout   time.Duration
 	observed  *observation
-	place     string // FILE:LINE
 
 	// In a recorded script, record holds the history, and timeoutCall records a timeout. Otherwise both are nil.
 	record         *replay.Wait
@@ -34,6 +33,7 @@ func waiting(env Environment) builtin {
 		observed, stopObserving := s.observe(l, observationOf(l))
 		defer stopObserving()
 		w.observed = observed
+		defer func() { w.record.TellDryRun(observed.changedAt != "") }() // a Lua error is a panic
 		holds := false
 		for !holds && w.record.IsReplaying() {
 			holds = w.poll()
@@ -63,8 +63,7 @@ func (w *runningWait) loadRecord() {
 	w.timeoutCall = scope.NewCall([]string{"wait", source})
 	w.timedOutBefore = w.timeoutCall.ReplayWait("wait") != ""
 	file, line := w.currentLine(w.thread)
-	w.place = fmt.Sprintf("%s:%d", file, line)
-	w.record = scope.BeginWait(conditionText.FindString(source), w.place, w.timedOutBefore)
+	w.record = scope.BeginWait(conditionText.FindString(source), fmt.Sprintf("%s:%d", file, line), w.timedOutBefore)
 	w.record.KeepsHistory = w.record.IsReplaying()
 }
 
@@ -73,7 +72,6 @@ func (w *runningWait) endRecord(timedOut bool) {
 		return
 	}
 	w.record.KeepsHistory = w.record.KeepsHistory || w.observed.changedAt != ""
-	w.record.WarnIfEdited(w.place)
 	w.record.End(timedOut)
 }
 

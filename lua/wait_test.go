@@ -3,6 +3,8 @@ package lua_test
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -106,4 +108,63 @@ func TestALongWaitWithEqualResultsHasASmallRecord(t *testing.T) {
 		h:run("set x") h:run("die") return n`)
 	require.Equal(t, []lua.Value{600.0}, values)
 	require.Less(t, len(fmt.Sprint(r.journal, r.files)), 5000)
+}
+
+func TestAResumeAsksIfAnEditAltersTheVariablesOfAWait(t *testing.T) {
+	const (
+		counts = "wait(function()\n n = n + 1 return h:query('get x') == 'yes' and n >= 3\n end)\n"
+		other  = "local k = 0 wait(function()\n k = k + 1 return h:query('get x') == 'yes' and k >= 3\n end)\n"
+		plain  = "wait(function()\n return h:query('get z') == 'no'\n end)\n"
+		rest   = "\nh:run('note') h:run('need y') return n"
+	)
+	inStep := func(code string) string { return `step("s", function() ` + code + ` end)` }
+	for name, c := range map[string]struct {
+		before, after string
+		asks          bool
+	}{
+		"edited in one line":      {threeGoodChecks, strings.Replace(threeGoodChecks, "n == 3", "n >= 1", 1), true},
+		"edited in a step":        {inStep(threeGoodChecks), inStep(strings.Replace(threeGoodChecks, "n == 3", "n >= 1", 1)), true},
+		"ends earlier":            {counts, strings.Replace(counts, "3", "2", 1), true},
+		"ends later":              {counts, strings.Replace(counts, "3", "5", 1), true},
+		"removed":                 {counts, "", true},
+		"added before":            {counts, plain + counts, true},
+		"added with equal calls":  {counts, other + counts, true},
+		"removed before":          {plain + counts, counts, true},
+		"added with a variable":   {"", counts, true},
+		"another edit":            {counts, "local unused = 1\n" + counts, false},
+		"another edit in a step":  {inStep(counts), inStep("local unused = 1\n" + counts), false},
+		"another timeout":         {counts, strings.Replace(counts, "end)", `end, {timeout = "1h"})`, 1), false},
+		"added without variables": {counts, counts + plain, false},
+	} {
+		for _, choice := range []resume.Choice{resume.ChoiceContinue, resume.ChoiceStartOver} {
+			t.Run(name+"/"+string(choice), func(t *testing.T) {
+				r := newRecordedRun(t, "x")
+				_, err := r.process("local n = 0 " + c.before + rest)
+				require.ErrorContains(t, err, "not ready")
+				r.flags["y"], r.edited, r.changes = true, true, nil
+				values, err := r.process("local n = 0 " + c.after + rest)
+				if !c.asks {
+					require.NoError(t, err)
+					require.Equal(t, []lua.Value{3.0}, values)
+					return
+				}
+				require.ErrorIs(t, err, errDoubt)
+				require.Equal(t, resume.WaitEdited, r.items[0].Reason)
+				require.Empty(t, r.changes)
+				r.choice = choice
+				_, err = r.process("local n = 0 " + c.after + rest)
+				require.NoError(t, err)
+				require.Equal(t, choice == resume.ChoiceStartOver, slices.Contains(r.changes, "note"))
+			})
+		}
+	}
+}
+
+func TestAWaitBeforeTheFailedCallNeedsNoQuestion(t *testing.T) {
+	r := newRecordedRun(t, "x")
+	_, err := r.process(`h:run("note") h:run("need y")`)
+	require.Error(t, err)
+	r.flags["y"], r.edited = true, true
+	_, err = r.process(`h:run("note") local n = 0 ` + threeGoodChecks + ` h:run("need y")`)
+	require.NoError(t, err)
 }

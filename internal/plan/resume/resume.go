@@ -45,6 +45,7 @@ const (
 	EditedCommand       Reason = "edited_command"        // It is a command that was edited after it had succeeded.
 	EditOfFinishedHost  Reason = "edit_of_finished_host" // It was edited after its rolling block had finished the host.
 	MaySetVariable      Reason = "may_set_variable"      // It is a Lua step that is skipped, and nothing shows whether it sets an outer variable.
+	WaitEdited          Reason = "wait_edited"           // It is a Lua wait that was edited, added or removed, and that sets outer variables.
 )
 
 // Choice is what the user wants a resume to do about its doubts.

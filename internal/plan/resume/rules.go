@@ -27,6 +27,7 @@ type History struct {
 	RetryMayRevert      bool // it ran after a failed task that is now retried, like a start after a failed stop
 	MayHavePrepared     bool // work that runs again may need it, as a copy needs a mount
 	MaySetVariable      bool // it is a Lua step that cannot be replayed, and was not observed
+	WaitEdited          bool // it is a Lua wait that sets outer variables, and cannot be replayed after an edit
 	Booted              bool // its host has booted since, and the run did not ask for that
 
 	// These facts turn an edit into a question.
@@ -74,6 +75,7 @@ var Rules = []Rule{
 	},
 	{Decision{Ask, MayHavePrepared}, "it may have prepared work that runs again", func(h History) bool { return h.MayHavePrepared }},
 	{Decision{Ask, MaySetVariable}, "if the step is skipped, a variable outside it may lack its value", func(h History) bool { return h.MaySetVariable }},
+	{Decision{Ask, WaitEdited}, "after the edit, the wait's variables may get other values", func(h History) bool { return h.WaitEdited }},
 	{Decision{Skip, Finished}, "it is finished", func(History) bool { return true }},
 }
 

@@ -40,6 +40,9 @@ type dryRun struct {
 	divergedSteps []string
 	// unobservedSteps has the completed steps that cannot be replayed, and of which nothing shows whether they set an outer variable.
 	unobservedSteps []string
+	// lostSteps has the completed steps whose replay has ended for lack of a result.
+	lostSteps       []string
+	waits           []dryRunWait
 	stepEffects     map[string]StepEffect // of the steps that were not completed
 	unreplayedCalls map[string]int        // their number, by digest
 	err             error

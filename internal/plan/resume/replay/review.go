@@ -65,6 +65,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	undoReview{r}.reviewUnfinishedUndos()
 	editReview{r}.reviewAdditions(beforeRetries)
 	editReview{r}.reviewEdits(beforeRetries)
+	waits := waitReview{r}.reviewWaits(beforeRetries)
 	r.arrangeStartOvers()
 
 	// 4. Knowing that work, judge what other people have changed on the hosts. More work may start over.
@@ -85,7 +86,7 @@ func ReviewPast(cfg Config, choice resume.Choice, afterCrash bool, run DryRunFun
 	listing := reviewListing{r}
 	listing.markUnpredictedRepeats()
 	return Review{
-		Items: slices.Concat(skips, stepReview{r}.items(), listing.items()), Refusal: r.refusal,
+		Items: slices.Concat(skips, stepReview{r}.items(), waits, listing.items()), Refusal: r.refusal,
 		entries: r.decisions, skipped: listing.skippedCalls(), abandoned: abandoned, unobserved: r.predictedResume.unobservedSteps,
 	}
 }

@@ -64,6 +64,8 @@ func (s *Scope) Diverge(why Divergence) {
 		s.stepReplay.diverged = why
 		if s.dryRun != nil && why == OtherCalls {
 			s.dryRun.divergedSteps = append(s.dryRun.divergedSteps, s.stepReplay.step)
+		} else if s.dryRun != nil {
+			s.dryRun.lostSteps = append(s.dryRun.lostSteps, s.stepReplay.step)
 		}
 	}
 }

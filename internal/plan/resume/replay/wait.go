@@ -54,14 +54,25 @@ type Wait struct {
 	historySize int
 	replayed    []Entry // the results that the current attempt has taken from toReplay
 
+	// These fields are for the review of edits.
+	place       string
+	callsBefore int  // in the dry run
+	hasHistory  bool // the wait has begun to replay a history
+	leftRecord  bool // an attempt has failed that is not in the history, or has made other calls
+
 	earlyReadSuffix  string             // turns the key of a read into that of an early read
 	reusedEarlyReads map[address]string // the results of the early reads that are already recorded
 }
 
 // BeginWait loads the history of the wait that id identifies. place is its FILE:LINE. timedOut says that its timeout is replayed.
 func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
-	w := &Wait{call: s.NewCall([]string{"wait history", id}), reusedEarlyReads: map[address]string{}}
+	w := &Wait{call: s.NewCall([]string{"wait history", id}), place: place, reusedEarlyReads: map[address]string{}}
 	w.earlyReadSuffix = earlyReadSeparator + w.call.key
+	if s.IsDryRun() {
+		s.mu.Lock()
+		w.callsBefore = len(s.dryRun.calls)
+		s.mu.Unlock()
+	}
 	w.stored = w.call.ReplayWait(place + ": wait")
 	var past waitHistory
 	// A wait starts afresh if its timeout or one of its last reads is retried.
@@ -72,27 +83,9 @@ func (s *Scope) BeginWait(id, place string, timedOut bool) *Wait {
 		s.Warn(place + ": the first attempts of this wait are not replayed, because their results were secret or too large. " +
 			"Variables that those attempts have set may now have other values")
 	}
-	w.toReplay = past.Attempts
+	w.toReplay, w.hasHistory = past.Attempts, len(past.Attempts) > 0
 	w.history = waitHistory{Incomplete: past.Incomplete, Private: past.Private}
 	return w
-}
-
-// WarnIfEdited warns if the wait has no history, while the edited script has not used one that its scope has recorded.
-func (w *Wait) WarnIfEdited(place string) {
-	s := w.call.scope
-	if !s.cfg.Edited || !w.KeepsHistory || w.call.IsRecorded() {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range s.past.calls {
-		isUnusedRead := c.Scope == s.name && c.Kind == Read && c.On == "" && !s.isKeyTaken(c.Entry)
-		if isUnusedRead && strings.HasPrefix(s.valueOf(c.Entry), `{"attempts":`) {
-			s.warnOnce(place + ": if you have edited this wait, its first attempts are not replayed. " +
-				"Variables that those attempts have set may now have other values")
-			return
-		}
-	}
 }
 
 // repeatsReadOf reports whether the resume repeats a read of the wait's last attempt. history only supplies the addresses.
@@ -154,6 +147,7 @@ func (w *Wait) Attempt(condition func() bool) bool {
 // advanceReplay ends a replayed attempt. Call it with mu held.
 func (w *Wait) advanceReplay() {
 	if !w.IsReplaying() {
+		w.leftRecord = true
 		return
 	}
 	for _, e := range w.replayed {
@@ -162,7 +156,7 @@ func (w *Wait) advanceReplay() {
 	attempt := &w.toReplay[0]
 	attempt.Count--
 	if madeOtherCalls := len(w.replayed) != len(attempt.Results); madeOtherCalls {
-		w.toReplay = nil
+		w.toReplay, w.leftRecord = nil, true
 	} else if attempt.Count <= 0 {
 		w.toReplay = w.toReplay[1:]
 	}

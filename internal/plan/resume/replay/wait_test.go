@@ -44,14 +44,3 @@ func TestStoredWaitHistory(t *testing.T) {
 	}
 	require.Equal(t, []string{"history", "early read"}, results)
 }
-
-func TestAnEditedWaitWarnsAboutItsHistory(t *testing.T) {
-	for id, want := range map[string]bool{"condition": false, "edited condition": true} {
-		warned := false
-		s := New(Config{Past: storedWait(t), Edited: true, Redact: strings.Clone, Warn: func(string) { warned = true }})
-		w := s.BeginWait(id, "s.lua:1", false)
-		w.KeepsHistory = true
-		w.WarnIfEdited("s.lua:1")
-		require.Equal(t, want, warned, id)
-	}
-}
