@@ -8,10 +8,12 @@ import (
 // A failed disk in a mirror is a problem that normally stops a run. But the user may be taking the node into maintenance in
 // order to replace that very disk, so the problem must not prevent the maintenance.
 
-// LastDRBDCopy is the subject of the check DRBD for a node that has the only up-to-date copy of a volume.
+// LastDRBDCopy is the subject of the check DRBD for a node that has the only up-to-date copy of a volume, and
+// DRBDQuorum for a node that the others need for quorum.
 const (
 	DRBD         = "drbd"
 	LastDRBDCopy = "last_copy"
+	DRBDQuorum   = "quorum"
 )
 
 // ForRepairOf returns a policy that also excuses the loss of a redundant part of the node, and the problems that this loss causes.
@@ -27,7 +29,7 @@ func (p Problem) isOnlyLostRedundancy() bool {
 	if p.Check == "zfs" && strings.Contains(p.Subject, ":") {
 		return false
 	}
-	if p.Check == DRBD && (p.Subject == LastDRBDCopy || p.Subject == "unread") { // the volume may have no spare
+	if p.Check == DRBD && (p.Subject == LastDRBDCopy || p.Subject == DRBDQuorum || p.Subject == "unread") { // the volume may have no spare
 		return false
 	}
 	return entryOf(p.Check).Redundancy && p.Acceptable()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/plan/checks"
 	"github.com/pxrun/pxrun/internal/pve"
@@ -12,7 +13,13 @@ import (
 
 // DRBDRead asks for text, because the DRBD 8.4 in Proxmox's kernel has no JSON. The test for the module also keeps drbdsetup
 // from loading it.
-var DRBDRead = frame.Read{Name: "h_drbd", Seconds: 10, EmptyIf: "[ ! -e /sys/module/drbd ]", Command: "drbdsetup status --verbose"}
+var DRBDRead = frame.Read{Name: "h_drbd", Seconds: 10, EmptyIf: "[ ! -e /sys/module/drbd ]", Command: "sh -c " + shellescape.Quote(drbdScript)}
+
+// drbdScript prints the status, and then the settings that decide about quorum. The other settings include the peers' secret.
+const drbdScript = `drbdsetup status --verbose && settings=$(drbdsetup show all) && echo "` + drbdSettingsTitle + `" && printf "%s\n" "$settings" |
+sed -nE "/^[[:space:]]*(resource|quorum|_peer_node_id|volume|bitmap|peer-tiebreaker|allow-remote-read)/p"`
+
+const drbdSettingsTitle = "# settings"
 
 func init() { registerLocal(localCheck{read: DRBDRead, judge: Local.drbd, look: "drbdsetup status"}) }
 
@@ -70,11 +77,16 @@ func (l Local) drbd(text string) (found []pve.Finding) {
 		}
 		found = append(found, f)
 	}
+	text, settings, _ := strings.Cut(text, drbdSettingsTitle)
 	s := parseDRBD(text, l.away)
 	add("resync", s.behind, "has no up-to-date local copy of", "wait for the resync")
 	add("disk", s.detached, "has lost the local disk of", "repair the disk, attach it, and wait for the resync")
 	add("connection", s.lostPeers, "is not connected to", "check the peer, its DRBD module and the network")
 	add(checks.LastDRBDCopy, s.lastCopies, "has no up-to-date copy on another node for", "wait for the resync, or give another node a copy")
+	if slices.Contains(l.away, l.node.Host) {
+		add(checks.DRBDQuorum, drbdQuorumLosses(text, settings, l.away), "would lose quorum on the other nodes for",
+			"reconnect the missing peers, add a diskless tiebreaker on another node, or take fewer nodes down at once")
+	}
 	// LINSTOR starts its resources late in a boot, and a new kernel may lack the module.
 	hadCopies := strings.Contains(string(l.before.answers.Text(DRBDRead.Name)), " disk:UpToDate")
 	if hadCopies && !strings.Contains(text, " disk:") {
@@ -85,8 +97,8 @@ func (l Local) drbd(text string) (found []pve.Finding) {
 
 // DRBDObstacles are the findings that keep the node from going down while the nodes in away are down too.
 func (l Local) DRBDObstacles(away []string) []pve.Finding {
-	l.away = away
+	l.away = append(slices.Clone(away), l.node.Host)
 	return lists.Filter(l.Findings(), func(f pve.Finding) bool {
-		return f.Check == checks.DRBD && (f.Subject == checks.LastDRBDCopy || f.Subject == subjectUnread)
+		return f.Check == checks.DRBD && (f.Subject == checks.LastDRBDCopy || f.Subject == checks.DRBDQuorum || f.Subject == subjectUnread)
 	})
 }

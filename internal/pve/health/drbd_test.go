@@ -1,6 +1,8 @@
 package health_test
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -18,7 +20,7 @@ func drbdResource(name, disk string, peers ...string) string {
 	text := name + " node-id:0 role:Secondary suspended:no force-io-failures:no\n" +
 		"  volume:0 minor:1000 disk:" + disk + "\n      backing_dev:/dev/vg/a quorum:yes open:no blocked:no\n"
 	for i, state := range peers {
-		text += "  " + []string{"pve2", "pve3"}[i] + " node-id:1"
+		text += fmt.Sprintf("  pve%d node-id:%d", i+2, i+1)
 		if state == "" {
 			text += " connection:Connecting role:Unknown\n      congested:no\n    volume:0 replication:Off peer-disk:DUnknown\n"
 			continue
@@ -66,4 +68,42 @@ func TestWhatDRBDHasLostSinceTheDrain(t *testing.T) {
 	}
 	stopping, _ := local("h_drbd", "").Since(local("h_drbd", drbdResource("r0", drbdClient, drbdCurrent)))
 	require.Empty(t, stopping, "a client's resource leaves with its guest")
+}
+
+func TestANodeKeepsDRBDsQuorum(t *testing.T) {
+	const majority, disk, tiebreaker = "quorum majority;", "", "volume 0 {\nbitmap no;"
+	for name, c := range map[string]struct {
+		own     string
+		peers   []string
+		options string
+		// settings are those of pve2 and pve3.
+		settings, away []string
+		loses          bool
+	}{
+		"quorum is off":             {peers: []string{drbdCurrent}},
+		"two copies":                {peers: []string{drbdCurrent}, options: majority, loses: true},
+		"a quorum of one":           {peers: []string{drbdCurrent}, options: "quorum 1;"},
+		"no peers":                  {options: majority},
+		"three copies":              {peers: []string{drbdCurrent, "Inconsistent"}, options: majority},
+		"all copies":                {peers: []string{drbdCurrent, drbdCurrent}, options: "quorum all;", loses: true},
+		"too few current copies":    {peers: []string{drbdCurrent, "Inconsistent"}, options: majority + "\nquorum-minimum-redundancy\t2;", loses: true},
+		"a lost copy":               {peers: []string{drbdCurrent, ""}, options: majority, loses: true},
+		"a copy in the same batch":  {peers: []string{drbdCurrent, drbdCurrent}, options: majority, away: []string{"pve3"}, loses: true},
+		"a copy without a vote":     {peers: []string{drbdCurrent, drbdCurrent}, options: majority, settings: []string{disk, "allow-remote-read no;"}, loses: true},
+		"a tiebreaker":              {peers: []string{drbdCurrent, drbdClient}, options: majority, settings: []string{disk, tiebreaker}},
+		"a lost tiebreaker":         {peers: []string{drbdCurrent, ""}, options: majority, settings: []string{disk, tiebreaker}, loses: true},
+		"a tiebreaker in the batch": {peers: []string{drbdCurrent, drbdClient}, options: majority, settings: []string{disk, tiebreaker}, away: []string{"pve3"}, loses: true},
+		"a mere client":             {peers: []string{drbdCurrent, drbdClient}, options: majority, settings: []string{disk, tiebreaker + "\npeer-tiebreaker no;"}, loses: true},
+		"the tiebreaker itself":     {own: drbdClient, peers: []string{drbdCurrent, drbdCurrent}, options: majority},
+		"the tiebreaker and a copy": {own: drbdClient, peers: []string{drbdCurrent, drbdCurrent}, options: majority, away: []string{"pve2"}, loses: true},
+	} {
+		text := drbdResource("other", drbdCurrent, drbdCurrent) + drbdResource("r0", cmp.Or(c.own, drbdCurrent), c.peers...) +
+			"# settings\nresource \"other\" {\nresource \"r0\" {\n" + c.options + "\n        volume 0 {\n"
+		for i, settings := range c.settings {
+			text += fmt.Sprintf("        _peer_node_id %d;\n%s\n", i+1, settings)
+		}
+		node := local("h_drbd", text)
+		require.Equal(t, c.loses, strings.Contains(problemNames(node.DRBDObstacles(c.away)), "quorum"), name)
+		require.NotContains(t, problemNames(node.Findings()), "quorum", name)
+	}
 }

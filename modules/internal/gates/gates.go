@@ -221,7 +221,7 @@ func Judge(f Facts, o Options) Judgement {
 	}
 	if !o.StaysUp {
 		for _, found := range health.LocalOf(f.Node, f.Own).DRBDObstacles(f.namesIn(o.Away)) {
-			add(closedBy(found, "an up-to-date copy on another node"))
+			add(closedBy(found, "an up-to-date copy with quorum on another node"))
 		}
 	}
 	if f.Proxmox || f.clustered() || o.Empty {
