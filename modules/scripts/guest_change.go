@@ -169,11 +169,15 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		if _, starts := task.Operation.(guest.Start); starts {
 			return moves.RecordStart(ctx, a, d.Guest, g.startGuest(ctx, a, task, d, step))
 		}
-		r, err := a.Detach(ctx, d.Node, job)
+		var r transport.Result
+		var err error
+		if step.Script != "" {
+			r, err = moves.RunShutdownJob(ctx, a, d.Guest, job)
+		} else {
+			r, err = a.Detach(ctx, d.Node, job)
+		}
 		if err == nil {
 			err = r.Err(command)
-		} else if step.Script != "" {
-			err = d.MayBeIgnored(err)
 		}
 		switch {
 		case err != nil:

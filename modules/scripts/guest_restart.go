@@ -116,9 +116,9 @@ func (task restartTask) change(d guest.Detail, step *guest.Step) module.Change {
 func (g *scriptGuest) applyRestart(ctx context.Context, a actor, task restartTask, d guest.Detail, step *guest.Step) error {
 	limit := guestJobTimeout + 2*task.grace
 	command := transport.Command{Script: step.Script, Argv: step.Argv, Mutates: true, Timeout: limit}
-	r, err := moves.RunStartJob(ctx, a, d.Guest, module.Job{Name: task.job(d), Command: command, Timeout: limit})
+	r, err := moves.RunShutdownJob(ctx, a, d.Guest, module.Job{Name: task.job(d), Command: command, Timeout: limit})
 	if err != nil {
-		return d.MayBeIgnored(err)
+		return err
 	}
 	began, output, _ := strings.Cut(string(r.Stdout), "\n")
 	failure := &transport.ExitError{Command: d.Kind.Tool(), Exit: r.Exit, Stdout: output, Stderr: string(r.Stderr)}

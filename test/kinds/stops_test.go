@@ -2,6 +2,7 @@ package kinds_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,6 +57,50 @@ func TestAGuestWhoseNodeDiedInItsShutdownReturnsToHA(t *testing.T) {
 		p.apply(0, "site")
 		p.requireHA("stopped")
 		p.shellOn("pve3", "qm status 102 | grep stopped")
+	})
+}
+
+// failInShutdown applies a task that shuts down vm 102, which does not react, and lets its node fail after a while.
+func (p *plant) failInShutdown(task string, after time.Duration, fail func()) string {
+	p.fault(lab.Fault{Kind: "guest-deaf", Value: "102"})
+	p.declare(task)
+	defer time.AfterFunc(after, fail).Stop()
+	code, out := p.run("apply", "site", "--auto-approve", "-i", p.dir)
+	require.NotZero(p.t, code, out)
+	p.pass(5 * time.Minute)
+	return out
+}
+
+func TestARunReturnsAGuestToHAIfItsNodeDiesInARestart(t *testing.T) {
+	onPlant(t, 3, []fitting{withHA}, func(p *plant) {
+		p.write("restart.lua", `cluster():guest(102):reboot()`)
+		p.failInShutdown(`task "lua" "restart" {
+  hosts  = [cluster.lab.pve1]
+  script = "restart.lua"
+}`, time.Minute, p.lab.Machine("pve3").PowerOff)
+		p.requireHA("started")
+		require.Regexp(t, `vm:102 \(pve[12], started\)`, p.shell("ha-manager status"))
+		p.shell("test ! -e /etc/pve/priv/pxrun-shutdown-102")
+	})
+}
+
+func TestARunReturnsAGuestToHAIfItsNodeCrashesInAShutdown(t *testing.T) {
+	onPlant(t, 3, []fitting{withHA}, func(p *plant) {
+		p.failInShutdown(stop102, time.Minute, func() {
+			p.lab.Machine("pve3").PowerOff()
+			p.switchOn("pve3")
+		})
+		p.requireHA("stopped")
+	})
+}
+
+func TestAGuestStaysIgnoredIfNoWatchdogHasResetItsNode(t *testing.T) {
+	onPlant(t, 3, []fitting{withHA}, func(p *plant) {
+		p.shell("ha-manager remove ct:104")
+		patient := strings.Replace(stop102, "\n}", "\nshutdown_timeout = \"30m\"\n}", 1)
+		out := p.failInShutdown(patient, 15*time.Minute, func() { p.shellOn("pve3", "systemctl stop corosync") })
+		require.Contains(t, out, "HA ignores vm 102")
+		p.requireHA("ignored")
 	})
 }
 

@@ -19,7 +19,7 @@ func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []mo
 	if g.Managed.State != "ignored" || t.Situation().Comparing || !t.Selected(g.Node) {
 		return nil, g.Managed.State
 	}
-	after, state, err := interrupted(ctx, t, g)
+	after, state, err := interrupted(ctx, t, g, g.Node)
 	if err != nil {
 		t.Warn(g.Node, fmt.Sprintf("HA ignores %s and will not recover it. The cause may be an interrupted shutdown: %v", g, err))
 	}
@@ -38,9 +38,10 @@ func HandBack(ctx context.Context, t module.Target, g guest.Guest) (changes []mo
 }
 
 // interrupted reads the mark of a shutdown, and chooses the HA state that stops nothing. Both are "" without a mark.
-func interrupted(ctx context.Context, t module.Target, g guest.Guest) (after, state string, err error) {
+// host is the guest's node, unless that node has been reset.
+func interrupted(ctx context.Context, t module.Target, g guest.Guest, host string) (after, state string, err error) {
 	c := transport.Command{Script: `[ ! -e "$1" ] || cat "$1"`, Argv: []string{g.ShutdownMark()}, Timeout: time.Minute}
-	r, err := members.Try(ctx, t, g.Node, c)
+	r, err := members.Try(ctx, t, host, c)
 	if err != nil {
 		return "", "", err
 	}
@@ -48,7 +49,7 @@ func interrupted(ctx context.Context, t module.Target, g guest.Guest) (after, st
 	if !marked {
 		return "", "", r.Err(c)
 	}
-	running, err := members.Read(ctx, t, g.Node, guest.ReadRunning)
+	running, err := members.Read(ctx, t, host, guest.ReadRunning)
 	switch {
 	case running[g.ID] != "":
 		return after, "started", err
@@ -58,17 +59,22 @@ func interrupted(ctx context.Context, t module.Target, g guest.Guest) (after, st
 	return after, after, err
 }
 
-// handBack follows the shutdown's job if that still runs, and else does its last step. Then it waits for the manager.
-func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state string) error {
+// finishShutdown follows the shutdown's job if that still runs on host, and else does its last step.
+func finishShutdown(ctx context.Context, t module.Target, g guest.Guest, host, after, state string) error {
 	c := transport.Command{
 		Script: `[ ! -e "$1" ] || { ha-manager set "$2" --state "$3" && rm -f "$1"; }`,
 		Argv:   []string{g.ShutdownMark(), g.SID(), state}, Mutates: true,
 	}
-	r, err := t.Detach(ctx, g.Node, module.Job{Name: g.ShutdownJob(after), ByName: true, Command: c, Timeout: time.Hour})
+	r, err := t.Detach(ctx, host, module.Job{Name: g.ShutdownJob(after), ByName: true, Command: c, Timeout: time.Hour})
 	if err == nil && r.Exit != guest.StillRuns { // the task's own shutdown says that
 		err = r.Err(c)
 	}
-	if err != nil {
+	return err
+}
+
+// handBack finishes the shutdown, and waits for the manager.
+func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state string) error {
+	if err := finishShutdown(ctx, t, g, g.Node, after, state); err != nil {
 		return err
 	}
 	return t.WaitFor(ctx, module.Condition{Name: "HA manages " + g.String(), Timeout: shutdownSlack, Check: func(ctx context.Context) error {

@@ -20,12 +20,12 @@ const shutdownSlack = 10 * time.Minute
 func ShutDown(ctx context.Context, t module.Target, g guest.Guest, op guest.Shutdown, after string) error {
 	c := transport.Command{Mutates: true}
 	c.Script, c.Argv = op.Command(g, after)
-	r, err := RunStartJob(ctx, t, g, module.Job{
+	r, err := RunShutdownJob(ctx, t, g, module.Job{
 		Name: g.ShutdownJob(after), Command: c, Timeout: 2*op.Timeout + shutdownSlack,
 		ByName: true, // a second run finds the guest ignored, and so has another command
 	})
 	if err != nil || r.Exit == 0 {
-		return g.MayBeIgnored(err)
+		return err
 	}
 	err = fmt.Errorf("%s: %s", g.Node, strings.TrimSpace(string(r.Stdout)+string(r.Stderr)))
 	if r.Exit == guest.StillRuns {
