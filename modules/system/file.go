@@ -45,7 +45,7 @@ type fileArgs struct {
 	RemoteSource  string   `hcl:"remote_source,optional" json:",omitzero" doc:"Absolute path of a host's file to copy."`
 	Overwrite     *bool    `hcl:"overwrite,optional" json:",omitzero" doc:"If false, write only a missing file. An existing file also keeps its mode and owner (default: true)."`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that may break: pxrun's own, those between nodes, or only those for live migration."`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration unproved" doc:"SSH logins that may break: pxrun's, the nodes', only live migration's, or any under nftables."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Change the path although these items use it. Copy their names from the error message." example:"[\"account www-data\"]"`
 }
 

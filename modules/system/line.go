@@ -35,7 +35,7 @@ type lineArgs struct {
 	Mode      fileMode    `hcl:"mode,optional" json:",omitzero" doc:"Octal or symbolic permissions (default: unchanged; 0600 for new secrets)." example:"0644"`
 	Validator string      `hcl:"validate,optional" doc:"A shell command that must accept the new content before it is written; %s is a temporary copy." example:"sshd -t -f %s"`
 
-	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration" doc:"SSH logins that may break: pxrun's own, those between nodes, or only those for live migration."`
+	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration unproved" doc:"SSH logins that may break: pxrun's, the nodes', only live migration's, or any under nftables."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Storages or devices whose key may be edited." example:"[\"key tank/safe\"]"`
 }
 

@@ -228,3 +228,26 @@ func TestEditsThatEndLiveMigration(t *testing.T) {
 		require.Contains(t, out, "live migrations to pve")
 	})
 }
+
+func TestAnEditOfTheFirewallIsUnprovedUnderNftables(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 0)
+		defer s.close()
+		const allowed = `allow_lost_logins = ["unproved"]`
+		edit := func(exit int, path, text string, more ...string) string {
+			s.declare(fileTask("fw", "/etc/pve/"+path, "[OPTIONS]\n"+text+"\n", more...))
+			return strings.Join(strings.Fields(s.expect(exit, "plan", "site", "-i", s.dir)), " ")
+		}
+		s.shell(`mkdir -p /etc/pve/firewall; printf '[OPTIONS]\nenable: 1\n' >/etc/pve/firewall/cluster.fw`)
+		edit(0, "firewall/cluster.fw", "enable: 1\npolicy_out: ACCEPT")
+		require.Contains(t, edit(engine.ExitRefused, "nodes/pve2/host.fw", "nftables: 1"), allowed)
+
+		s.shell(`printf '[OPTIONS]\nnftables: 1\n' >/etc/pve/nodes/pve2/host.fw`)
+		require.Contains(t, edit(engine.ExitRefused, "firewall/cluster.fw", "enable: 1\npolicy_out: ACCEPT"), allowed)
+		edit(0, "firewall/cluster.fw", "enable: 1\npolicy_out: ACCEPT", allowed)
+		edit(engine.ExitRefused, "firewall/cluster.fw", "enable: 1\n[RULES]\nIN DROP -p tcp -dport 22", allowed)
+		edit(0, "firewall/cluster.fw", "enable: 0")
+		edit(0, "nodes/pve1/host.fw", "nosmurfs: 0")
+	})
+}

@@ -15,8 +15,8 @@ import (
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
-// ClosedByEdit lists the flows that an edit of a file of the firewall closes, where the rules can be followed. earlier and edit
-// change the files that they are given.
+// ClosedByEdit lists the flows that an edit of a file of the firewall closes, or that cannot be proved under nftables.
+// earlier and edit change the files that they are given.
 func ClosedByEdit(ctx context.Context, t module.Target, earlier, edit func(Files)) ([]fw.Loss, error) {
 	host := t.Host()
 	answers, err := members.Answers(ctx, t, host.Name, probe())
@@ -41,14 +41,12 @@ func ClosedByEdit(ctx context.Context, t module.Target, earlier, edit func(Files
 	r.Files = maps.Clone(r.Files)
 	edit(r.Files)
 	after, err := r.Foresee(t)
-	return slices.DeleteFunc(r.lostByEdit(before, after), func(l fw.Loss) bool {
-		return l.Old || l.Flow.Spare != "" || l.Verdict.OnNftables()
-	}), err
+	return slices.DeleteFunc(r.lostByEdit(before, after), func(l fw.Loss) bool { return l.Old || l.Flow.Spare != "" }), err
 }
 
-// lostByAPI also counts the flows of each node with nftables whose files change. A pass by the rules of iptables does not
+// lostByEdit also counts the flows of each node with nftables whose files change. A pass by the rules of iptables does not
 // prove them: proxmox-firewall has no built-in rules for outgoing cluster traffic, or for the ports of a migration.
-func (r Reading) lostByAPI(before, after fw.State) (losses []fw.Loss) {
+func (r Reading) lostByEdit(before, after fw.State) (losses []fw.Loss) {
 	shared := !reflect.DeepEqual(before.Cluster, after.Cluster)
 	for _, l := range r.Losses(before, after) {
 		if node := l.Flow.Node; l.Old && l.Verdict.OnNftables() && (shared || !reflect.DeepEqual(before.Nodes[node], after.Nodes[node])) {
@@ -56,12 +54,12 @@ func (r Reading) lostByAPI(before, after fw.State) (losses []fw.Loss) {
 			losses = append(losses, l)
 		}
 	}
-	return append(losses, r.lostByEdit(before, after)...)
+	return append(losses, r.lostByIptables(before, after)...)
 }
 
-// lostByEdit leaves out the web interface, which pxrun reaches through SSH. A node that stays with nftables is judged
+// lostByIptables leaves out the web interface, which pxrun reaches through SSH. A node that stays with nftables is judged
 // by the rules of iptables, which that back end mostly matches.
-func (r Reading) lostByEdit(before, after fw.State) []fw.Loss {
+func (r Reading) lostByIptables(before, after fw.State) []fw.Loss {
 	for node, file := range after.Nodes {
 		if old := before.Nodes[node]; before.Cluster.Enabled() && old.Option("nftables") == "1" {
 			delete(old.Options, "nftables")

@@ -69,7 +69,7 @@ func TestCephsOwnPortsAreProvedAndOpened(t *testing.T) {
 	require.Empty(t, fw.Losses(fw.State{}, s))
 }
 
-func TestAnEditByTheAPIIsUnprovedOnlyWhereItConcernsNftables(t *testing.T) {
+func TestAnEditIsUnprovedOnlyWhereItConcernsNftables(t *testing.T) {
 	const cluster, nftables, option = "[OPTIONS]\nenable: 1\npolicy_in: ACCEPT\n", "[OPTIONS]\nnftables: 1\n", "nosmurfs: 0\n"
 	state := func(cluster, first, second string) (s fw.State) {
 		s.Cluster = fw.Parse(fw.Cluster, cluster)
@@ -80,7 +80,7 @@ func TestAnEditByTheAPIIsUnprovedOnlyWhereItConcernsNftables(t *testing.T) {
 		}
 		return s
 	}
-	unproved := func(after fw.State) bool { return len(Reading{}.lostByAPI(state(cluster, nftables, ""), after)) > 0 }
+	unproved := func(after fw.State) bool { return len(Reading{}.lostByEdit(state(cluster, nftables, ""), after)) > 0 }
 	require.True(t, unproved(state(cluster+"policy_out: ACCEPT\n", nftables, "")))
 	require.True(t, unproved(state(cluster, nftables+option, "")))
 	require.False(t, unproved(state(cluster, nftables, "[OPTIONS]\n"+option)))

@@ -173,7 +173,7 @@ func (g Gate) Check(ctx context.Context, t module.Target, states []pve.NodeState
 	fix := "accept this traffic in an earlier firewall task (allow_cluster = true covers only the addresses that the nodes have when that task runs)"
 	switch of { // the other effects need no advice of their own
 	case forecast.CallsAPI:
-		lost, fix = r.lostByAPI, "use a firewall task with allow_cluster = true, which accepts this traffic"
+		lost, fix = r.lostByEdit, "use a firewall task with allow_cluster = true, which accepts this traffic"
 	case forecast.AppliesSDN:
 		fix = "accept this traffic in an earlier firewall task (if the firewall task comes after the SDN tasks, allow_cluster = true is enough)"
 	case forecast.Joins:

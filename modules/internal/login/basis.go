@@ -224,6 +224,8 @@ const (
 	OfNodes = "nodes"
 	// ofMigration is a part of OfNodes.
 	ofMigration = "migration"
+	// unproved stands for all logins that pass a firewall whose rules pxrun cannot evaluate.
+	unproved = "unproved"
 )
 
 func (g *Guard) keeps(login string) bool {

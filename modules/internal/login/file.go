@@ -88,6 +88,9 @@ func (g *Guard) File(ctx context.Context, c *module.Change, file File) error {
 	}
 	err = g.settle(c.Summary, losses)
 	better := map[role]string{network: "network", firewall: "firewall"}[r]
+	if slices.ContainsFunc(losses, func(l loss) bool { return l.of == unproved }) {
+		better = "" // the module firewall refuses such a node
+	}
 	if refusal, ok := errors.AsType[*module.Refusal](err); ok && better != "" {
 		refusal.Fix = "use the module " + better + ", which reverts a change that makes a node unreachable"
 	} else if better != "" && err == nil {

@@ -27,7 +27,11 @@ func (g *Guard) byFirewall(ctx context.Context, f *facts, edits []Edit) (losses 
 	}
 	for _, c := range closed {
 		l := loss{of: OfNodes, why: c.String(), effect: "the firewall would block traffic that the nodes need"}
-		if c.Flow.Name == fw.ControllerSSH {
+		switch {
+		case c.Verdict.OnNftables():
+			l.of, l.why = unproved, "pxrun cannot evaluate the rules of the nftables back end on "+c.Flow.Node
+			l.effect = "the firewall may block logins, or traffic that the nodes need"
+		case c.Flow.Name == fw.ControllerSSH:
 			l.of, l.effect = OfPxrun, ""
 		}
 		losses = append(losses, l)

@@ -66,8 +66,11 @@ func (g *Guard) refusal(gate string, losses []loss) *module.Refusal {
 		saw, names = append(saw, l.what()+": "+l.why), append(names, l.of)
 	}
 	look, fix := "", ""
-	if losses[0].of == ofMigration {
+	switch losses[0].of {
+	case ofMigration:
 		fix = sshd.MigrationRemedy
+	case unproved:
+		fix = "check the rules yourself, because this task cannot revert the change"
 	}
 	if losses[0].connection != "" {
 		look = "sshd -T -C " + losses[0].connection
