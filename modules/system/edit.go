@@ -173,7 +173,7 @@ func (e edit) write(ctx context.Context, t module.Target, have textFile, text st
 	written := textContent([]byte(text), e.secret)
 	written.undeclaredSecret = e.confidential
 	if have.exists && guestFile.MatchString(have.path) {
-		return writeGuestConfig(ctx, t, have, written)
+		return editGuestConfig(ctx, t, have, written)
 	}
 	return fileWork{replace: !have.exists}.put(ctx, t, file, written)
 }

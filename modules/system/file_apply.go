@@ -81,7 +81,7 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, have s
 			return module.Untouched(err)
 		}
 	}
-	return untouchedIf(ctx, w.perform(ctx, t, a, have.shared, want), func() bool {
+	return untouchedIf(ctx, w.perform(ctx, t, a, have, want), func() bool {
 		now, err := readState(ctx, t, uncached(a.probe()))
 		now.hasCopy, now.noFolder = have.hasCopy, have.noFolder
 		return err == nil && now == have
@@ -89,7 +89,7 @@ func (w fileWork) apply(ctx context.Context, t module.Target, a fileArgs, have s
 }
 
 // perform does the work in as few commands as it can.
-func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, shared bool, want content) error {
+func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, have state, want content) error {
 	if w.content && a.Validator != "" {
 		if err := a.check(ctx, t, want); err != nil {
 			return module.Untouched(err)
@@ -111,7 +111,7 @@ func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, shar
 		return a.change(ctx, t, "remove a path", removePath)
 	case a.State == "link" && w.replace:
 		return a.change(ctx, t, "make a link", makeLink, a.Target, owner)
-	case a.State == "directory" && w.replace && shared && owner+bits != "":
+	case a.State == "directory" && w.replace && have.shared && owner+bits != "":
 		return a.change(ctx, t, "make a directory", makeSharedDirectory, owner, bits)
 	case a.State == "directory" && w.replace:
 		if err := a.change(ctx, t, "make a directory", makeDirectory); err != nil {
@@ -119,6 +119,8 @@ func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, shar
 		}
 	case w.content && want.remote != "":
 		return w.copyOnHost(ctx, t, a, want)
+	case w.content && have.kind == "file" && guestFile.MatchString(have.path):
+		return replaceGuestConfig(ctx, t, have, want)
 	case w.content || w.replace:
 		return w.put(ctx, t, a, want)
 	case w.mode: // older versions did not mark a closed file
