@@ -45,12 +45,12 @@ func (a *app) serve(ctx context.Context, cmd *cobra.Command, o serveOptions) err
 	}
 	out := &serveOutput{app: a}
 	config.Warn, a.logger = out.warn, out.logger(a.logger)
-	switch {
-	case o.noLink:
-	case !a.makeOutputPrivate():
-		out.warn("no sign-in link is printed, because other users may be able to read the output")
-	default:
+	if !o.noLink {
 		config.ShowLink, config.LinkPerson = out.link, cmp.Or(a.person(), "local")
+		if !a.makeOutputPrivate() {
+			out.linkFolder = config.Dir
+			defer out.removeLink()
+		}
 	}
 	s, err := server.New(config)
 	if err != nil {

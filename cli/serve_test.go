@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
@@ -130,14 +131,42 @@ func TestServeClosesItsLogFileToOtherUsers(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 }
 
-func TestServePrintsNoLinkIntoTheSystemLog(t *testing.T) {
+func TestServePrintsNoLinkIntoAPipeOrASocket(t *testing.T) {
+	reader, pipe, err := os.Pipe()
+	require.NoError(t, err)
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	require.NoError(t, err)
-	defer syscall.Close(pair[1])
-	journal := os.NewFile(uintptr(pair[0]), "journal")
-	defer journal.Close()
-	streams, _, problems := quietStreams(t, "JOURNAL_STREAM=8:1")
-	streams.Out, streams.Signals = journal, func(to chan<- os.Signal) func() { to <- syscall.SIGTERM; return func() {} }
-	require.Equal(t, exitInvalid, Main([]string{"serve", "-i", t.TempDir(), "--listen", "127.0.0.1:0"}, streams))
-	require.Contains(t, problems.String(), "no sign-in method is configured")
+	for from, out := range map[*os.File]*os.File{reader: pipe, os.NewFile(uintptr(pair[0]), "log"): os.NewFile(uintptr(pair[1]), "journal")} {
+		streams, _, _ := quietStreams(t)
+		signals, exit := make(chan chan<- os.Signal, 1), make(chan int, 1)
+		streams.Out, streams.Signals = out, func(to chan<- os.Signal) func() { signals <- to; return func() {} }
+		go func() {
+			defer out.Close()
+			exit <- Main([]string{"serve", "-i", t.TempDir(), "--listen", "127.0.0.1:0", "--json"}, streams)
+		}()
+		var logged strings.Builder
+		var line struct{ Type, Path string }
+		lines := json.NewDecoder(io.TeeReader(from, &logged))
+		for !strings.HasPrefix(line.Type, "sign_in_link") {
+			require.NoError(t, lines.Decode(&line))
+		}
+		for range 2 { // each use renews the link
+			link, err := os.ReadFile(line.Path)
+			require.NoError(t, err)
+			jar, _ := cookiejar.New(nil)
+			response, err := (&http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true}}).Get(strings.TrimSpace(string(link)))
+			require.NoError(t, err)
+			response.Body.Close()
+			require.Equal(t, 200, response.StatusCode)
+		}
+		info, err := os.Stat(line.Path)
+		require.NoError(t, err)
+		require.Equal(t, os.FileMode(0o600), info.Mode())
+		(<-signals) <- syscall.SIGTERM
+		require.Zero(t, <-exit)
+		_, err = io.Copy(&logged, from)
+		require.NoError(t, errors.Join(err, from.Close()))
+		require.NotContains(t, logged.String(), "token=")
+		require.NoFileExists(t, line.Path)
+	}
 }
