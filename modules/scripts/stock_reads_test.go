@@ -112,7 +112,8 @@ func clusterWithBackup(t *testing.T) *labkit.Target {
 func clusterWithKubectl(t *testing.T) *labkit.Target {
 	pve := clusterWithBackup(t)
 	const node = `{"metadata": {"name": %q}, "spec": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}`
-	program := fmt.Sprintf("#!/bin/sh\necho '{\"items\": ["+node+", "+node+"]}'\n", "web", "other")
+	const leases = `[ "$2" != leases ] || exec printf 'NODE SECONDS WRITTEN\nweb 40 2027-01-01T00:00:00Z\n'`
+	program := fmt.Sprintf("#!/bin/sh\n"+leases+"\necho '{\"items\": ["+node+", "+node+"]}'\n", "web", "other")
 	require.NoError(t, pve.Lab.Machine("pve2").FS.WriteFile("/usr/bin/kubectl", []byte(program), 0o755))
 	return pve
 }

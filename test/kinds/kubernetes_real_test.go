@@ -55,6 +55,7 @@ type realKube struct {
 	client    *http.Client
 	addresses map[string]string // of the API servers, by node
 	stops     map[string]func() // of the running processes
+	beats     map[string]bool   // whether the kubelet of a node renews its lease
 	// requests lead out of simulated time, which stands still until the answer comes.
 	requests chan []string
 	answers  chan kubeCall
@@ -62,7 +63,7 @@ type realKube struct {
 
 func startRealKube(t *testing.T) *realKube {
 	k := &realKube{
-		t: t, dir: t.TempDir(), etcd: "http://" + freeAddress(t), addresses: map[string]string{}, stops: map[string]func(){},
+		t: t, dir: t.TempDir(), etcd: "http://" + freeAddress(t), addresses: map[string]string{}, stops: map[string]func(){}, beats: map[string]bool{},
 		client:   &http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}},
 		requests: make(chan []string), answers: make(chan kubeCall),
 	}
@@ -77,7 +78,7 @@ func startRealKube(t *testing.T) *realKube {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	require.NoError(t, err)
 	k.writeFile("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})))
-	k.writeFile("tokens", kubeToken+",admin,1,system:masters\nviewer-token,viewer,2\n")
+	k.writeFile("tokens", kubeToken+",admin,1,system:masters\nviewer-token,viewer,2\nlister-token,lister,3\n")
 	require.NoError(t, k.startProcess("etcd", "etcd", "--data-dir=data", "--listen-client-urls="+k.etcd, "--advertise-client-urls="+k.etcd,
 		"--listen-peer-urls=http://"+freeAddress(t)))
 	require.NoError(t, k.startAPIServer(kubeBase))
@@ -176,10 +177,11 @@ func (k *realKube) send(address, method, path, body string, answer any) error {
 }
 
 const (
-	kubePods  = "/api/v1/namespaces/default/pods"
-	kubeApps  = "/apis/apps/v1/namespaces/default/"
-	kubeNodes = "/api/v1/nodes"
-	kubePDBs  = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+	kubePods   = "/api/v1/namespaces/default/pods"
+	kubeApps   = "/apis/apps/v1/namespaces/default/"
+	kubeNodes  = "/api/v1/nodes"
+	kubePDBs   = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+	kubeLeases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 )
 
 type kubeObject struct {
@@ -233,7 +235,7 @@ func (k *realKube) serve(request []string) kubeCall {
 	if strings.HasPrefix(request[0], "@") {
 		answer.Stdout, err = k.operate(request[0], request[1:])
 	} else {
-		err = k.runKubectl(request, &answer)
+		err = errors.Join(k.renewLeases(), k.runKubectl(request, &answer))
 	}
 	if err == nil && !answer.isRead() {
 		err = await(k.checkTaints)
@@ -242,6 +244,17 @@ func (k *realKube) serve(request []string) kubeCall {
 		k.t.Errorf("%s: %v", answer.Request, err)
 	}
 	return answer
+}
+
+// renewLeases writes the time of a node whose clock is far off, which must not matter.
+func (k *realKube) renewLeases() (err error) {
+	for node, beats := range k.beats {
+		if beats {
+			now := time.Now().Add(-time.Duration(node[len(node)-1]) * time.Minute).UTC().Format("2006-01-02T15:04:05.000000Z")
+			err = errors.Join(err, k.send(k.addresses[kubeBase], "PATCH", kubeLeases+"/"+node, fmt.Sprintf(`{"spec": {"renewTime": %q}}`, now), nil))
+		}
+	}
+	return err
 }
 
 // runKubectl uses the first control-plane node that runs, as a load balancer would. Without such nodes, it uses the base server.
@@ -291,6 +304,15 @@ func (k *realKube) operate(operation string, args []string) (string, error) {
 		return "", k.addNode(args[0])
 	case "@ready": // NAME STATUS
 		return "", k.setReady(args[0], args[1])
+	case "@hang": // NAME; Kubernetes does not notice it yet
+		k.beats[args[0]] = false
+		<-time.After(17 * time.Second)
+		return "", nil
+	case "@let-list-nodes": // USER
+		const rbac = "/apis/rbac.authorization.k8s.io/v1/"
+		role := `{"metadata": {"name": "nodes"}, "rules": [{"apiGroups": [""], "resources": ["nodes"], "verbs": ["list"]}]}`
+		binding := fmt.Sprintf(`{"metadata": {"name": "nodes"}, "roleRef": {"kind": "ClusterRole", "name": "nodes"}, "subjects": [{"kind": "User", "name": %q}]}`, args[0])
+		return "", errors.Join(k.send(base, "POST", rbac+"clusterroles", role, nil), k.send(base, "POST", rbac+"clusterrolebindings", binding, nil))
 	case "@app": // NAME NODE
 		return "", k.addApp(args[0], args[1])
 	case "@budget": // APP
@@ -308,6 +330,7 @@ func (k *realKube) operate(operation string, args []string) (string, error) {
 }
 
 func (k *realKube) removeEverything() error {
+	clear(k.beats)
 	for node := range k.addresses {
 		if node == kubeBase {
 			continue
@@ -318,7 +341,7 @@ func (k *realKube) removeEverything() error {
 		delete(k.addresses, node)
 	}
 	return await(func() (err error) {
-		for _, path := range []string{kubePDBs, kubeApps + "deployments", kubeApps + "daemonsets", kubeApps + "replicasets", kubeNodes, kubePods} {
+		for _, path := range []string{kubePDBs, kubeApps + "deployments", kubeApps + "daemonsets", kubeApps + "replicasets", kubeNodes, kubeLeases, kubePods} {
 			left, failed := k.list(k.addresses[kubeBase], path)
 			if err = errors.Join(err, failed); len(left) > 0 {
 				err = errors.Join(errors.New(path+" is not empty"), k.send(k.addresses[kubeBase], "DELETE", path+"?gracePeriodSeconds=0", "", nil))
@@ -337,11 +360,14 @@ func (k *realKube) addNode(name string) error {
 	}
 	node := fmt.Sprintf(`{"metadata": {"name": %q}, "spec": {"taints": [%s]},
 "status": {"allocatable": {"pods": "110"}, "conditions": [{"type": "Ready", "status": "True"}]}}`, name, taints)
-	return errors.Join(k.send(k.addresses[kubeBase], "POST", kubeNodes, node, nil), k.setReady(name, "True"))
+	lease := fmt.Sprintf(`{"metadata": {"name": %q}, "spec": {"holderIdentity": %[1]q, "leaseDurationSeconds": 40}}`, name)
+	base := k.addresses[kubeBase]
+	return errors.Join(k.send(base, "POST", kubeNodes, node, nil), k.send(base, "POST", kubeLeases, lease, nil), k.setReady(name, "True"))
 }
 
 // setReady also stops or starts the API server of a control-plane node.
 func (k *realKube) setReady(node, status string) error {
+	k.beats[node] = status != "Unknown"
 	if stop := k.stops[node]; stop != nil {
 		stop()
 	}

@@ -144,6 +144,20 @@ var kubeStories = []kubeStory{
 		}
 		require.Equal(t, strings.Repeat("UnknownTrue", 3), strings.Join(states, ""), "two were down at once")
 	}},
+	{"node that hangs", 3, "worker1@pve1 worker2@pve2", func(t *testing.T, k *kubeSite) {
+		gate := []string{"gate", "kubernetes", "pve1", "-i", k.dir}
+		k.do("@let-list-nodes lister")
+		k.expect(0, gate...)
+		k.do("@hang worker2")
+		require.Contains(t, k.expect(engine.ExitRefused, gate...), "worker2 is not ready")
+		k.reboot(engine.ExitPartly, append(k.acceptingGate(), "--limit", "pve1,kube")...)
+		require.Empty(t, k.changes("cordon"), "no other worker could take the pods")
+		k.saveGate(`host = "kube"`, `host = "kube", kubectl = "kubectl --token=lister-token"`)
+		require.Contains(t, k.expect(0, gate...), "kube-node-lease")
+		k.saveGate()
+		k.do("@ready worker2 True")
+		k.expect(0, gate...)
+	}},
 	{"states of the nodes", 3, threeWorkers, func(t *testing.T, k *kubeSite) {
 		requireGate := func(want int) { k.expect(want, "gate", "kubernetes", "pve1", "-i", k.dir) }
 		requireGate(0)

@@ -4,7 +4,7 @@
 -- `kubernetes_drain` has set for the current host. The [recipe](../guides/recipes.md#drain-kubernetes-workers) shows all three scripts.
 -- The other two inherit these arguments from the gate.
 --
--- Kubernetes notices a stopped node only after about 50 seconds. The list of nodes must fit in 1 MiB, which holds about 70.
+-- The list of nodes must fit in 1 MiB, which holds about 70.
 --
 -- @arg host            the host of the site that has `kubectl`; required
 -- @arg kubectl         the command, such as `k3s kubectl` or `kubectl --kubeconfig FILE`; default: kubectl
@@ -40,4 +40,4 @@ end
 if #waiting > 0 then retry(words.some(waiting)) end
 local count = #list.keys(ready)
 if count == 0 then fail("all guests of the gate are templates") end
-pass(count .. " nodes are ready")
+pass(count .. " nodes are ready" .. (kubernetes.doubt or ""))

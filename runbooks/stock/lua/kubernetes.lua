@@ -34,13 +34,39 @@ function kubernetes.list(...)
   return words.need(json.decode(answer), "items")
 end
 
+-- A stopped node stays "Ready" for about 50 seconds, but its kubelet no longer renews its lease every 10 seconds. The API server dates
+-- each renewal in managedFields. Those times are compared with each other, so that no clock of a node matters.
+local function silent_nodes()
+  local columns = "NODE:.metadata.name,SECONDS:.spec.leaseDurationSeconds,WRITTEN:.metadata.managedFields[*].time"
+  local result = kubernetes.run({"get", "leases", "--namespace=kube-node-lease", "--request-timeout=20s", "-o", "custom-columns=" .. columns},
+    {changes = false, check = false})
+  if result.exit ~= 0 and text.contains(result.stderr, "(Forbidden)") then
+    kubernetes.doubt = ", unless one has just stopped: the account of kubectl may not list the leases in the namespace kube-node-lease"
+    return {}
+  elseif result.exit ~= 0 or not result.stdout:match("^NODE ") then
+    error("cannot read the leases of the nodes: " .. text.trim(result.stderr), 0)
+  end
+  local overdue, newest = {}, 0
+  for name, seconds, times in result.stdout:gmatch("\n(%S+) +(%d+) +(%d%S+)") do
+    local renewed = 0
+    for written in times:gmatch("[^,]+") do renewed = math.max(renewed, time.parse(written)) end
+    overdue[name] = renewed + 1.5 * tonumber(seconds) / 4 -- A kubelet renews its lease four times in the lease's duration.
+    newest = math.max(newest, renewed)
+  end
+  local silent = {}
+  for name, at in pairs(overdue) do silent[name] = at < newest end
+  return silent
+end
+
 function kubernetes.nodes()
-  local nodes = {}
-  for _, item in ipairs(kubernetes.list("nodes")) do
+  local nodes, items = {}, kubernetes.list("nodes")
+  local silent = silent_nodes()
+  for _, item in ipairs(items) do
     local node = {cordoned = item.spec.unschedulable, taints = ""}
     for _, condition in ipairs(item.status.conditions or {}) do
       node.ready = node.ready or condition.type == "Ready" and condition.status == "True"
     end
+    node.ready = node.ready and not silent[item.metadata.name]
     for _, taint in ipairs(item.spec.taints or {}) do
       if taint.effect ~= "PreferNoSchedule" and taint.key ~= "node.kubernetes.io/unschedulable" then
         node.taints = node.taints .. taint.key .. "=" .. (taint.value or "") .. " "
@@ -82,7 +108,9 @@ end
 function kubernetes.uncordon(guest)
   if not kubernetes.has_cordoned(guest) then return end
   local name = kubernetes.name(guest)
-  if kubernetes.nodes()[name] then kubernetes.run({"uncordon", name}) end
+  for _, item in ipairs(kubernetes.list("nodes")) do
+    if item.metadata.name == name then kubernetes.run({"uncordon", name}) end
+  end
   on_record("rm -f", guest, {})
 end
 
