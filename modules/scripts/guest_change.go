@@ -172,7 +172,7 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		var r transport.Result
 		var err error
 		if step.Script != "" {
-			r, err = moves.RunShutdownJob(ctx, a, d.Guest, job)
+			r, err = a.runShutdownJob(ctx, d.Guest, job)
 		} else {
 			r, err = a.Detach(ctx, d.Node, job)
 		}

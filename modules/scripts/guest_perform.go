@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/plan/sitegate"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -19,6 +20,14 @@ type actor interface {
 	moves.Starter
 	Log(host, line string)
 	Warn(host, text string)
+	runShutdownJob(ctx context.Context, g guest.Guest, job module.Job) (transport.Result, error)
+}
+
+// inRun is the actor of a task.
+type inRun struct{ module.Target }
+
+func (r inRun) runShutdownJob(ctx context.Context, g guest.Guest, job module.Job) (transport.Result, error) {
+	return moves.RunShutdownJob(ctx, r.Target, g, job)
 }
 
 // guestChange is a change that any actor can apply.
@@ -31,7 +40,7 @@ type guestChange struct {
 
 // bind sets Apply for a task, in which the site's gates guard a restart.
 func (c *guestChange) bind(ctx context.Context, t module.Target) error {
-	c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, t) }
+	c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, inRun{t}) }
 	return sitegate.GuardRestart(ctx, t, &c.Change, &c.Change, c.restarts)
 }
 
@@ -70,7 +79,7 @@ func asTask(t module.Target, h Hands) performer {
 
 // inPlace makes changes at once, for a script that is itself an approved change. The site's gates guard its restarts.
 func inPlace(t module.Target) performer {
-	return atOnce(t, func(ctx context.Context, c *guestChange) (bool, error) {
+	return atOnce(inRun{t}, func(ctx context.Context, c *guestChange) (bool, error) {
 		if err := c.bind(ctx, t); err != nil {
 			return false, err
 		}
@@ -118,6 +127,11 @@ func (d direct) Conn(ctx context.Context, host string) (transport.Conn, error) {
 
 func (d direct) Detach(ctx context.Context, host string, j module.Job) (transport.Result, error) {
 	return runOn(ctx, d.connect, host, j.Command)
+}
+
+func (d direct) runShutdownJob(ctx context.Context, g guest.Guest, job module.Job) (transport.Result, error) {
+	r, err := moves.RunStartJob(ctx, d, g, job)
+	return r, g.MayBeIgnored(err)
 }
 
 func (d direct) WaitFor(ctx context.Context, c module.Condition) error {

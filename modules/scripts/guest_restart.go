@@ -116,7 +116,7 @@ func (task restartTask) change(d guest.Detail, step *guest.Step) module.Change {
 func (g *scriptGuest) applyRestart(ctx context.Context, a actor, task restartTask, d guest.Detail, step *guest.Step) error {
 	limit := guestJobTimeout + 2*task.grace
 	command := transport.Command{Script: step.Script, Argv: step.Argv, Mutates: true, Timeout: limit}
-	r, err := moves.RunShutdownJob(ctx, a, d.Guest, module.Job{Name: task.job(d), Command: command, Timeout: limit})
+	r, err := a.runShutdownJob(ctx, d.Guest, module.Job{Name: task.job(d), Command: command, Timeout: limit})
 	if err != nil {
 		return err
 	}

@@ -110,7 +110,7 @@ type guestUpgrade struct {
 func (u *guestUpgrade) bind(t module.Target) {
 	u.t = t
 	u.ops = &scriptGuest{c: clusterOf(t), id: u.ID, fields: told(u.Guest), withoutScript: true}
-	u.ops.c.perform = ungated(t)
+	u.ops.c.perform = ungated(inRun{t})
 }
 
 func (u *guestUpgrade) stage() stage      { return stage(u.progress.Load()) }

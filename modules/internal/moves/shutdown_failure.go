@@ -24,17 +24,14 @@ const (
 )
 
 // RunShutdownJob runs the job of a guest.Shutdown.Command. An error means that the job's end was not seen.
-func RunShutdownJob(ctx context.Context, starter Starter, g guest.Guest, job module.Job) (r transport.Result, err error) {
-	run := func(ctx context.Context) (err error) {
-		r, err = RunStartJob(ctx, starter, g, job)
+func RunShutdownJob(ctx context.Context, t module.Target, g guest.Guest, job module.Job) (r transport.Result, err error) {
+	if !g.ByHA() {
+		return RunStartJob(ctx, t, g, job)
+	}
+	err = members.WhileSeen(ctx, t, nil, g.Node, func(ctx context.Context) (err error) {
+		r, err = RunStartJob(ctx, t, g, job)
 		return err
-	}
-	t, inRun := starter.(module.Target)
-	if !inRun || !g.ByHA() {
-		err = run(ctx)
-		return r, g.MayBeIgnored(err)
-	}
-	err = members.WhileSeen(ctx, t, nil, g.Node, run)
+	})
 	if _, continues := errors.AsType[*detach.LeftError](err); err == nil || continues || ctx.Err() != nil {
 		return r, g.MayBeIgnored(err)
 	}
