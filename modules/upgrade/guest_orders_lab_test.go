@@ -50,6 +50,26 @@ func TestAPowerOffStaysAndACrashIsRepaired(t *testing.T) {
 	}
 }
 
+func TestAShutdownThatBeganBeforeTheReturnIsAnOrder(t *testing.T) {
+	t.Parallel()
+	for _, takes := range []string{"7s", "12s"} { // It ends while the migration waits for the lock of the container.
+		t.Run(takes, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt := oneGuest(t, "lxc", false)
+				tgt.Disturbed = true
+				tgt.Converge(drainModule(), restartAndReturn)
+				require.NoError(t, tgt.Sleep(t.Context(), time.Minute))
+				tgt.Fault(lab.Fault{Kind: "slow", Value: takes, Phase: "guest:stop"})
+				tgt.Must("pve1", "systemd-run --quiet pct shutdown 100; sleep 5")
+				require.NotEmpty(t, tgt.Lab.Guests().Where(100))
+
+				require.NoError(t, planAndApply(tgt, release(), ""))
+				require.Empty(t, tgt.Lab.Guests().Where(100))
+			})
+		})
+	}
+}
+
 func TestTheBackupOfAStoppedVMIsNoOrder(t *testing.T) {
 	t.Parallel()
 	for fault, want := range map[string]asfound.Cause{"guest-poweroff": asfound.PowerOff, "guest-oom": asfound.Crash} {

@@ -165,6 +165,13 @@ func TestRule(t *testing.T) {
 	}
 }
 
+func TestAShutdownCountsIfItEndsAfterTheGuestWasFound(t *testing.T) {
+	s := newSample(guest.CT).at(-1, incident.Stopped)
+	require.Equal(t, asfound.Unknown, s.judge().Cause)
+	s.Events[0].Until = found.Add(time.Second)
+	require.Equal(t, asfound.Person, s.judge().Cause)
+}
+
 func TestRestartedContainerIsWatchedForItsLifeAndAMinute(t *testing.T) {
 	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started)
 	s.Retried, s.Runs = 1, true
