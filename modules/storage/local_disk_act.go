@@ -178,8 +178,8 @@ func (v *verdict) work(ctx context.Context, t module.Target, job string, c trans
 		}
 		return err
 	}})
-	if err != nil {
+	if err != nil && said != "" {
 		return fmt.Errorf("%s printed: %s\n%w", job, said, err)
 	}
-	return nil
+	return err
 }

@@ -230,6 +230,9 @@ func TestAFailedCreationNamesItsCauseAndOffersNoWipe(t *testing.T) {
 	canned.Table{"it leaves something on the disk": {
 		Given: canned.All(canned.Says("create a pool", "cannot label 'sdb'"), canned.After("create a pool", sdb("ext4"))),
 		Fails: `^pool-new printed: cannot label 'sdb'\n[^=]*$`,
+	}, "it prints nothing": {
+		Given: canned.All(canned.Says("create a pool", ""), canned.After("create a pool", sdb("ext4"))),
+		Fails: `^[^\n]*lsblk -f`,
 	}}.Run(t, localDisk(), poolTask("new", "single", "A"),
 		zfsNode(), sdb(""), canned.Read("links", name+" /dev/sdb\n"), canned.Read("devices", "{}"))
 }
