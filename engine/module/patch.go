@@ -43,11 +43,6 @@ type PatchedPackage struct {
 	To   string `json:"to"`
 }
 
-// IsUnsuccessful reports whether the row keeps its run from succeeding.
-func (r PatchedGuest) IsUnsuccessful() bool {
-	return r.Result == PatchFailed || r.Result == PatchRolledBack || r.Result == PatchNotPatched && !r.Accepted
-}
-
 // Kind implements Record.
 func (PatchedGuest) Kind() string { return "guest_patched" }
 

@@ -124,7 +124,7 @@ func (y *patchYear) judge(before map[*patient]chart, end runEnd) {
 		y.counts[strings.TrimSpace("row: "+string(own.Result)+" "+own.Problem[strings.LastIndex(own.Problem, ":")+1:])]++
 		y.judgeRow(p, own, before[p])
 		isLeft = isLeft || own.Result == module.PatchNotAttempted
-		isUnpatched = isUnpatched || own.IsUnsuccessful()
+		isUnpatched = isUnpatched || own.Result == module.PatchFailed || own.Result == module.PatchRolledBack || own.Result == module.PatchNotPatched && !own.Accepted
 		if own.Result == module.PatchNotAttempted && failures == 0 {
 			require.True(y.t, end.hasWindow, "%s, although no guest has failed and no window has closed", own)
 		}

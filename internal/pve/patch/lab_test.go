@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/patch"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lab"
@@ -105,7 +106,7 @@ func TestAMachineIsPatched(t *testing.T) {
 		state := s.refresh()
 		require.True(t, state.Current)
 		require.Equal(t, []string{"base-files", "libc6"}, patch.Names(state.Updates))
-		require.Equal(t, 1, patch.CountSecurity(state.Updates))
+		require.Len(t, lists.Filter(state.Updates, func(p patch.Package) bool { return p.Security }), 1)
 		require.Zero(t, state.Restarts)
 
 		job := s.install("1")

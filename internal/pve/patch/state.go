@@ -25,11 +25,6 @@ func Names(packages []Package) []string {
 	return lists.SortedSet(lists.Map(packages, func(p Package) string { return p.Name }))
 }
 
-// CountSecurity counts the security updates.
-func CountSecurity(packages []Package) int {
-	return len(lists.Filter(packages, func(p Package) bool { return p.Security }))
-}
-
 func sorted(packages []Package) []Package {
 	slices.SortFunc(packages, func(a, b Package) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.To, b.To), strings.Compare(a.From, b.From))
