@@ -126,6 +126,37 @@ func TestAFailedRunStartsAGuestOnANodeThatItsDrainHasPutIntoMaintenance(t *testi
 	})
 }
 
+// Only the source has the trace of a migration, so the lock counts as pxrun's own only if the source falls silent after the read.
+func TestALockedGuestIsLeftAloneIfItsSourceFallsSilent(t *testing.T) {
+	t.Parallel()
+	for name, crashes := range map[string]bool{"running": false, "crashed": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt := oneGuest(t, "lxc", false)
+				tgt.Converge(drainModule(), restartAndReturn)
+				tgt.Must("pve1", "sleep 30; sed -i '1i lock: migrate' /etc/pve/lxc/100.conf")
+				if crashes {
+					crashesOn("pve1")(tgt)
+				}
+				c := newClosing(tgt)
+				c.failed, c.allTraces = true, true
+				f := c.read(t.Context())
+				require.True(t, f.of(100).OwnLock)
+				require.Equal(t, crashes, f.of(100).Starts)
+
+				tgt.Lab.Machine("pve2").PowerOff()
+				if crashes {
+					c.startAll(t.Context(), f, f.verdicts)
+					require.Empty(t, tgt.Lab.Guests().Where(100))
+				} else {
+					c.unlockRunning(t.Context(), f)
+				}
+				require.Equal(t, "migrate", tgt.Lab.Guests().List()[0].Lock)
+			})
+		})
+	}
+}
+
 // withoutProbe is a target on which the test of a node's functions cannot run.
 type withoutProbe struct{ module.Target }
 

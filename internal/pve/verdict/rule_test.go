@@ -152,6 +152,7 @@ func TestRule(t *testing.T) {
 		"a restarted container ends":       {ct().moved().at(2, incident.Ended).at(3, incident.Started).at(4, incident.Ended).with(func(s *sample) { s.Retried = 1 }), started(asfound.Crash)},
 		"another guest has its ID":         {vm().at(1, incident.StopNoted, incident.Stopped).at(2, incident.Destroyed), left(asfound.Removed)},
 		"an error has paused it":           {vm().with(func(s *sample) { s.Runs, s.Facts.Guest.Status = true, "io-error" }), named(asfound.Paused)},
+		"a migration has left it paused":   {vm().with(func(s *sample) { s.Runs, s.Facts.Guest.Status, s.Facts.Guest.Lock = true, "paused", "migrate" }), named(asfound.Paused)},
 		"its node is offline":              {vm().with(func(s *sample) { s.Silent = true }), named(asfound.Offline)},
 		"the cause is unknown":             {vm().at(1, incident.Vanished), named(asfound.Unknown)},
 		"that has already failed a run":    {vm().at(1, incident.Vanished).with(func(s *sample) { s.Reported = true }), left(asfound.Unknown)},
