@@ -2,6 +2,8 @@ package engine_test
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pxrun/pxrun/engine"
 	"github.com/stretchr/testify/require"
@@ -37,4 +39,26 @@ func TestAPendingFollowUpGetsTheOutputOfAGuardedCommand(t *testing.T) {
 	s.replace("second-", "first-")
 	require.NoError(t, s.start(sameController).run())
 	require.Equal(t, []string{"abc", "first-a,first-b,first-c"}, []string{s.writers("key"), s.values("work")})
+}
+
+func TestAnInterruptBeforeAChangeLeavesNoFollowUp(t *testing.T) {
+	outcomes := map[bool]int{}
+	for trips := range time.Duration(12) { // One of the interrupts comes while the follow-up is being noted.
+		synctest.Test(t, func(t *testing.T) {
+			s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
+				task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`, "a")
+			s.machines["a"].latency = time.Second
+			interrupts, stop := interruptAt(trips*time.Second + time.Second/2)
+			defer stop()
+			_ = s.start(func(c *engine.Config) { c.Interrupts = interrupts }).run() // a late interrupt misses the run
+			changed := s.writers("conf") != ""
+			outcomes[changed]++
+
+			s.journal = nil
+			s.machines["a"].put("conf", "new")
+			require.NoError(t, s.start().run())
+			require.Equal(t, changed, s.writers("restart") != "")
+		})
+	}
+	require.Len(t, outcomes, 2)
 }
