@@ -52,7 +52,7 @@ func TestAPowerOffStaysAndACrashIsRepaired(t *testing.T) {
 
 func TestAShutdownThatBeganBeforeTheReturnIsAnOrder(t *testing.T) {
 	t.Parallel()
-	for _, takes := range []string{"7s", "12s"} { // It ends while the migration waits for the lock of the container.
+	for _, takes := range []string{"7s", "12s", "16s", "40s"} { // The migration waits ten seconds for the lock of the container.
 		t.Run(takes, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tgt := oneGuest(t, "lxc", false)
@@ -64,6 +64,7 @@ func TestAShutdownThatBeganBeforeTheReturnIsAnOrder(t *testing.T) {
 				require.NotEmpty(t, tgt.Lab.Guests().Where(100))
 
 				require.NoError(t, planAndApply(tgt, release(), ""))
+				require.NoError(t, tgt.Sleep(t.Context(), time.Minute))
 				require.Empty(t, tgt.Lab.Guests().Where(100))
 			})
 		})

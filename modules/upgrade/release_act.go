@@ -357,7 +357,8 @@ func heldBack(ctx context.Context, t module.Target, j *moves.Move, failure error
 		return fmt.Sprintf("%s has stopped during its migration, and stays on %s", g, g.Node)
 	}
 	unmoved := runs && g.Node == j.Guest.Node
-	if unmoved && g.Lock == "" && t.Upgrade().RollsBack() { // its node may still have the bad update
+	// In a rollback, its node may still have the bad update. A task such as a shutdown locks only the file.
+	if unmoved && g.Lock == "" && (t.Upgrade().RollsBack() || strings.Contains(failure.Error(), "can't lock file")) {
 		return fmt.Sprintf("%s stays on %s: %s", g, g.Node, moves.FirstLine(failure))
 	}
 	if !unmoved || g.Lock == "" || g.Lock == "migrate" {
