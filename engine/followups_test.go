@@ -46,11 +46,12 @@ func TestAnInterruptBeforeAChangeLeavesNoFollowUp(t *testing.T) {
 	for trips := range time.Duration(12) { // One of the interrupts comes while the follow-up is being noted.
 		synctest.Test(t, func(t *testing.T) {
 			s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
-				task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`, "a")
-			s.machines["a"].latency = time.Second
+				task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`, "bc conf=new")
 			interrupts, stop := interruptAt(trips*time.Second + time.Second/2)
 			defer stop()
-			_ = s.start(func(c *engine.Config) { c.Interrupts = interrupts }).run() // a late interrupt misses the run
+			planned := s.start(func(c *engine.Config) { c.Interrupts = interrupts })
+			s.machines["a"].latency = time.Second
+			_ = planned.run() // a late interrupt misses the run
 			changed := s.writers("conf") != ""
 			outcomes[changed]++
 
