@@ -43,11 +43,11 @@ func TestAPendingFollowUpGetsTheOutputOfAGuardedCommand(t *testing.T) {
 
 func TestAnInterruptBeforeAChangeLeavesNoFollowUp(t *testing.T) {
 	outcomes := map[bool]int{}
-	for trips := range time.Duration(12) { // One of the interrupts comes while the follow-up is being noted.
+	for trips := range 12 { // One of the interrupts comes while the follow-up is being noted.
 		synctest.Test(t, func(t *testing.T) {
 			s := siteOf(t, `task "put" "conf" {{ key = "conf"; value = "new" }}
 				task "exec" "restart" {{ key = "restart"; when = task.conf.changed }}`, "bc conf=new")
-			interrupts, stop := interruptAt(trips*time.Second + time.Second/2)
+			interrupts, stop := interruptAt(time.Duration(trips)*time.Second + time.Second/2)
 			defer stop()
 			planned := s.start(func(c *engine.Config) { c.Interrupts = interrupts })
 			s.machines["a"].latency = time.Second

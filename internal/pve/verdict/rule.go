@@ -168,12 +168,19 @@ func (h *history) decide() (_ asfound.Cause, detail string) {
 		return asfound.Person, "" // It runs in another cluster now.
 	case h.cause != "":
 		return h.cause, h.detail
+	}
+	return h.decideWithoutEnd()
+}
+
+// decideWithoutEnd is for a guest whose traces show no end.
+func (h *history) decideWithoutEnd() (_ asfound.Cause, detail string) {
+	switch {
 	case h.migration != nil && !h.movedOffline():
 		return asfound.Migration, ""
-	case h.migration != nil && h.young && !f.Upgraded(h.node, h.migration.At): // Neither pxrun nor the update had touched it.
+	case h.migration != nil && h.young && !h.facts.Upgraded(h.node, h.migration.At): // Neither pxrun nor the update had touched it.
 		return asfound.PowerOff, "or its QEMU has ended without a trace"
 	}
-	return asfound.Unknown, f.Unread
+	return asfound.Unknown, h.facts.Unread
 }
 
 // IsMeant reports whether the guest is down because somebody, or the guest itself, wants that.
