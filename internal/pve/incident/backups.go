@@ -160,7 +160,7 @@ func (r Reading) failingBackups() []candidate {
 			switch {
 			case log.at.After(n.now): // the mark is for a past moment
 			case log.failure != "":
-				i := Incident{At: log.at, subject: id, trouble: "backup:" + id}
+				i := Incident{Node: n.host, At: log.at, subject: id, trouble: "backup:" + id}
 				failed = append(failed, candidate{Incident: i, failure: log.failure, fault: r.gist(log.failure)})
 			case log.at.After(succeeded[id]):
 				succeeded[id] = log.at

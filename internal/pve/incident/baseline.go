@@ -45,7 +45,7 @@ func (m Baseline) IsZero() bool { return len(m.Nodes) == 0 }
 func (r Reading) Baseline() Baseline {
 	m := Baseline{}.Follow(r).WithResults(r, nil)
 	s := search{mark: m, Reading: r}
-	faults := slices.Concat(s.loggedFaults(), s.pausedGuests(), r.failingStarts(), r.failingBackups())
+	faults := slices.Concat(s.loggedFaults(), s.pausedGuests(), r.failingStarts(), s.withoutRolledBack(r.failingBackups()))
 	for _, n := range r.nodes {
 		for _, job := range n.replication {
 			faults = append(faults, candidate{Incident: Incident{trouble: job.trouble()}, fault: r.gist(job.why)})

@@ -70,7 +70,7 @@ func digest(text string) string {
 
 // loggedFaults are the faults in the journals that excuse their own repetition.
 func (s search) loggedFaults() []candidate {
-	all := chronic(s.recent())
+	all := chronic(s.withoutRolledBack(s.recent()))
 	for _, n := range s.nodes {
 		logged := slices.Concat(n.bootErrors, n.journal)
 		hardware := s.hardwareErrors(n, logged)
@@ -84,6 +84,14 @@ func (s search) loggedFaults() []candidate {
 		}
 	}
 	return all
+}
+
+// withoutRolledBack omits the faults of an update that has been rolled back. They must not excuse the next bad update.
+func (s search) withoutRolledBack(faults []candidate) []candidate {
+	return lists.Filter(faults, func(c candidate) bool {
+		n, _ := s.node(c.Node)
+		return !n.hadRolledBackUpdate(c.At)
+	})
 }
 
 // chronic are the faults that have come more than once. What has happened once excuses nothing.

@@ -67,6 +67,38 @@ func TestAnOldFaultExcusesOnlyTheSameFault(t *testing.T) {
 	})
 }
 
+func TestTheFaultsOfARolledBackUpdateExcuseNothing(t *testing.T) {
+	kvm := lockup(26, "kvm:2211")
+	// had installs a version and downgrades it again, at two of the node's local times.
+	had := func(from, until string) func(*world) {
+		return func(w *world) {
+			w.pve1.text["i_packages"] += "2026-03-01 " + from + " upgrade lxc-pve:amd64 6.0.4-1 6.0.5-1\n" +
+				"2026-03-01 " + until + " upgrade lxc-pve:amd64 6.0.5-1 6.0.4-1\n"
+		}
+	}
+	during := had("00:10:00", "02:50:00")
+	dies := func(first int) func(*world) {
+		return func(w *world) {
+			for i := range 4 {
+				w.pve1.lives(first+100*i, 30)
+			}
+		}
+	}
+	backupFails := func(at int) func(*world) {
+		return func(w *world) { w.pve1.backupFails(at, 100, "job failed with err -5") }
+	}
+	tell(t, []story{
+		{name: "lockups", want: "kernel:pve1", before: inOrder(twice(kvm), during), after: logs(99, kvm)},
+		{name: "lockups before the update", before: inOrder(twice(kvm), had("02:50:00", "02:55:00")), after: logs(99, kvm)},
+		{name: "lockups after the rollback", before: inOrder(twice(kvm), had("00:10:00", "00:20:00")), after: logs(99, kvm)},
+		{name: "a backup", want: "backup:pve1:100", before: inOrder(backupFails(-900), during), after: backupFails(99)},
+		{name: "a container that always dies", before: dies(-2000), after: dies(100)},
+	})
+	found, err := find(inOrder(dies(-2000), during), dies(100))
+	require.NoError(t, err)
+	require.NotEmpty(t, found, "the container had died only with the update")
+}
+
 func findSince(t *testing.T, stored string, events func(*world)) []Incident {
 	t.Helper()
 	var mark Baseline

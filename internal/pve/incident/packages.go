@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/packages"
 )
 
 // installation is a package that dpkg has unpacked.
 type installation struct {
-	at            time.Time
-	name, version string
+	at time.Time
+	// replaced is "<none>" for a new package.
+	name, version, replaced string
 }
 
 // packagesScript prints the node's time zone, and dpkg's installations from a day on, which is shell text.
@@ -39,7 +41,7 @@ func parseInstallations(text string) []installation {
 		}
 		if at, err := time.Parse(time.DateTime+" -0700", words[0]+" "+words[1]+" "+zone); err == nil {
 			name, _, _ := strings.Cut(words[3], ":")
-			all = append(all, installation{at: at, name: name, version: words[5]})
+			all = append(all, installation{at: at, name: name, version: words[5], replaced: words[4]})
 		}
 	}
 	return all
@@ -55,6 +57,19 @@ func (n node) updatedAt(since time.Time) (at time.Time, updated bool) {
 		return all[0].at, true
 	}
 	return n.restart.At, n.restart.At.After(since)
+}
+
+// hadRolledBackUpdate reports whether the node had a version at some time that it has downgraded since.
+func (n node) hadRolledBackUpdate(at time.Time) bool {
+	// Old processes run until the downgrade restarts them, and the old kernel until the reboot.
+	const restartsWithin = 5 * time.Minute
+	return slices.ContainsFunc(n.installed, func(back installation) bool {
+		if back.replaced == "<none>" || pve.CompareVersions(back.version, back.replaced) >= 0 || at.Sub(back.at) > restartsWithin {
+			return false
+		}
+		update := lists.First(n.installed, func(i installation) bool { return i.name == back.name && i.version == back.replaced })
+		return at.After(update.at) // An update that is older than the log has the zero time.
+	})
 }
 
 // lastUpdateBefore is when the node's last series of installations before a time began.
