@@ -49,7 +49,7 @@ func (h *Host) Befall(which string, event Event) (int, error) {
 	pid := i.daemon.PID()
 	switch event {
 	case PowersOff:
-		h.goneDown(i)
+		h.powerOffInside(i)
 	case Reboots:
 		h.rebootInside(i)
 	case Segfault:

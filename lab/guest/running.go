@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pxrun/pxrun/lab/internal/pvecfg"
@@ -129,12 +130,37 @@ func (h *Host) quit(i *instance, byGuest bool) {
 	if !h.forget(i) {
 		return
 	}
+	h.finishQuit(i, byGuest)
+}
+
+func (h *Host) finishQuit(i *instance, byGuest bool) {
 	h.logEnd(i, 0, byGuest)
 	_ = h.m.FS.Remove(i.group())
 	if i.k == vm {
 		h.removeRunFiles(i.id)
 	}
 	i.daemon.End()
+}
+
+// postStopTime is how long a container's unit outlives its init and its command socket, because the post-stop hook runs first.
+const postStopTime = 2 * time.Second
+
+// powerOffInside ends a guest for which no task is waiting.
+func (h *Host) powerOffInside(i *instance) {
+	if i.k == vm {
+		h.goneDown(i)
+	} else if h.forget(i) {
+		finish := sync.OnceFunc(func() { h.finishQuit(i, true) })
+		h.postStops.Store(i.id, finish)
+		h.m.Clock().AfterFunc(postStopTime, finish)
+	}
+}
+
+// finishPostStop ends the unit of a container's last life, which systemd does not start twice.
+func (h *Host) finishPostStop(id int) {
+	if finish, pending := h.postStops.LoadAndDelete(id); pending {
+		finish.(func())()
+	}
 }
 
 // forget takes a guest off the running ones, and reports whether it was among them.

@@ -27,6 +27,7 @@ func (i *instance) containerUnit() machine.Unit {
 func (h *Host) logStart(i *instance) {
 	description := ""
 	if i.k == ct {
+		h.finishPostStop(i.id)
 		description = i.containerUnit().Description
 		h.m.RemoveUnit(i.unit())
 	}

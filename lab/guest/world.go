@@ -107,6 +107,8 @@ func (w *World) AddResources(rows func(node *cluster.Node) []pvetool.Object) {
 type Host struct {
 	booting atomic.Int32 // starts of pve-guests in progress
 	backups atomic.Int32 // in progress
+	// postStops has a function for each container that has powered off, which ends its unit.
+	postStops sync.Map
 
 	w    *World
 	node *cluster.Node
