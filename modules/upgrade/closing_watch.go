@@ -93,9 +93,13 @@ func (c closing) watchRestarted(ctx context.Context, f guestStates, answered map
 	return f, true, err
 }
 
-// newEarlyEnds are the containers that wait for a start after an end that no round has answered.
+// newEarlyEnds are the containers that wait for a start after an end that no round has answered. A container is gone some
+// seconds before the journal has its end, and the next round waits for that line.
 func (c closing) newEarlyEnds(f guestStates, answered map[int]time.Time) []verdict.Verdict {
 	return lists.Filter(f.verdicts, func(v verdict.Verdict) bool {
+		if v.Cause == asfound.Unknown {
+			return v.Settling
+		}
 		return v.Cause == asfound.EarlyEnd && v.Starts && v.Failure == "" && answered[v.Guest.ID].Unix() != v.Since.Unix() && c.mayStart(v)
 	})
 }

@@ -54,6 +54,7 @@ func TestScenarioAnInitThatDiesAfterVaryingTimesStopsTheUpgrade(t *testing.T) {
 		"two ends":                {[]time.Duration{20 * time.Second, 70 * time.Second}, done},
 		"three ends":              {[]time.Duration{20 * time.Second, 70 * time.Second, 2 * time.Minute}, partly},
 		"the second end is early": {[]time.Duration{50 * time.Second, 2 * time.Second, 80 * time.Second}, partly},
+		"a later life is shorter": {[]time.Duration{20 * time.Second, 55 * time.Second, 35 * time.Second}, partly},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, three(noHA, shortUpdate, with("containers=shutdown", "soak=1m")), func(t *testing.T, w *world) {
@@ -67,7 +68,7 @@ func TestScenarioAnInitThatDiesAfterVaryingTimesStopsTheUpgrade(t *testing.T) {
 				ending.Wait()
 				require.Equal(t, c.code, code, out)
 				installed := lists.Filter([]string{"pve1", "pve2", "pve3"}, func(node string) bool { return w.has(node, "/var/log/dpkg.log")() })
-				require.Equal(t, code == done, len(installed) == 3, out)
+				require.Len(t, installed, map[int]int{done: 3, partly: 1}[code], out)
 				require.Equal(t, code == done, len(w.lab.Guests().Where(102)) == 1, out)
 			})
 		})

@@ -322,7 +322,7 @@ func (h *history) endsSoon(e incident.Event) bool {
 func (h *history) endedOnProbation(e incident.Event) {
 	switch lived := e.At.Sub(h.started); {
 	case h.lived > 0 && h.ends+1 < mostEnds && !areAlike(lived, h.lived):
-		h.lived, h.ends = max(h.lived, lived), h.ends+1
+		h.lived, h.ends, e.Detail = max(h.lived, lived), h.ends+1, "again; a third end stops the upgrade"
 		h.end(asfound.EarlyEnd, e)
 	case h.lived > 0:
 		h.endedAgain, h.ends, e.Detail = e.At, mostEnds, "it stopped again soon after its restart"
