@@ -157,10 +157,12 @@ func (h *Host) powerOffInside(i *instance) {
 }
 
 // finishPostStop ends the unit of a container's last life, which systemd does not start twice.
-func (h *Host) finishPostStop(id int) {
-	if finish, pending := h.postStops.LoadAndDelete(id); pending {
+func (h *Host) finishPostStop(id int) (hadPoweredOff bool) {
+	finish, hadPoweredOff := h.postStops.LoadAndDelete(id)
+	if hadPoweredOff {
 		finish.(func())()
 	}
+	return hadPoweredOff
 }
 
 // forget takes a guest off the running ones, and reports whether it was among them.
@@ -376,6 +378,11 @@ func (a *actor) spawn(ctx context.Context, i *instance, say func(string)) error 
 	}
 	if err := a.fits(i, say); err != nil {
 		return err
+	}
+	if a.finishPostStop(i.id) { // systemd runs the two jobs one after the other
+		if err := a.m.Sleep(ctx, time.Millisecond); err != nil {
+			return err
+		}
 	}
 	if a.runs(i.id) { // another start was faster, and there is one unit for both
 		return nil

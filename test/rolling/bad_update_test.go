@@ -124,6 +124,7 @@ var keptWithOwners = []uint64{
 	26029, // An owner powers a container off, and again after its restart.
 	26120, // An owner migrates a container to a node where the update lets none start.
 	26246, // An incident of Ceph refuses the resume of a drain.
+	26255, // HA begins to restart a dead container before the journal has its end.
 	26257, // A short-lived VM ends in the second in which its migration begins.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }

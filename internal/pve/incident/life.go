@@ -274,7 +274,7 @@ func (n node) addTasks(arrives func(task) bool, add func(string, Event)) {
 }
 
 // timeOfStart is later than a boot, or an end of the guest, that has preceded the start. The time of a task is rounded down, and
-// HA may restart a guest within that second.
+// HA may begin to restart a container seconds before its old unit has ended.
 func (n node) timeOfStart(t task, boots, ends []time.Time) time.Time {
 	at := t.Start
 	for _, boot := range boots {
@@ -287,7 +287,7 @@ func (n node) timeOfStart(t task, boots, ends []time.Time) time.Time {
 			start := end{guest: e.startedGuest(), at: e.at()}
 			return start.at.After(ended) && start.duringStart(t)
 		}
-		if !ended.Before(at) && ended.Sub(t.Start) < time.Second && slices.ContainsFunc(n.journal, beginsLater) {
+		if !ended.Before(at) && slices.ContainsFunc(n.journal, beginsLater) {
 			at = ended.Add(time.Millisecond)
 		}
 	}

@@ -119,6 +119,11 @@ func TestEventsAtTheEndOfAContainer(t *testing.T) {
 	tellLives(t, "ct200", []lifeStory{
 		{name: "quiet", want: "pve1 started@96, pve1 ended@160", happens: lives(60)},
 		{name: "at once", want: "pve1 started@96, pve1 ended@104 at once", happens: lives(4)},
+		{name: "a start begins before the old unit has ended", want: "pve1 started@96, pve1 ended@160, pve1 started@160", happens: func(w *world) {
+			w.pve1.lives(100, 60)
+			w.pve1.task(157, "vzstart:200", "OK")
+			w.pve1.container(161, unitStarted)
+		}},
 		{name: "the OOM killer ends its init", want: "pve1 started@96, pve1 crashed@160", detail: "memory", happens: inOrder(lives(60), starves(159, 200))},
 		{name: "it has survived the OOM killer", want: "pve1 started@96, pve1 ended@160", happens: inOrder(lives(60), starves(130, 200))},
 		{name: "another container lacks memory", want: "pve1 started@96, pve1 ended@160", happens: inOrder(lives(60), starves(159, 2001))},
