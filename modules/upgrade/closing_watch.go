@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -26,16 +27,19 @@ func betweenNodes(ctx context.Context, t module.Target, now incident.Reading, ne
 		return nil, false, nil
 	}
 	c := newClosing(t)
-	c.allTraces, c.mayBeCancelled = newEnds, true
+	// A drain may have brought a suspect container back to an upgraded node.
+	wasSuspect := func(g asfound.Guest) bool { return g.Retried > 0 && !t.Upgrade().RollsBack() }
+	c.mayBeCancelled = true
 	c.selects = func(id int, g asfound.Guest) bool {
 		awaitsNode := g.Stops && now.Report.OutOfService[g.Home]
 		isMissing := (g.Cause == "" || opensGates) && !now.Runs(g.Kind+strconv.Itoa(id)) && !awaitsNode
-		return isMissing || newEnds && g.Kind == "ct" || g.Cause == asfound.EarlyEnd
+		return isMissing || newEnds && g.Kind == "ct" || g.Cause == asfound.EarlyEnd || wasSuspect(g)
 	}
 	ids := c.selected(record)
 	if len(ids) == 0 {
 		return nil, false, nil
 	}
+	c.allTraces = newEnds || slices.ContainsFunc(ids, func(id int) bool { return wasSuspect(record.Guests[id]) })
 	c.selects = func(id int, _ asfound.Guest) bool { return lists.Overlap(ids, []int{id}) }
 	c.mayStart = func(v verdict.Verdict) bool {
 		if t.Upgrade().RollsBack() {

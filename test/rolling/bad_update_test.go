@@ -126,6 +126,7 @@ var keptWithOwners = []uint64{
 	26246, // An incident of Ceph refuses the resume of a drain.
 	26255, // HA begins to restart a dead container before the journal has its end.
 	26257, // A short-lived VM ends in the second in which its migration begins.
+	27029, // An interrupt takes a watched container back to a node without the update.
 	14175, // A run and its resume are both interrupted, and each must run the hook after_release as an undo.
 }
 

@@ -58,6 +58,8 @@ func (e end) describe() string {
 		return "crashed: " + e.how
 	case !e.suspect():
 		return "stopped"
+	case e.count == 1: // The earlier end was on another node.
+		return "crashed: it has stopped again soon after its restart"
 	}
 	return fmt.Sprintf("crashed: it has stopped unexpectedly %d times", e.count)
 }

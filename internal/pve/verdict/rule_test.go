@@ -207,6 +207,18 @@ func TestAMigrationDoesNotEndTheWatchOfAContainer(t *testing.T) {
 	require.Equal(t, asfound.EarlyEnd, migratedAt(20).at(23, incident.Ended).judge().Cause, "it had outlived the watch")
 }
 
+func TestALifeWithoutTheUpdateClearsNoContainer(t *testing.T) {
+	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started).at(6, incident.Migrating)
+	s.Retried, s.Runs, s.Facts.Guest.Node = 1, true, "a"
+	require.Zero(t, s.at(6, incident.Started).judge().WatchUntil, "there is nothing to watch there")
+
+	s.at(30, incident.Migrating).Facts.Guest.Node = "b"
+	require.Equal(t, found.Add(34*time.Minute), s.at(30, incident.Started).judge().WatchUntil)
+
+	s.at(33, incident.Ended).Runs = false
+	require.True(t, s.judge().WouldEndAgain())
+}
+
 func TestARebootDoesNotEndTheWatchOfAContainer(t *testing.T) {
 	s := newSample(guest.CT).moved().at(4, incident.Ended).at(5, incident.Started).at(6, incident.Restarting)
 	s.Retried = 1
