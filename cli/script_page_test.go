@@ -125,6 +125,7 @@ func maskRunRow(line string) string {
 // checkShown fails if a line that a page shows is not printed. It ignores the order of the lines, because the order of the nodes varies.
 func checkShown(shown, printed string) error {
 	mask := func(line string) string {
+		line = strings.ReplaceAll(line, "just now", "0m ago") // It is a duration too.
 		return strings.Join(strings.Fields(varying.ReplaceAllString(maskRunRow(line), "#")), " ")
 	}
 	allowed := append(lists.Map(strings.Split(printed, "\n"), mask), "", "…")
