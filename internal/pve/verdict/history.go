@@ -70,8 +70,8 @@ type history struct {
 	endedAgain time.Time
 	// endedWithUpdate says that the first of those ends was on an upgraded node.
 	endedWithUpdate bool
-	// sheltered says that it has since moved to a node without the update, where its life proves nothing.
-	sheltered bool
+	// leftUpdate says that the container has since moved to a node without the update, where its life proves nothing.
+	leftUpdate bool
 
 	outages []Outage
 }
@@ -230,21 +230,21 @@ func (h *history) setProbation(start incident.Event, migrated bool) {
 	}
 	h.probation = restarted || cutShort || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
-	h.sheltered = !upgraded && !restarted && h.endedWithUpdate && h.cause != asfound.PowerOff && h.isSuspect(start.At)
-	if !restarted && !cutShort && !h.sheltered {
+	h.leftUpdate = !upgraded && !restarted && h.endedWithUpdate && h.cause != asfound.PowerOff && h.isSuspect(start.At)
+	if !restarted && !cutShort && !h.leftUpdate {
 		h.lived = 0
 	}
 }
 
 // isSuspect reports whether a container has ended suspiciously, and no later life has been long enough to clear it.
 func (h *history) isSuspect(at time.Time) bool {
-	return h.lived > 0 && (h.sheltered || h.watchedFor(at) < h.lived+watchMargin)
+	return h.lived > 0 && (h.leftUpdate || h.watchedFor(at) < h.lived+watchMargin)
 }
 
 // watchUntil is the earliest time at which a container can be cleared; zero if there is nothing to wait for. verdict is its present cause.
 func (h *history) watchUntil(verdict asfound.Cause) time.Time {
 	switch {
-	case h.sheltered:
+	case h.leftUpdate: // The watch continues when it returns to an upgraded node.
 	case h.lived > 0 && verdict == "" && h.cause == "":
 		return h.started.Add(h.lived + watchMargin)
 	case h.isSuspect(h.facts.Now) && (h.cause == asfound.Restart && verdict == "" || verdict == asfound.Restart || verdict == asfound.Busy):
