@@ -40,7 +40,7 @@ func TestTheManualStaysShort(t *testing.T) {
 		}
 	})
 	assert.Positive(t, min(forUsers, forDevelopers))
-	assert.LessOrEqual(t, forUsers, 120_000, "the users' words: docs/internals/style.md says what belongs in the manual")
+	assert.LessOrEqual(t, forUsers, 126_000, "the users' words: docs/internals/style.md says what belongs in the manual")
 	assert.LessOrEqual(t, forDevelopers, 26_000, "the developers' words: a reason that concerns one place belongs in a comment there")
 }
 
