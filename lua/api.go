@@ -72,6 +72,8 @@ type Param struct {
 	// Fields are those of a table. An open one has others, too.
 	Fields []Param
 	Open   bool
+
+	isFilter bool // see checkFilter
 }
 
 // The types. Any other name is that of a class.
@@ -237,6 +239,9 @@ func (s *session) arguments(l *lua.LState, f *Func, class string) ([]Value, erro
 		v, err := take(l.Get(first + i))
 		if err == nil {
 			v, err = p.convert(v)
+		}
+		if filter, _ := v.(map[string]Value); err == nil && p.isFilter {
+			err = s.checkFilter(l.Get(first+i), filter)
 		}
 		if err != nil {
 			return nil, argumentError(i, p, err)

@@ -24,7 +24,7 @@ func TestAPI(t *testing.T) {
 		`return #hosts(), hosts()[1].name, tostring(hosts()[2])`:                                                                                list(3.0, "pve1", "pve2"),
 		`return #hosts({cluster = "lab"}), hosts({group = "databases"})[1].name`:                                                                list(2.0, "db1"),
 		`return hosts({tag = "canary"})[1].name, hosts({var = {site = "a", rack = 1}})[1].name, #hosts({var = {site = "c"}})`:                   list("pve1", "pve1", 0.0),
-		`return hosts({name = "pve*", var = {site = "b"}})[1].address, #hosts({})`:                                                              list("192.0.2.12", 3.0),
+		`return hosts({name = "pve*", var = {site = "b"}})[1].address, #hosts(nil)`:                                                             list("192.0.2.12", 3.0),
 		`local h = hosts()[1] return h.cluster, h.tags[1], h.vars.site, #h.groups, h == h`:                                                      list("lab", "canary", "a", 0.0, true),
 		`local r = hosts()[1]:run("uptime") return r.stdout, r.stderr, r.exit`:                                                                  list("ok", "", 0.0),
 		`return hosts()[1]:read("/etc/hostname"), hosts()[1]:read("/none")`:                                                                     list("pve1\n", nil),

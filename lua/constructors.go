@@ -140,6 +140,9 @@ func (c *constructor) addItem(value lua.LValue) {
 func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
 	if name, ok := key.(lua.LString); ok {
 		c.table.RawSetString(string(name), value) // the memory cost of the enclosing block includes this field
+		if value == lua.LNil {
+			c.session.lastNilField = nilField{c.table, string(name)}
+		}
 		return
 	}
 	if !c.listItemWins(key) {

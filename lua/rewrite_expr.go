@@ -29,6 +29,7 @@ func (r *rewriter) expr(e ast.Expr, f *frame) ast.Expr {
 			e.Receiver = r.expr(e.Receiver, f)
 		}
 		r.exprs(e.Args, f)
+		r.observeFilter(e)
 	case *ast.LogicalOpExpr:
 		e.Lhs, e.Rhs = r.expr(e.Lhs, f), r.expr(e.Rhs, f)
 		return foldLogical(e)

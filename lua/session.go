@@ -86,6 +86,8 @@ type session struct {
 	yielded   []string // globals of the API that the script uses for itself
 	uses      map[string]nameUse
 
+	lastNilField nilField // see checkFilter
+
 	preview  *preview.Tracker // nil unless changes are only planned
 	unread   map[*lua.LTable]placeholder
 	lastCall string // with its arguments: it tells a loop over many things from one that waits

@@ -86,14 +86,14 @@ func TestHintsNameFunctionsThatExist(t *testing.T) {
 
 func TestEmptyListsAreEncodedAsLists(t *testing.T) {
 	for src, want := range map[string]string{
-		`return json.encode(hosts())`:                                       `[]`,
-		`return json.encode(json.decode('{"a":[],"b":{},"c":[[]]}'))`:       `{"a":[],"b":{},"c":[[]]}`,
-		`return json.encode(list.filter({1}, function() return false end))`: `[]`,
-		`local t = {1} table.remove(t) return json.encode(t)`:               `[]`,
-		`local t = hosts() t.a = 1 return json.encode(t)`:                   `{"a":1}`,
-		`return yaml.encode({a = yaml.decode("[]")})`:                       "a: []\n",
-		`return json.encode({})`:                                            `{}`,
-		`return json.encode(hosts(json.decode("[]")))`:                      `[]`,
+		`return json.encode(hosts())`:                                          `[]`,
+		`return json.encode(json.decode('{"a":[],"b":{},"c":[[]]}'))`:          `{"a":[],"b":{},"c":[[]]}`,
+		`return json.encode(list.filter({1}, function() return false end))`:    `[]`,
+		`local t = {1} table.remove(t) return json.encode(t)`:                  `[]`,
+		`local t = hosts() t.a = 1 return json.encode(t)`:                      `{"a":1}`,
+		`return yaml.encode({a = yaml.decode("[]")})`:                          "a: []\n",
+		`return json.encode({})`:                                               `{}`,
+		`return json.encode(wait(function() return 1 end, json.decode("[]")))`: `1`,
 	} {
 		result, err := runWithAPI(t, src)
 		require.NoError(t, err, src)
