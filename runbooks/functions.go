@@ -88,15 +88,17 @@ type surroundings struct {
 // in returns all functions for the expressions of a file in a folder, to which relative paths refer.
 func (s surroundings) in(dir string) map[string]function.Function {
 	all := maps.Clone(pureFunctions)
-	files := fileReader{dir: dir, home: s.home, seen: s.seen, library: s.library}
+	files := fileReader{dir: dir, home: s.home, seen: s.seen, library: s.library, secrets: s.secrets}
+	sums := files
+	sums.secrets = nil // a checksum is not the text of a private file
 	all["abspath"] = pathFunc(files.absolute)
 	all["pathexpand"] = pathFunc(files.expand)
 	all["file"] = files.fileFunc()
 	all["filebase64"] = files.bytesFunc(base64.StdEncoding.EncodeToString)
-	all["filemd5"] = files.bytesFunc(digestOf(md5.New, hex.EncodeToString))
-	all["filesha1"] = files.bytesFunc(digestOf(sha1.New, hex.EncodeToString))
-	all["filesha256"] = files.bytesFunc(digestOf(sha256.New, hex.EncodeToString))
-	all["filesha512"] = files.bytesFunc(digestOf(sha512.New, hex.EncodeToString))
+	all["filemd5"] = sums.bytesFunc(digestOf(md5.New, hex.EncodeToString))
+	all["filesha1"] = sums.bytesFunc(digestOf(sha1.New, hex.EncodeToString))
+	all["filesha256"] = sums.bytesFunc(digestOf(sha256.New, hex.EncodeToString))
+	all["filesha512"] = sums.bytesFunc(digestOf(sha512.New, hex.EncodeToString))
 	all["fileexists"] = files.existsFunc()
 	all["fileset"] = files.filesetFunc()
 	all["templatefile"] = files.templateFunc(s.budget, func() map[string]function.Function {

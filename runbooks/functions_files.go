@@ -88,6 +88,7 @@ type fileReader struct {
 	dir, home string
 	seen      *filesSeen
 	library   *library.Library // nil for the site
+	secrets   *secret.Redactor // may be nil
 }
 
 func pathFunc(do func(string) string) function.Function {
@@ -136,6 +137,7 @@ func (r fileReader) read(p string, decode func([]byte) ([]byte, error)) (string,
 	if text, err = decode(text); err != nil {
 		return "", fmt.Errorf("%q: %w. To copy a file unchanged, use the \"source\" argument in a file task", name, err)
 	}
+	r.secrets.AddPrivateFile(name, string(text))
 	return string(text), nil
 }
 
@@ -226,6 +228,8 @@ func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]f
 			v, err := render(args)
 			if err == nil && secret.Is(args[1]) {
 				v = v.Mark(secret.Mark)
+			} else if err == nil && v.IsKnown() && !v.IsMarked() {
+				r.secrets.AddPrivateFile(r.locate(args[0].AsString()), v.AsString())
 			}
 			return v, err
 		},

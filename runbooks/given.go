@@ -80,7 +80,7 @@ type Given struct {
 func (g Given) Decode() (any, error) {
 	body, args := g.Module.Args(), g.Module.NewArgs()
 	wrong := body.DecodeStrictly(g.Dir, g.Value, args)
-	if template, ok := args.(functionUser); ok { // Document.BindFunctions adds the functions that need a site
+	if template, ok := args.(functionUser); ok { // Document.BindScript adds the functions that need a site
 		template.UseFunctions(pureFunctions)
 	}
 	if len(wrong) == 0 {

@@ -298,6 +298,9 @@ func (a *arguments) decodeInto(v cty.Value, args any) []*schema.Error {
 	if template, ok := args.(functionUser); ok {
 		template.UseFunctions(a.functions)
 	}
+	if copier, ok := args.(fileCopier); ok {
+		copier.UseRunbookFile(filepath.Join(a.dir, filepath.Base(a.label.Filename)))
+	}
 	forbiddenPaths := a.libraries.Bind(a.library, a.module.Args(), args)
 	return append(wrong, forbiddenPaths...)
 }

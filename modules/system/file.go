@@ -47,6 +47,9 @@ type fileArgs struct {
 
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration unproved" doc:"SSH logins that may break: pxrun's, the nodes', only live migration's, or any under nftables."`
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Change the path although these items use it. Copy their names from the error message." example:"[\"account www-data\"]"`
+
+	RunbookFile string `hcl:"-" json:"-"`
+	Template    string `hcl:"-" json:"-"` // the local file from which Content was rendered
 }
 
 // Traits implements traits.Declarer.
@@ -161,6 +164,9 @@ func planFile(ctx context.Context, t module.Target, a fileArgs) ([]module.Change
 	if err != nil {
 		return nil, err
 	}
+	if a.Content.Given() && !want.secret {
+		want.privateSource = a.privateOrigin(t)
+	}
 	logins, err := login.New(ctx, t, a.AllowLost)
 	if err != nil {
 		return nil, err
@@ -209,6 +215,9 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if have.sum != want.sum {
 		want = want.classified(t)
 	}
+	if err := a.refusePublicCopy(t, have, want); err != nil {
+		return nil, err
+	}
 	keepsReaders := !a.Mode.decidesOnOthers()
 	a.Mode = a.modeFor(have, want)
 	todo, cleared, err := a.decide(ctx, t, have, want)
@@ -230,7 +239,7 @@ func (a fileArgs) planPath(ctx context.Context, t module.Target, logins *login.G
 	if err := needWritable(t, todo.summary(a), have.path); err != nil && appears == "" {
 		return nil, err
 	}
-	if todo.content && !todo.replace && want.isConfidential() && keepsReaders {
+	if todo.content && !todo.replace && (want.isConfidential() || a.mustStayPrivate(want)) && keepsReaders {
 		doubt, err := refuseExposure(ctx, t, have.path, have.shared)
 		if err != nil {
 			return nil, err
@@ -375,7 +384,7 @@ func (a fileArgs) intent(have state, todo fileWork, want content) forecast.Sever
 
 // asEdit is what the task does to the text at its path; nil if that is not known.
 func (a fileArgs) asEdit(want content) *edit {
-	e := &edit{path: a.Path, secret: want.secret}
+	e := &edit{path: a.Path, secret: want.secret || want.privateSource != ""}
 	switch {
 	case a.State == "absent":
 		e.change, e.own = func(string) (string, error) { return "", nil }, true

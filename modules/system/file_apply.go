@@ -101,7 +101,7 @@ func (w fileWork) perform(ctx context.Context, t module.Target, a fileArgs, have
 		}
 	}
 	if w.keepsCopy(a) {
-		if err := a.keepCopy(ctx, t, a.Path, want.isConfidential()); err != nil {
+		if err := a.keepCopy(ctx, t, a.Path, want.isConfidential() || a.mustStayPrivate(want)); err != nil {
 			return module.Untouched(err)
 		}
 	}

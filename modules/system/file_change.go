@@ -173,6 +173,9 @@ func (w fileWork) shown(ctx context.Context, t module.Target, have state, a file
 	if !want.secret && want.coming == "" {
 		before, after = old.visible(before, after, have.kind == "file", text)
 	}
+	if want.privateSource != "" {
+		before, after = withoutPrivateContent(before, after)
+	}
 	isPrivate := old.private != "" || have.mode&exposure.OthersRead == 0
 	if sum := digest(have.size, have.sum); isPrivate && shownContent(before) == sum { // a short secret could be guessed from its digest
 		before = withContent(secret.Actual(before), func(string) string { return secret.Masked })

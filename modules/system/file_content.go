@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/pxrun/pxrun/internal/base/secret"
 )
 
 // diffLimit is up to which size a change has a content itself. Of a larger one it has the digest, and shows the difference.
@@ -25,6 +27,8 @@ type content struct {
 	coming string // why the content is not known yet
 	// undeclaredSecret is set for a private key, and for all that a sensitive task writes.
 	undeclaredSecret bool
+	// privateSource is the local file or directory that the content comes from, if other users cannot read it.
+	privateSource string
 }
 
 // content works out digest and size. A file that is being written while it is read is noticed when it is sent.
@@ -34,7 +38,11 @@ func (a fileArgs) content() (content, error) {
 	case a.Source != "" && (a.State == "directory" || a.DirectoryMode != ""):
 		return content{}, fmt.Errorf("source: %s is not a directory", a.Source)
 	case a.Source != "":
-		return localContent(string(a.Source))
+		c, err := localContent(string(a.Source))
+		if secret.IsPrivateFile(string(a.Source)) {
+			c.privateSource = string(a.Source)
+		}
+		return c, err
 	case a.Content.Given():
 		return textContent([]byte(a.Content.Reveal()), a.Content.Sensitive()), nil
 	}

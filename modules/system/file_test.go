@@ -152,7 +152,7 @@ func TestFileFromALargeLocalOneIsStreamedAndShownAsADigest(t *testing.T) {
 	target, _ := local(t)
 	dir := t.TempDir()
 	large := strings.Repeat("0123456789abcdef\n", 100_000)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "source"), []byte(large), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "source"), []byte(large), 0o644))
 	args := fmt.Sprintf("path = %q\nsource = %q", filepath.Join(dir, "x"), filepath.Join(dir, "source"))
 	changes := testkit.Converge(t, get(t, "file"), target, args)
 	require.Contains(t, asJSON(t, changes[0].After), "1700000 bytes, sha256 ")
@@ -170,7 +170,7 @@ func TestFileThatChangesBetweenPlanAndApplyIsNotSentHalf(t *testing.T) {
 	target, _ := local(t)
 	dir := t.TempDir()
 	source := filepath.Join(dir, "source")
-	require.NoError(t, os.WriteFile(source, []byte(strings.Repeat("x", 100_000)), 0o600))
+	require.NoError(t, os.WriteFile(source, []byte(strings.Repeat("x", 100_000)), 0o644))
 	changes := testkit.Plan(t, get(t, "file"), target, fmt.Sprintf("path = %q\nsource = %q", filepath.Join(dir, "x"), source))
 	require.NoError(t, os.WriteFile(source, []byte(strings.Repeat("x", 90_000)), 0o600))
 	require.ErrorContains(t, testkit.Apply(t.Context(), target, changes), "changed while it was being uploaded")
@@ -230,7 +230,7 @@ func TestTemplateRendersAndHidesWhatIsSecret(t *testing.T) {
 	target, _ := local(t)
 	dir := t.TempDir()
 	source := filepath.Join(dir, "x.tmpl")
-	require.NoError(t, os.WriteFile(source, []byte("name ${name}\n%{ for s in servers ~}\nserver ${s}\n%{ endfor ~}\n"), 0o600))
+	require.NoError(t, os.WriteFile(source, []byte("name ${name}\n%{ for s in servers ~}\nserver ${s}\n%{ endfor ~}\n"), 0o644))
 	args := func(name string) string {
 		return fmt.Sprintf("path = %q\nsource = %q\nvars = { name = %s, servers = [\"192.0.2.1\", \"192.0.2.2\"] }", filepath.Join(dir, "x"), source, name)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/inuse"
@@ -42,7 +43,7 @@ func (a fileArgs) copiesTree() bool {
 func (a fileArgs) below(name, kind string) fileArgs {
 	one := fileArgs{
 		Path: path.Join(a.Path, name), State: kind, Owner: a.Owner, Group: a.Group,
-		Backup: a.Backup, Force: a.Force, AllowLost: a.AllowLost, AllowInUse: a.AllowInUse, Overwrite: a.Overwrite,
+		Backup: a.Backup, Force: a.Force, AllowLost: a.AllowLost, AllowInUse: a.AllowInUse, Overwrite: a.Overwrite, RunbookFile: a.RunbookFile,
 	}
 	switch kind {
 	case "directory":
@@ -57,9 +58,18 @@ func (a fileArgs) below(name, kind string) fileArgs {
 // readSource lists what is below the source, without following links.
 func (a fileArgs) readSource() (entries []*treeEntry, err error) {
 	top := filepath.Clean(string(a.Source)) + "/"
+	privateBy := map[string]string{} // for each path, itself or a directory above it that keeps other users out
 	err = filepath.Walk(top, func(local string, info fs.FileInfo, err error) error {
-		if err != nil || local == top {
+		if err != nil {
 			return err
+		}
+		if local = filepath.Clean(local); secret.IsPrivateMode(info.Mode()) {
+			privateBy[local] = local
+		} else {
+			privateBy[local] = privateBy[filepath.Dir(local)]
+		}
+		if local+"/" == top {
+			return nil
 		}
 		name, err := filepath.Rel(top, local)
 		if err != nil {
@@ -76,6 +86,7 @@ func (a fileArgs) readSource() (entries []*treeEntry, err error) {
 			e.args.Source = schema.Path(local)
 			e.executable = info.Mode()&0o100 != 0
 			e.want, err = localContent(local)
+			e.want.privateSource = privateBy[local]
 		case info.Mode()&fs.ModeSymlink != 0:
 			e.args = a.below(name, "link")
 			e.args.Target, err = os.Readlink(local)
@@ -233,6 +244,9 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 	if planned.sum != e.want.sum {
 		e.want = e.want.classified(t)
 	}
+	if err := a.refusePublicCopy(t, planned, e.want); err != nil { // before the mode is filled in
+		return nil, err
+	}
 	if e.executable && !inCluster && planned.kind != "file" {
 		planned = state{kind: "file", mode: 0o755}
 		if e.want.isConfidential() {
@@ -240,7 +254,8 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 		}
 		a.Mode = cmp.Or(a.modeFor(planned, e.want), octalMode(planned.mode))
 	}
-	if !e.want.isConfidential() { // else planPath must see what the task has stated
+	private := e.want.isConfidential() || a.mustStayPrivate(e.want)
+	if !private { // else planPath must see what the task has stated
 		a.Mode = a.modeFor(planned, e.want)
 	}
 	a.Parents = true // an earlier change of this task makes the directory
@@ -249,7 +264,7 @@ func (e *treeEntry) plan(ctx context.Context, t module.Target, logins *login.Gua
 		return nil, err
 	}
 	quotePath(&changes[0], a.Path)
-	guarded := inCluster || t.Output().Sensitive() || e.want.isConfidential() || logins.Concerns(a.touches(e.have))
+	guarded := inCluster || t.Output().Sensitive() || private || logins.Concerns(a.touches(e.have))
 	needsCopy := e.have.kind == "file" && overwrittenFile{path: a.Path, shared: e.have.shared}.needsResumeCopy(t)
 	if step, plain := e.step(a); plain && !guarded && !needsCopy {
 		changes[0].Apply = batcher.add(step)

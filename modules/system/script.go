@@ -154,6 +154,8 @@ func (a scriptArgs) shown(script []byte) string {
 		return ""
 	case a.Content.Sensitive():
 		return "run " + a.name() + how
+	case secret.IsPrivateFile(string(a.Source)):
+		return "run " + a.name() + how + " " + privateContent
 	case len(script) > foldedLimit || !isText(script):
 		return "run " + a.name() + how + " (binary or too large to show)"
 	case a.Source != "":

@@ -33,7 +33,7 @@ func TestTheNameOfAJobDoesNotDependOnASecret(t *testing.T) {
 
 func TestAPlanShowsNoDigestOfAPrivateFile(t *testing.T) {
 	h, binary := newMarkedHost(t), filepath.Join(t.TempDir(), "binary")
-	require.NoError(t, os.WriteFile(binary, []byte{0, 1}, 0o600))
+	require.NoError(t, os.WriteFile(binary, []byte{0, 1}, 0o644))
 	before := func(mode string) string {
 		h.sh("echo otter >/etc/a; chmod " + mode + " /etc/a")
 		changes := testkit.Plan(t, get(t, "file"), h.Target, fmt.Sprintf("path = \"/etc/a\"\nsource = %q", binary))
@@ -61,7 +61,7 @@ func TestAResumeFindsAJobThatIsNamedAfterItsSecret(t *testing.T) {
 
 func TestACopyOfAnUnusedSecretsFileIsPrivate(t *testing.T) {
 	h, source := newMarkedHost(t), filepath.Join(t.TempDir(), "token")
-	require.NoError(t, os.WriteFile(source, []byte("otter\n"), 0o600))
+	require.NoError(t, os.WriteFile(source, []byte("otter\n"), 0o644))
 	h.Redactor = secret.NewRedactor()
 	require.NoError(t, h.write(fmt.Sprintf("path = \"/etc/a\"\nsource = %q", source)))
 	h.Redactor.AddFile(source)

@@ -36,7 +36,8 @@ type templateArgs struct {
 	AllowInUse []string `hcl:"allow_in_use,optional" doc:"Change the path although these items use it. Copy their names from the error message." example:"[\"account www-data\"]"`
 	AllowLost  []string `hcl:"allow_lost_logins,optional" oneof:"pxrun nodes migration unproved" doc:"SSH logins that may break: pxrun's, the nodes', only live migration's, or any under nftables."`
 
-	Functions map[string]function.Function `hcl:"-" json:"-"`
+	Functions   map[string]function.Function `hcl:"-" json:"-"`
+	RunbookFile string                       `hcl:"-" json:"-"`
 }
 
 // UseFunctions receives the functions of the file that has the task.
@@ -81,7 +82,7 @@ func (a templateArgs) file() fileArgs {
 	return fileArgs{
 		Path: a.Path, State: "file", Mode: a.Mode, Owner: a.Owner, Group: a.Group,
 		Parents: a.Parents, Backup: a.Backup, Force: a.Force, Validator: a.Validator, AllowLost: a.AllowLost,
-		AllowInUse: a.AllowInUse, Overwrite: a.Overwrite,
+		AllowInUse: a.AllowInUse, Overwrite: a.Overwrite, RunbookFile: a.RunbookFile, Template: string(a.Source),
 	}
 }
 

@@ -65,7 +65,7 @@ func (s *scriptRun) Task(ctx context.Context, name string, args map[string]lua.V
 	if wrong := s.doc.Libraries.Bind(s.libraryOf(s.current), m.Args(), decoded); len(wrong) > 0 {
 		return nil, fmt.Errorf("%s: %s", name, wrong[0].Detail)
 	}
-	s.doc.BindFunctions(decoded, s.folder(), s.libraryOf(s.current))
+	s.doc.BindScript(decoded, s.file(), s.libraryOf(s.current))
 	s.reads.Arguments(decoded)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, inLua(err))
@@ -83,13 +83,16 @@ func constant[T any](value T) func(engine.Scope) (T, *engine.Unknown, diag.List)
 	return func(engine.Scope) (T, *engine.Unknown, diag.List) { return value, nil, nil }
 }
 
-// folder is where the relative paths of a script begin. The prompt has no file.
-func (s *scriptRun) folder() string {
+// file is the path of the running script. The prompt has no file.
+func (s *scriptRun) file() string {
 	if s.current.Code == nil {
-		return "."
+		return ""
 	}
-	return filepath.Dir(s.current.Code.Name)
+	return s.current.Code.Name
 }
+
+// folder is where the relative paths of a script begin.
+func (s *scriptRun) folder() string { return filepath.Dir(s.file()) }
 
 // inLua writes what an error says of HCL's punctuation in that of Lua.
 func inLua(err error) error {

@@ -46,7 +46,10 @@ func (r *Redactor) AddFound(texts ...string) {
 // nothing on a nil Redactor.
 func (r *Redactor) AddMarked(v cty.Value) {
 	if r != nil {
-		eachText(v, false, func(text string) { eachLine(text, r.addDerived) })
+		eachText(v, false, func(text string) {
+			eachLine(text, r.addDerived)
+			r.addJSONFields(text)
+		})
 	}
 }
 

@@ -19,6 +19,8 @@ type Redactor struct {
 	learned map[string]chan bool
 	// files are the sources of the site's secrets, whether or not the run has read them.
 	files []string
+	// privateTexts are the arguments of AddPrivateFile.
+	privateTexts []privateText
 }
 
 // AddFile makes the file of a secret known. A copy of it is then recognized in any encoding.
@@ -53,6 +55,7 @@ func (r *Redactor) Add(secrets ...String) {
 		for _, part := range parts(s.Reveal()) {
 			r.add(needle{text: part})
 		}
+		r.addFields(s.Reveal())
 	}
 }
 

@@ -106,9 +106,28 @@ func (f File) Refuse(t module.Target, host string) error {
 		Want: "a file that other users cannot read, or an explicit mode",
 	}
 	r = module.WithFix(r, permit.Set("mode", closed).After("set ").Then(". Only the file's owner and group can then read the file"))
-	refusals := accept.RefuseProblem(t, accept.PolicyOf(t), checks.Problem{Check: "public_secret", Node: host, Subject: f.Path}, r)
-	if refusals == nil {
+	if isAccepted(t, f.Path, r) {
 		return nil
 	}
 	return module.WithOverride(r, permit.Set("mode", open))
+}
+
+// RefuseCopy returns the refusal to create the public file name from a private local file, unless the problem is accepted.
+func RefuseCopy(t module.Target, host, source, name string) error {
+	r := &module.Refusal{
+		Host: host, Gate: "create " + name,
+		Saw:  fmt.Sprintf("other users cannot read %s on this machine, but every user of the host could read its copy", source),
+		Want: "an explicit mode, or a source that all users can read",
+	}
+	// A symbolic mode also suits a tree, whose programs must stay executable.
+	r = module.WithFix(r, permit.Set("mode", "o-rwx").After("set ").Then(". Only the owner and the group can then read the files of this task"))
+	if isAccepted(t, name, r) {
+		return nil
+	}
+	return r
+}
+
+// isAccepted also gives the refusal its problem name.
+func isAccepted(t module.Target, name string, r *module.Refusal) bool {
+	return accept.RefuseProblem(t, accept.PolicyOf(t), checks.Problem{Check: "public_secret", Node: r.Host, Subject: name}, r) == nil
 }
