@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/lab/cluster"
+	"github.com/pxrun/pxrun/lab/internal/mountns"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -108,8 +109,8 @@ func hangPmxcfs(_ context.Context, l *Lab, h *host, f Fault) (func() error, erro
 
 // fillDisk refuses what would take room. What lives in memory (/run, /dev, /proc) and pmxcfs are not on the disk.
 func fillDisk(_ context.Context, _ *Lab, h *host, _ Fault) (func() error, error) {
-	return h.fileFault(vfs.Fault{Ask: func(_ context.Context, op vfs.Op, path string) error {
-		if op != vfs.OpCreate && op != vfs.OpWrite && op != vfs.OpMkdir && op != vfs.OpSymlink {
+	return h.fileFault(vfs.Fault{Ask: func(ctx context.Context, op vfs.Op, path string) error {
+		if op != vfs.OpCreate && op != vfs.OpWrite && op != vfs.OpMkdir && op != vfs.OpSymlink || mountns.Covers(ctx, path) {
 			return nil
 		}
 		for _, memory := range []string{"/run/", "/dev/", "/proc/", "/sys/", "/etc/pve/"} {

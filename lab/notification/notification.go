@@ -1,5 +1,5 @@
-// Package notification simulates /cluster/notifications (pve-manager 9.2.11 with the crate proxmox-notify). Nothing is
-// sent: a test message is a line in the node's journal.
+// Package notification simulates /cluster/notifications, and the crate proxmox-notify behind it. Nothing is
+// sent: a message is an entry in the node's journal.
 package notification
 
 import (
@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/lab/internal/lists"
 	"github.com/pxrun/pxrun/lab/machine"
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 const (
@@ -61,6 +61,7 @@ var (
 
 // Install adds the paths to a node.
 func Install(node *cluster.Node) {
+	_ = node.Machine().FS.MkdirAll(shippedTemplates, 0o755) // a failure shows when a message is sent
 	for kind, own := range types {
 		all := options{"comment": {}, "disable": flag}
 		maps.Copy(all, own)
@@ -70,7 +71,7 @@ func Install(node *cluster.Node) {
 		}
 		if kind == "matcher" {
 			all["expression"] = pvetool.Option{Check: func(string) string {
-				if !node.Release().Has("pve-manager", "9.2.26") {
+				if !node.Release().Has("pve-manager", expressionsSince) {
 					return "property is not defined in schema and the schema does not allow additional properties"
 				}
 				return ""
@@ -103,8 +104,10 @@ func find(sections []pvetool.Section, id string) (pvetool.Section, bool) {
 	return lists.Find(sections, func(s pvetool.Section) bool { return s.ID == id })
 }
 
-func read(r pvetool.Request) ([]pvetool.Section, error) {
-	sections, _, err := pvetool.ReadSections(r.Proc.View(), file)
+func read(r pvetool.Request) ([]pvetool.Section, error) { return readConfig(r.Proc.View()) }
+
+func readConfig(view *vfs.View) ([]pvetool.Section, error) {
+	sections, _, err := pvetool.ReadSections(view, file)
 	for _, s := range builtin {
 		if _, changed := find(sections, s.ID); !changed {
 			sections = append(sections, s)
@@ -217,18 +220,13 @@ func checkExpression(s pvetool.Section) error {
 	return err
 }
 
-// test fails for a server that is a host of the lab and is down, and for the reserved domain "invalid".
 func test(node *cluster.Node, r pvetool.Request) error {
 	sections, err := read(r)
 	s, ok := find(sections, r.Path["name"])
 	if err != nil || !ok || s.Type == "matcher" {
 		return errors.Join(err, refuse("get", r.Path["name"]))
 	}
-	server := s.Values["server"] + s.Values["url"]
-	if u, err := url.Parse(server); err == nil && u.Host != "" {
-		server = u.Hostname()
-	}
-	if m := node.World().Find(server); strings.HasSuffix(server, ".invalid") || m != nil && !m.Up() {
+	if !answers(node, s) {
 		return fmt.Errorf("Could not test target: could not notify via endpoint(s): %s: no answer", s.ID) // Proxmox's words
 	}
 	node.Machine().Log(machine.Entry{Ident: "pvedaemon", Priority: 6, Text: "notified via target `" + s.ID + "`"})

@@ -29,6 +29,8 @@ func (s *Server) perl(ctx context.Context, p *machine.Proc) int {
 		return tryEach(p, func(argv []string) string { return tryTool(ctx, p, argv) })
 	case strings.HasPrefix(script, "# send a notification"):
 		return perl.Tool(s.notify)(ctx, p)
+	case script == "PVE::Notify::read_config()":
+		return perl.Tool(s.readNotifyConfig)(ctx, p)
 	case strings.Contains(script, "assemble_ticket"):
 		return s.printTicket(ctx, p)
 	case strings.Contains(script, "load_current_config") && strings.Contains(script, "vm_commandline"):

@@ -5,10 +5,18 @@ import (
 	"sync"
 
 	"github.com/pxrun/pxrun/lab/machine"
+	"github.com/pxrun/pxrun/lab/vfs"
 )
 
-// mountPrivately mounts a share in a mount namespace. It gives up at once, as with the option retry=0.
+// mountPrivately mounts a tmpfs or a share in a mount namespace. It gives up at once, as with the option retry=0.
 func (n *Node) mountPrivately(p *machine.Proc, mounts *sync.Map, kind, source, at, options string) int {
+	if kind == "tmpfs" {
+		if _, err := p.View().Stat(at); err != nil {
+			return p.Fail(32, "%s: mount point does not exist.", at)
+		}
+		mounts.Store(at, &mount{Mem: vfs.NewMem(p.Machine.Now), source: source, kind: kind, options: options})
+		return 0
+	}
 	e, user := n.nfsExport(kind, source), ""
 	if parts := strings.Split(strings.TrimPrefix(source, "//"), "/"); kind == "cifs" && len(parts) > 1 {
 		e = n.w.find(kind, parts[0], parts[1])

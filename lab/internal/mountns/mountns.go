@@ -3,6 +3,7 @@ package mountns
 
 import (
 	"context"
+	"strings"
 	"sync"
 )
 
@@ -18,4 +19,16 @@ func Of(ctx context.Context) *sync.Map {
 	}
 	mounts, _ := ctx.Value(key{}).(*sync.Map)
 	return mounts
+}
+
+// Covers reports whether a path lies in a file system that was mounted in a process's namespace.
+func Covers(ctx context.Context, path string) bool {
+	if mounts := Of(ctx); mounts != nil {
+		for at := range mounts.Range {
+			if point, _ := at.(string); strings.HasPrefix(path, point+"/") {
+				return true
+			}
+		}
+	}
+	return false
 }
