@@ -23,6 +23,9 @@ func (n *night) mailed(text string, nodes ...string) (senders []string) {
 	return senders
 }
 
+// The library changes with each of these releases.
+var notifyingReleases = []string{"8.4.1", "9.2.11", "9.3.1"}
+
 func TestProxmoxSendsFromAnyNodeThatAnswers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fault, command string
@@ -32,36 +35,74 @@ func TestProxmoxSendsFromAnyNodeThatAnswers(t *testing.T) {
 		"sshd hangs":   {fault: "sshd-hang"},
 		"pmxcfs stops": {command: "systemctl stop pve-cluster"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		for _, release := range notifyingReleases {
+			t.Run(name+"/"+release, func(t *testing.T) {
+				at(t, sunday, func(t *testing.T, n *night) {
+					n.release = release
+					n.cluster("pve", 3)
+					n.site += throughProxmox
+					ann := n.laptop("ann")
+					for _, node := range []string{"pve1", "pve2"} {
+						if tt.fault != "" {
+							n.fault(lab.Fault{Kind: tt.fault, Target: node})
+						}
+						if tt.command != "" {
+							ann.ask(node, tt.command)
+						}
+					}
+					n.pass(time.Minute)
+					ann.must("notify", "test", "pve")
+					require.Len(t, n.mailed("test message", "pve1", "pve2", "pve3"), 1)
+				})
+			})
+		}
+	}
+}
+
+func TestProxmoxSendsItsFirstMessageFromAFullDiskWithoutQuorum(t *testing.T) {
+	for _, release := range notifyingReleases {
+		t.Run(release, func(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
-				n.cluster("pve", 3)
+				n.release = release
+				n.cluster("pve", 2)
 				n.site += throughProxmox
-				ann := n.laptop("ann")
-				for _, node := range []string{"pve1", "pve2"} {
-					if tt.fault != "" {
-						n.fault(lab.Fault{Kind: tt.fault, Target: node})
-					}
-					if tt.command != "" {
-						ann.ask(node, tt.command)
-					}
-				}
+				n.fault(lab.Fault{Kind: "disk-full", Target: "pve1"})
+				n.fault(lab.Fault{Kind: "power-off", Target: "pve2"})
 				n.pass(time.Minute)
-				ann.must("notify", "test", "pve")
-				require.Len(t, n.mailed("test message", "pve1", "pve2", "pve3"), 1)
+				n.laptop("ann").must("notify", "test", "pve")
+				require.Len(t, n.mailed("test message", "pve1"), 1)
 			})
 		})
 	}
 }
 
-func TestProxmoxSendsOnEachRelease(t *testing.T) {
-	for _, release := range []string{"8.4.1", "9.2.11", "9.3.1"} {
-		t.Run(release, func(t *testing.T) {
+func TestProxmoxTriesAnotherNodeUnlessATargetHasTheMessage(t *testing.T) {
+	const (
+		matcher = "pvesh set /cluster/notifications/matchers/default-matcher "
+		broken  = "pvesh create /cluster/notifications/endpoints/gotify --name broken --server https://push.invalid --token t && "
+	)
+	for name, tt := range map[string]struct {
+		command, cause string
+		senders        []string
+	}{
+		"a matcher wants one node": {command: matcher + "--match-field exact:hostname=pve3", senders: []string{"pve3"}},
+		"the first node's target fails": {senders: []string{"pve2"}, command: broken + matcher + "--match-field exact:hostname=pve2 && " +
+			"pvesh create /cluster/notifications/matchers --name first --match-field exact:hostname=pve1 --target broken"},
+		"one of two targets fails": {command: broken + matcher + "--target broken --target mail-to-root", senders: []string{"pve1"}, cause: "`broken`"},
+		"root has no address":      {command: "echo user:root@pam:1:0:::::: >/etc/pve/user.cfg", cause: "no recipients"},
+		"the matcher is disabled":  {command: matcher + "--disable 1", cause: "disabled matcher 'default-matcher'"},
+	} {
+		t.Run(name, func(t *testing.T) {
 			at(t, sunday, func(t *testing.T, n *night) {
-				n.release = release
-				n.cluster("pve", 1)
+				n.release = "9.3.1"
+				n.cluster("pve", 3)
 				n.site += throughProxmox
-				n.laptop("ann").must("notify", "test", "pve")
-				require.Len(t, n.mailed("test message", "pve1"), 1)
+				ann := n.laptop("ann")
+				ann.ask("pve1", tt.command)
+				code, out := ann.run("notify", "test", "pve")
+				require.Equal(t, tt.cause == "", code == 0, out)
+				require.Contains(t, out, tt.cause)
+				require.Equal(t, tt.senders, n.mailed("test message", "pve1", "pve2", "pve3"))
 			})
 		})
 	}

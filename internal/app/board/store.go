@@ -249,7 +249,7 @@ func (st *Store) anyHost(ctx context.Context, purpose string, try func() error) 
 		st.Close()
 		st.hosts = append(st.hosts[1:], st.hosts[0])
 		if ctx.Err() != nil {
-			return err
+			return errors.Join(errs...) // The last error is only the end of the context.
 		}
 	}
 	return fmt.Errorf("cannot %s on any host:\n%w", purpose, cmp.Or(errors.Join(errs...), errors.New("the site has no hosts")))

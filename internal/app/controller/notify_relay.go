@@ -22,16 +22,16 @@ func (c *Controller) sender(doc *runbooks.Document, r Request, cluster string, s
 		cluster, shared = doc.Site.Clusters[0].Name, nil
 	}
 	if shared != nil {
-		return notify.WithRelay(send, shared.Run)
+		return notify.WithRelay(send, shared.Relay)
 	}
-	return notify.WithRelay(send, func(ctx context.Context, command transport.Command) (transport.Result, error) {
+	return notify.WithRelay(send, func(ctx context.Context, command transport.Command, check func(transport.Result) error) error {
 		net, err := c.Connect(ctx, doc, r, c.View.Warn)
 		if err != nil {
-			return transport.Result{}, err
+			return err
 		}
 		defer func() { _ = net.Close() }() // the command's result is known by then
 		nodes := c.Board(doc, net, cluster)
 		defer nodes.Close()
-		return nodes.Run(ctx, command)
+		return nodes.Relay(ctx, command, check)
 	})
 }

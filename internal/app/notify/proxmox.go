@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -11,22 +12,28 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
+	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 )
 
 // The service "proxmox" gives a message to the notification system of Proxmox VE, whose matchers choose the targets.
 
-//go:embed proxmox.pl
-var proxmoxScript string
+var (
+	//go:embed proxmox.sh
+	withTemplate string
+	//go:embed proxmox.pl
+	proxmoxScript string
+)
 
 // relayWithin bounds one message. It allows for three nodes that do not answer, and ends before another controller
 // may take the message from the outbox.
 const relayWithin = 55 * time.Second
 
-// Relay runs a command on one node of a cluster. It fails unless the command succeeds on a node.
-type Relay func(ctx context.Context, c transport.Command) (transport.Result, error)
+// Relay runs a command on one node of a cluster after the other, until it succeeds and check accepts its result.
+type Relay func(ctx context.Context, c transport.Command, check func(transport.Result) error) error
 
 // UsesRelay reports whether the target's service is "proxmox".
 func (t Target) UsesRelay() bool { return t.URL.Reveal() == "proxmox://" }
@@ -39,14 +46,23 @@ func WithRelay(send Sender, relay Relay) Sender {
 		}
 		severity := severityOf(progressOf(ctx).moment)
 		text, _ := json.Marshal(map[string]string{"severity": severity, "subject": oneLine(title), "body": body}) // cannot fail for strings
-		result, err := relay(ctx, transport.Command{
-			Argv: []string{"perl", "-e", proxmoxScript}, Stdin: text, Mutates: true,
-			Env: map[string]string{"TMPDIR": "/run"}, // /run has free space even if the root disk is full
-		})
-		if err != nil {
-			return err
+		command := transport.Command{
+			Script: withTemplate, Argv: []string{"perl", "-e", proxmoxScript, "pxrun"}, Stdin: text, Mutates: true,
+			Env: map[string]string{"PVE_LOG": "info"}, // a higher level would hide the confirmations
 		}
-		return judgeProxmoxLog(result, severity)
+		var verdict error
+		senders := 0
+		err := relay(ctx, command, func(r transport.Result) error {
+			senders++
+			if verdict = judgeProxmoxLog(r, severity); errors.Is(verdict, errPartly) {
+				return nil // The next node would repeat the message for the targets that have it.
+			}
+			return verdict
+		})
+		if err != nil && senders > 1 { // The other nodes were the immediate retries.
+			return refusal{err}
+		}
+		return cmp.Or(err, verdict)
 	}
 }
 
@@ -61,14 +77,14 @@ func severityOf(moment string) string {
 	return "error"
 }
 
-// targetConfirmed is the line that proxmox-notify logs for each target that has accepted a message.
-var targetConfirmed = lazy.Compile(`(?m)^.*notified via target .*$`)
+// logProblem finds the lines of proxmox-notify's log that explain why a message has not reached a target.
+var logProblem = lazy.Compile(`(?m)^ERROR: .*|^WARN: .*|^.*could not notify.*|^INFO: skipping disabled .*`)
 
 // judgeProxmoxLog decides from the output of proxmoxScript whether the message was sent.
 func judgeProxmoxLog(r transport.Result, severity string) error {
 	log := string(r.Stderr)
-	confirmed := targetConfirmed.MatchString(log)
-	cause := secrets{}.quote(targetConfirmed.ReplaceAllString(log, ""))
+	confirmed := strings.Contains(log, "notified via target ") // logged for each target that has accepted the message
+	cause := humanize.Few(lists.Map(logProblem.FindAllString(log, -1), secrets{}.quote), maxItems)
 	switch failed := strings.Contains(log, "could not notify"); {
 	case failed && confirmed:
 		return refusal{fmt.Errorf("to one of the targets of Proxmox VE: %s; %w", cause, errPartly)}
@@ -77,5 +93,9 @@ func judgeProxmoxLog(r transport.Result, severity string) error {
 	case confirmed, strings.Contains(string(r.Stdout), "unlogged"), severity == "info": // The matchers may want only errors.
 		return nil
 	}
-	return refusal{errors.New("no matcher under Datacenter > Notifications sends severity error, type pxrun to an enabled target")}
+	const noMatcher = "no matcher under Datacenter > Notifications sends severity error, type pxrun to an enabled target"
+	if cause != "" {
+		return refusal{fmt.Errorf("%s: %s", noMatcher, cause)}
+	}
+	return refusal{errors.New(noMatcher)}
 }

@@ -1,26 +1,16 @@
 # send a notification
 #
-# Standard input is JSON with "severity", "subject" and "body". The exit status is 0 once Proxmox VE has been given the message.
+# The argument is the name of the template. Standard input is JSON with "severity", "subject" and "body".
 # The method send delivers at once, also where other calls queue. It returns no result: proxmox-notify only logs a line for each
 # target, to standard error.
 use strict;
-use File::Temp;
 use JSON::PP;
 use PVE::INotify;
 use PVE::Notify;
 
+my @template = @ARGV; # Proxmox VE derives the HTML part from the plain text, and escapes it
 my $text = decode_json(join '', <STDIN>);
-my $config = PVE::Notify::read_config();
-
-# No template of Proxmox VE takes a free subject. An absolute name selects templates outside its folder.
-my $folder = File::Temp->newdir('pxrun-notify.XXXXXX', TMPDIR => 1);
-my %templates = ('subject.txt' => '{{subject}}', 'body.txt' => '{{body}}'); # Proxmox VE derives the HTML part
-for my $part (keys %templates) {
-    open(my $file, '>', "$folder/pxrun-$part.hbs") or die "cannot create a template: $!\n";
-    print $file $templates{$part};
-    close($file) or die "cannot write a template: $!\n";
-}
-my @template = ("$folder/pxrun");
+my $config = eval { PVE::Notify::read_config() } or die "cannot read the notification settings from /etc/pve: $@";
 
 my ($version) = qx(dpkg-query -W libpve-rs-perl) =~ /\s(\S+)/;
 # Before 0.8.9 (Proxmox VE 8.1 and early 8.2), the caller passes the templates themselves.
@@ -33,8 +23,11 @@ print "unlogged\n" if $version =~ /^0\.(8\.1\d|9\.[0-2])$/;
 my $child = fork // die "cannot fork: $!\n";
 if (!$child) {
     alarm 12;
-    $config->send($text->{severity}, @template, $text, { type => 'pxrun', hostname => PVE::INotify::nodename() });
+    my $fields = { type => 'pxrun', hostname => PVE::INotify::nodename() };
+    # The library's exception is a hash, which Perl would print as its address.
+    eval { $config->send($text->{severity}, @template, $text, $fields); 1 }
+        or warn 'could not notify: ', ref $@ eq 'HASH' ? $@->{message} : $@, "\n";
     exit;
 }
 waitpid($child, 0);
-warn "could not notify all targets: the sender timed out or failed (status $?)\n" if $?;
+warn 'could not notify all targets: the sender ', ($? == 14 ? 'timed out' : "failed with status $?"), "\n" if $?; # 14 is SIGALRM
