@@ -71,7 +71,7 @@ func resolve(text string) (destination, error) {
 // unsupportedOptions are those that shoutrrr reads, and pxrun's own senders would ignore.
 var unsupportedOptions = map[string][]string{
 	"discord": {"mentions", "thread_name"}, "generic": {"skiptlsverify"}, "matrix": {"skiptlsverify"}, "mattermost": {"skiptlsverify"},
-	"ntfy": {"markdown", "token"}, "pagerduty": {"title"}, "pushover": {"encryptionkey", "key", "expire", "retry", "timestamp"},
+	"ntfy": {"markdown", "token"}, "pagerduty": {"title"}, "pushover": {"encryptionkey", "key", "timestamp"},
 	"smtp": {"clientid", "clientsecret", "refreshtoken", "scopes", "tokenurl"}, "telegram": {"apiurl", "skiptlsverify"},
 }
 

@@ -19,7 +19,6 @@ import (
 	"time"
 
 	mailurl "github.com/nicholas-fedor/shoutrrr/pkg/services/email/smtp"
-	"github.com/pxrun/pxrun/internal/base/lazy"
 )
 
 // mailer is what an smtp URL says.
@@ -29,12 +28,8 @@ type mailer struct {
 	to   []string
 }
 
-// authLogin is an option of later versions of shoutrrr. LOGIN is used whenever the server lacks PLAIN.
-var authLogin = lazy.Compile(`(?i)(^|&)auth=login(&|$)`)
-
 func openMail(u *url.URL) (sendFunc, error) {
 	var s mailurl.Service
-	u.RawQuery = authLogin.ReplaceAllString(u.RawQuery, "${1}auth=plain$2")
 	// shoutrrr refuses a local mailbox such as root, so it gets stand-ins for the addresses.
 	query, addresses := u.Query(), map[string]string{}
 	for key, values := range query {
@@ -160,7 +155,7 @@ func (m mailer) auth(offered []string) smtp.Auth {
 	case m.Auth == mailurl.AuthOAuth2:
 		// After a refusal, the server sends its reason and wants an empty line.
 		return &otherAuth{plain, "XOAUTH2", []byte("user=" + m.Username + "\x01auth=Bearer " + m.Password + "\x01\x01"), []string{""}}
-	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
+	case slices.Contains(offered, "LOGIN") && (m.Auth == mailurl.AuthLogin || !slices.Contains(offered, "PLAIN")):
 		return &otherAuth{plain, "LOGIN", nil, []string{m.Username, m.Password}}
 	}
 	return plain

@@ -187,3 +187,9 @@ func TestAMailServerGetsThePasswordOnlyOverTLS(t *testing.T) {
 		require.Equal(t, "\x00px@a.test\x00p/w", c.server.credential)
 	}
 }
+
+func TestAuthLoginIsUsedAlthoughTheServerOffersPlain(t *testing.T) {
+	s := &mailServer{auth: "PLAIN LOGIN"} // It reads no credential from AUTH PLAIN.
+	require.NoError(t, s.deliver(t, "smtp://px:word@example.com/?from=px@a.test&to=a@a.test&auth=Login", "a", "b"))
+	require.Equal(t, "\x00px\x00word", s.credential)
+}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/incident/pagerduty"
 	"github.com/nicholas-fedor/shoutrrr/pkg/services/push/gotify"
@@ -99,12 +100,10 @@ func openPushover(u *url.URL) (sendFunc, error) {
 		if devices := entries(o.Devices); len(devices) > 0 {
 			form.Set("device", strings.Join(devices, ","))
 		}
-		if o.Priority >= -2 && o.Priority <= pushoverEmergency {
-			form.Set("priority", strconv.Itoa(int(o.Priority)))
-		}
-		if o.Priority == pushoverEmergency { // in seconds; the URL has no options for them
-			form.Set("retry", "300")
-			form.Set("expire", "3600")
+		form.Set("priority", strconv.Itoa(int(o.Priority)))
+		if o.Priority == pushoverEmergency {
+			form.Set("retry", strconv.Itoa(int(cmp.Or(o.Retry, 5*time.Minute).Seconds())))
+			form.Set("expire", strconv.Itoa(int(cmp.Or(o.Expire, time.Hour).Seconds())))
 		}
 		return c.post(ctx, request{
 			url: "https://api.pushover.net/1/messages.json", body: form.Encode(), accepted: has("status", 1.0),

@@ -97,21 +97,17 @@ func other(subject, body int, inline bool) service {
 			if inline { // some refuse a title, and the others drop it
 				text, params = c.text(), types.Params{}
 			}
-			// shoutrrr takes no context, so a call that outlasts it is left to end with its connection.
-			done := make(chan error, 1)
-			go func() {
-				var err error
-				defer func() { done <- err }()
-				defer survive(&err)
-				if failed := s.Send(text, &params); failed != nil {
-					err = errors.New(c.secrets.quote(failed.Error()))
-				}
-			}()
-			select {
-			case err := <-done:
-				return err
-			case <-ctx.Done():
+			sender, remote := s.(types.ContextSender)
+			if !remote { // only the logger
+				return s.Send(text, &params)
+			}
+			switch failed := sender.SendContext(ctx, text, &params); {
+			case failed == nil:
+				return nil
+			case ctx.Err() != nil:
 				return context.Cause(ctx)
+			default:
+				return errors.New(c.secrets.quote(failed.Error()))
 			}
 		}, err
 	}}

@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -199,6 +200,8 @@ func TestPushoverGetsAnEmergencyWithItsRepetition(t *testing.T) {
 	})
 	require.NoError(t, n.send(t.Context(), secret.New("pushover://:"+token+"@user?priority=2"), "a", "b"))
 	require.Equal(t, []string{"2", "300", "3600"}, []string{got.Get("priority"), got.Get("retry"), got.Get("expire")})
+	require.NoError(t, n.send(t.Context(), secret.New("pushover://:"+token+"@user?priority=2&retry=1m&expire=2h"), "a", "b"))
+	require.Equal(t, []string{"60", "7200"}, []string{got.Get("retry"), got.Get("expire")})
 }
 
 func TestTheAdviceOnTLSWorks(t *testing.T) {
@@ -380,14 +383,16 @@ type roundTripper func(*http.Request) (*http.Response, error)
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 // shoutrrr sends to these itself, with Go's default transport.
+var otherServices = []string{
+	"wecom://693axxx6-7aoc-4bc4-97a0-0ec2sifa5aaa", "googlechat://chat.test/v1/spaces/a/messages?key=b&token=c",
+	"rocketchat://chat.test/a/b", "zulip://bot%40a.test:key@chat.test?stream=a", "bark://:key@bark.test",
+	"signal://signal.test:8080/+4912345678/+4987654321", "opsgenie://api.test/key", "ifttt://key/?events=a",
+}
+
 func TestOtherServicesKeepTheSubjectAndCannotCrash(t *testing.T) {
 	defer func(real http.RoundTripper) { http.DefaultTransport = real }(http.DefaultTransport)
 	send := notify.Through(&http.Transport{})
-	for _, address := range []string{
-		"wecom://693axxx6-7aoc-4bc4-97a0-0ec2sifa5aaa", "googlechat://chat.test/v1/spaces/a/messages?key=b&token=c",
-		"rocketchat://chat.test/a/b", "zulip://bot%40a.test:key@chat.test?stream=a", "bark://:key@bark.test",
-		"signal://signal.test:8080/+4912345678/+4987654321", "opsgenie://api.test/key", "ifttt://key/?events=a",
-	} {
+	for _, address := range otherServices {
 		var got []byte
 		http.DefaultTransport = roundTripper(func(r *http.Request) (*http.Response, error) {
 			got, _ = io.ReadAll(r.Body)
@@ -399,4 +404,20 @@ func TestOtherServicesKeepTheSubjectAndCannotCrash(t *testing.T) {
 	http.DefaultTransport = roundTripper(func(r *http.Request) (*http.Response, error) { panic(r.URL) })
 	err := send(t.Context(), secret.New("opsgenie://api.test/key"), "a", "b")
 	require.EqualError(t, err, "the URL cannot be used: the client for this service crashed while processing the URL")
+}
+
+func TestACancelledMessageEndsTheRequestOfAnotherService(t *testing.T) {
+	defer func(real http.RoundTripper) { http.DefaultTransport = real }(http.DefaultTransport)
+	for _, address := range otherServices {
+		ctx, cancel := context.WithCancel(t.Context())
+		var ended error
+		http.DefaultTransport = roundTripper(func(r *http.Request) (*http.Response, error) {
+			cancel()
+			ended = r.Context().Err()
+			return nil, io.ErrUnexpectedEOF
+		})
+		require.ErrorIs(t, notify.Through(&http.Transport{})(ctx, secret.New(address), "a", "b"), context.Canceled, address)
+		require.ErrorIs(t, ended, context.Canceled, address)
+		cancel()
+	}
 }
