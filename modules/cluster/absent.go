@@ -39,7 +39,7 @@ func (a attendance) formed(cluster string) bool {
 // spared reports whether a recovery forms the cluster without the absent nodes. None may be a member yet, and they must
 // be too few to have formed a cluster of their own: at a tie, the first node of the inventory decides.
 func (a attendance) spared(t module.Target) bool {
-	conf := pve.NewestConf(pve.MembersOf(a.present, t.Cluster().Name))
+	conf := pve.NewestConf(pve.MembersOf(a.present, clusterName(t, "")))
 	for _, node := range a.absent {
 		if _, member := conf.Node(node); member || !t.Memory().SetbackLog().SkipsNode(node) {
 			return false

@@ -80,9 +80,15 @@ func clusterCreate() module.Module {
 	})
 }
 
+// clusterName is the task's own argument, or else the name in the runbook's cluster_create, or else that of the inventory.
 func clusterName(t module.Target, given string) string {
 	if given != "" {
 		return given
+	}
+	for _, args := range t.Tasks().Declarations("", func(args any) bool { _, ok := args.(*clusterCreateArgs); return ok }) {
+		if create, ok := args.(*clusterCreateArgs); ok && create.Name != "" {
+			return create.Name
+		}
 	}
 	return t.Cluster().Name
 }
@@ -157,6 +163,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 		return []module.Change{{
 			ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("finish creating cluster %q: start corosync on %s", name, first),
 			AboutHost: true,
+			Intent:    members.Founding(name),
 			Apply:     func(ctx context.Context, t module.Target) error { return finishCreate(ctx, t, name, first, args) },
 		}}, nil
 	}
@@ -185,6 +192,7 @@ func createChanges(t module.Target, args clusterCreateArgs, name string, a atten
 	return []module.Change{{
 		ID: first + "/" + string(stepCreate), Host: first, Action: module.Create, Summary: fmt.Sprintf("create cluster %q on %s", name, first),
 		AboutHost: true,
+		Intent:    members.Founding(name),
 		Predicted: members.NetworkComing(t),
 		After:     describeCreate(name, want, args),
 		Apply:     func(ctx context.Context, t module.Target) error { return create(ctx, t, name, first, argv, args) },

@@ -118,6 +118,9 @@ func planJoin(ctx context.Context, t module.Target, args nodeJoinArgs) ([]module
 }
 
 func (j *joining) changes(ctx context.Context, t module.Target) ([]module.Change, error) {
+	if refusals := members.RefuseOtherName(t, "join cluster "+j.cluster, j.cluster); refusals != nil {
+		return nil, refusals
+	}
 	j.earlier = forecast.Of(t)
 	for p := range j.earlier.All() {
 		if p.Does(forecast.Founds) {

@@ -118,18 +118,18 @@ func planPreflight(ctx context.Context, t module.Target, args preflightArgs, now
 	if a.err != nil && args.For == "running" { // it is asked whether the cluster is whole
 		return depends.OnAllHosts(a.err)
 	}
-	if err := a.excuse(t, t.Cluster().Name); err != nil {
+	if err := a.excuse(t, clusterName(t, "")); err != nil {
 		return err
 	}
 	a.absent = append(a.absent, t.Rules().OfflineNodes()...)
 	unchecked := a.absent
 	joining := forecast.Of(t).Will(forecast.Joins)
 	if args.For == "running" && !joining {
-		unchecked = slices.Concat(a.absent, newcomers(t, t.Cluster().Name, a.present))
+		unchecked = slices.Concat(a.absent, newcomers(t, clusterName(t, ""), a.present))
 		a.present = slices.DeleteFunc(a.present, func(s pve.NodeState) bool { return slices.Contains(unchecked, s.Host) })
 	}
 	names := hostsOf(a.present)
-	site := siteView{cluster: t.Cluster().Name, wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent, joining: joining}
+	site := siteView{cluster: clusterName(t, ""), wanted: pve.WantedCluster(t.Cluster(), t.Site()), states: a.present, absent: a.absent, joining: joining}
 	site.wanted = site.wanted.WithMemberLinks(a.present)
 	site.wanted.Nodes = slices.DeleteFunc(site.wanted.Nodes, func(n pve.WantedNode) bool { return slices.Contains(unchecked, n.Name) })
 	for _, name := range a.absent {
@@ -255,14 +255,14 @@ func readPreflight(ctx context.Context, t module.Target, _ preflightArgs) (prefl
 	if t.Cluster() == nil {
 		return out, errNoCluster
 	}
-	states, err := readPresent(ctx, t, t.Cluster().Name)
+	states, err := readPresent(ctx, t, clusterName(t, ""))
 	if err != nil {
 		return out, err
 	}
-	members := pve.MembersOf(states, t.Cluster().Name)
+	members := pve.MembersOf(states, clusterName(t, ""))
 	out.Members = append([]string{}, hostsOf(members)...)
 	for _, s := range states {
-		if pve.ClassifyJoin(t.Cluster().Name, s, members).Phase == pve.PhaseFresh {
+		if pve.ClassifyJoin(clusterName(t, ""), s, members).Phase == pve.PhaseFresh {
 			out.Fresh = append(out.Fresh, s.Host)
 		}
 		if v := s.Version(); out.Release == "" || v != "" && pve.CompareVersions(v, out.Release) < 0 {

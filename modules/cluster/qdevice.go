@@ -119,7 +119,7 @@ func deviceChanges(ctx context.Context, t module.Target, args qdeviceArgs, state
 	v.members = pve.MembersOf(states, v.cluster)
 	v.conf = pve.NewestConf(v.members)
 	v.count, v.growing = growth(t, v.conf)
-	if v.refusals = refusedReads(states); len(v.refusals) > 0 {
+	if v.refusals = append(refusedReads(states), members.RefuseOtherName(t, "set up the QDevice", v.cluster)...); len(v.refusals) > 0 {
 		return nil, v.refusals
 	}
 	if v.conf == nil && v.growing == "" && (args.Ensure == "present" || pve.NewestConf(states) != nil) {
@@ -185,6 +185,9 @@ func (v *deviceView) present(ctx context.Context, t module.Target) ([]deviceStep
 	if r := arbiter.loginRefusal(); r != nil {
 		v.refusals = append(v.refusals, r)
 		return nil, nil
+	}
+	if err := v.refuseNamesake(ctx, t); err != nil || len(v.refusals) > 0 {
+		return nil, err
 	}
 	if v.conf != nil && v.conf.Device != nil && v.conf.Device.Host == address && !v.renew {
 		if steps := v.silent(); len(steps) > 0 {

@@ -14,7 +14,7 @@ var healthChecks = []Entry{
 	{Name: "reachable", Forms: []string{"reachable:NODE"}, Accept: ByFullName, Unread: true},
 	{Name: "membership", Forms: []string{"membership:NODE"}},
 	{Name: "quorum", Forms: []string{"quorum:margin", "quorum:NODE"}, Accept: ByFullName, Levels: []string{"lost"}, FatalLevel: 2},
-	{Name: "qdevice", Forms: []string{"qdevice", "qdevice:none", "qdevice:removed"}, Accept: ByFullName},
+	{Name: "qdevice", Forms: []string{"qdevice", "qdevice:none", "qdevice:removed", "qdevice:name"}, Accept: ByFullName},
 	{Name: "pmxcfs", Forms: []string{"pmxcfs:NODE"}},
 	{
 		Name: "links", Forms: []string{"links:NODE:NUMBER", "links:NODE:NUMBER:SPEED"}, Accept: ByPattern, Redundancy: true,

@@ -65,6 +65,9 @@ func Look(ctx context.Context, t module.Target, gate string) (*View, error) {
 		v.Nodes = pve.NewestConf(members).Names()
 		v.Actors = writable(members)
 	case len(planned) > 0:
+		if refusals := RefuseOtherName(t, gate, v.Cluster); refusals != nil {
+			return nil, refusals
+		}
 		v.Actors = planned[:1]
 	case len(t.Cluster().Nodes) == 1 && v.States[0].Conf == nil:
 		v.Nodes, v.Actors = t.Cluster().Nodes, writable(v.States) // a node for itself is all there is
