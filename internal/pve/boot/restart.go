@@ -31,6 +31,8 @@ var (
 	// anyHost are the findings that hold on a host without Proxmox VE too.
 	anyHost = lazy.Compile(`^(kernel:|boot:incomplete$|passphrase:|fstab:|btrfs:|ssh:|` +
 		`unread:(udevadm|fsck)|nic:.*:renamed$|network:(pending|unapplied)$)`)
+	// beforeInit are the findings that do not concern a container, whose boot begins with its init.
+	beforeInit = lazy.Compile(`^(kernel|boot):`)
 	// reinstalled are the findings that an installation makes or removes.
 	reinstalled = lazy.Compile(`^(dpkg$|boot:(menu|grub)$|crypttab:|initramfs:)`)
 	// unchanged are the findings with which the node has booted before, or which name a risk that nothing can test.
@@ -53,6 +55,8 @@ func (s State) Restart(ahead Ahead) []Proof {
 		for _, f := range p.Findings {
 			switch {
 			case !s.has("pve-manager") && !s.holdsOnAnyHost(f.Name):
+				continue
+			case s.system.has("container") && len(s.Kernels) == 0 && beforeInit.MatchString(f.Name):
 				continue
 			case s.loader.has("esp") && (f.Name == missingCopy || f.Name == incompleteCopy):
 				if willRefresh && f.Kind == major.Fixable {

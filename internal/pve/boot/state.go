@@ -59,7 +59,8 @@ func (f facts) last(key string) string {
 	return f[key][len(f[key])-1]
 }
 
-const systemScript = `for d in /lib/modules/*/build; do if [ -e "$d/Makefile" ]; then d=${d%/build}; echo "headers ${d##*/}"; fi; done
+const systemScript = `if [ -e /run/systemd/container ]; then echo "container yes"; fi
+for d in /lib/modules/*/build; do if [ -e "$d/Makefile" ]; then d=${d%/build}; echo "headers ${d##*/}"; fi; done
 for m in aacraid hpsa megaraid_sas smartpqi; do if [ -d /sys/module/$m ]; then echo "raid $m"; fi; done
 for f in /boot/initrd.img-*; do [ -s "$f" ] || echo "empty ${f#/boot/initrd.img-}"; done
 for m in $(awk '$NF ~ /^\(.*O/ && $1 !~ /^(zfs|spl)$/ { print $1 }' /proc/modules 2>/dev/null); do

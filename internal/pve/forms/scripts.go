@@ -98,7 +98,7 @@ func packageScriptForms() []form {
 		{reads: "boot_pins", program: "/etc/kernel", weight: Essential, shape: keywords("next-boot-pin proxmox-boot-pin"), hides: "reboot:unread"},
 		{reads: "boot_notes", program: "/etc/kernel", weight: Essential, shape: some(`^/\S+:`), hides: "reboot:unread"},
 		{reads: "boot_settings", program: "/proc/cmdline", weight: Essential, shape: keywords("cmdline"), hides: "reboot:unread"},
-		{reads: "boot_system", program: "ls /lib/modules", shape: keywords("headers raid empty unmanaged encrypted prompt"), partial: true},
+		{reads: "boot_system", program: "ls /lib/modules", shape: keywords("container headers raid empty unmanaged encrypted prompt"), partial: true},
 		{reads: "boot_bridges", program: guestFiles, shape: keywords("bridge"), partial: true},
 		{reads: "boot_hooks", program: "/etc/network/if-up.d", shape: keywords("hook"), partial: true},
 		{reads: "boot_shared", program: "/proc/mounts", shape: keywords("unmounted locked bound storage firewall sdn"), partial: true},
