@@ -97,7 +97,7 @@ func (c *runningChange) callModule(ctx context.Context) (event.ChangeDone, error
 	if r.b.findings != nil {
 		r.b.findings.changesBegun.Add(1)
 	}
-	err := cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.Apply(ctx, c.writable)) }))
+	err := cause(ctx, guard(n.spec.Name, func() error { return n.conceal(c.writable.applyInScope(ctx, c.Change)) }))
 	if err != nil || !c.Setting || c.Action == module.Delete {
 		r.e.links.memory.clear()
 	}

@@ -42,6 +42,8 @@ type Config struct {
 	RunID string
 	// Locker keeps other runs off the hosts; nil means that nothing is locked.
 	Locker Locker
+	// ChangeLocker takes the leases of module.ChangeScope. It must know those of Locker, which a change must not release.
+	ChangeLocker Locker
 	// Gone reports whether the process of a run that holds a lease is known to be over. nil knows of none.
 	Gone func(Owner) bool
 	// Owner is shown to those whom the lock keeps out.

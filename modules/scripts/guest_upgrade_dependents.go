@@ -8,6 +8,8 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve/patch"
+	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 )
 
@@ -61,7 +63,7 @@ func (u *guestUpgrade) awaitDependents(ctx context.Context, limit time.Duration)
 	return err
 }
 
-// refuseVoteLoss refuses an installation in a guest whose QDevice's vote is needed now. Without readings, it reads the clusters.
+// refuseVoteLoss refuses an installation in a guest whose QDevice's vote is needed now.
 func (u *guestUpgrade) refuseVoteLoss(ctx context.Context, readings *gates.Readings) error {
 	if !u.state.NeedsInstallation() || u.state.Begun {
 		return nil
@@ -70,6 +72,20 @@ func (u *guestUpgrade) refuseVoteLoss(ctx context.Context, readings *gates.Readi
 	q.Installs, q.Readings = true, readings
 	if refusals := q.Look(ctx).Refusals(u.t, u.Node, "upgrade "+u.String()); len(refusals) > 0 {
 		return refusals
+	}
+	return nil
+}
+
+// voteIsNeeded is the reason for "not patched" of a guest whose QDevice must not be interrupted now.
+const voteIsNeeded patch.Reason = "vote"
+
+// checkVote is for the moment before an installation. It takes the leases of the clusters that use the guest's QDevice.
+func (u *guestUpgrade) checkVote(ctx context.Context) error {
+	if !u.state.NeedsInstallation() {
+		return nil
+	}
+	if why := u.reasonsOf(u.ops.inquiry(u.Guest).AskInstallation(transport.Afresh(ctx), u.t)); why != "" {
+		return &patch.Obstacle{Reason: voteIsNeeded, Detail: why}
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/pxrun/pxrun/internal/base/humanize"
 	"github.com/pxrun/pxrun/internal/base/wait"
 	"github.com/pxrun/pxrun/internal/pve/patch"
-	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/sourcegraph/conc"
 )
@@ -167,10 +166,6 @@ func (u *guestUpgrade) hasFreshLists() bool {
 	return u.state.Current && u.state.ListAge+u.t.WallTime().Sub(u.readAt) < listsFreshFor
 }
 
-func (u *guestUpgrade) checkVote(ctx context.Context) error {
-	return u.refuseVoteLoss(transport.Afresh(ctx), nil)
-}
-
 // mayBegin is the last question before the snapshot. The preparation may have waited for hours.
 func (u *guestUpgrade) mayBegin(ctx context.Context) error {
 	if u.isOutOfTime() {
@@ -260,6 +255,9 @@ func (u *guestUpgrade) finishEarlierUpgrade(ctx context.Context) error {
 	case u.state.Begun && u.isResumed():
 		ctx = module.Finishing(ctx)
 		_ = u.refreshLists(ctx) // The old lists may suffice to finish.
+		if err := u.checkVote(ctx); err != nil { // The guest has not failed again, so it must not be rolled back.
+			return module.Untouched(err)
+		}
 		_, err = u.installAndVerify(ctx)
 	case u.state.Begun:
 		var job patch.Installation

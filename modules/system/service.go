@@ -216,6 +216,7 @@ func planService(ctx context.Context, t module.Target, a serviceArgs) ([]module.
 			if refusals := gates.RefuseInstallation(ctx, t, t.Host().Name, step.verb+" "+unit); len(refusals) > 0 {
 				return nil, refusals
 			}
+			gates.GuardVote(&changes[i])
 		}
 		if logins != nil {
 			err = logins.Unit(ctx, &changes[i], step.verb, unit, u.active == "active")

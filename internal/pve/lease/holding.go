@@ -270,9 +270,21 @@ func (h *holding) onAny(ctx context.Context, within time.Duration, hosts []strin
 // Release gives the lease back, where it is still this run's.
 func (h *holding) Release(ctx context.Context) error {
 	h.l.held.Delete(h)
+	leave, err := h.l.enter(ctx, h.run)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	return h.release(ctx)
+}
+
+func (h *holding) release(ctx context.Context) error {
 	h.mu.Lock()
 	taken := slices.Sorted(maps.Keys(h.taken))
 	h.mu.Unlock()
+	if shared := h.sharedHosts(); len(shared) > 0 {
+		return h.leaveOthers(ctx, taken, shared)
+	}
 	return h.giveBack(ctx, taken)
 }
 

@@ -37,6 +37,7 @@ type Config struct {
 type Locker struct {
 	cfg  Config
 	held sync.Map // set of *holding
+	busy sync.Map // by run: see enter
 }
 
 var _ engine.Locker = (*Locker)(nil)
@@ -83,11 +84,16 @@ func (l *Locker) Acquire(ctx context.Context, o engine.Owner, cluster *inventory
 	if cluster != nil {
 		held.spare = lists.Without(cluster.Nodes, held.hosts...)
 	}
+	leave, err := l.enter(ctx, o.Run)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	if err := held.acquire(ctx, cluster != nil); err != nil {
 		// Also after an interrupt: what was taken would keep others out until it expires.
 		within, done := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 		defer done()
-		return nil, errors.Join(err, held.Release(within))
+		return nil, errors.Join(err, held.release(within))
 	}
 	l.held.Store(held, nil)
 	return held, nil

@@ -96,7 +96,7 @@ func BackupWait(t module.Target) time.Duration {
 func (q Inquiry) Await(ctx context.Context, w Waiter, settle, backupWait time.Duration) (left Objections, waited bool, _ error) {
 	check := func(ctx context.Context) error {
 		q.Readings = nil
-		now := q.judge(transport.Afresh(ctx), true)
+		now := q.judgeUnderLeases(transport.Afresh(ctx))
 		if ctx.Err() != nil {
 			return context.Cause(ctx) // what was cut off explains nothing
 		}
@@ -125,19 +125,23 @@ func (q Inquiry) Await(ctx context.Context, w Waiter, settle, backupWait time.Du
 }
 
 // RefuseInstallation refuses to change the packages of a host, or to stop its QDevice, while that QDevice's vote is needed.
+// Within a change, it also keeps other runs from making that vote needed: see judgeUnderLeases.
 func RefuseInstallation(ctx context.Context, t module.Target, host, gate string) module.Refusals {
 	q := AboutHost(t, host)
-	q.Installs = true
 	if t.Performing() {
 		ctx, q.Readings = transport.Afresh(ctx), nil
 	}
-	return q.Look(ctx).Refusals(t, host, gate)
+	return q.AskInstallation(ctx, t).Refusals(t, host, gate)
 }
 
 func (q Inquiry) judge(ctx context.Context, acting bool) Objections {
 	machine, clusters := q.read(ctx, acting)
+	return q.decide(infra.Dependents(machine, clusters).Harms)
+}
+
+func (q Inquiry) decide(harms []infra.Harm) Objections {
 	var verdicts []Verdict
-	for _, h := range infra.Dependents(machine, clusters).Harms {
+	for _, h := range harms {
 		stillRuns := func(g guest.Guest) bool { return q.WillBeOff == nil || !q.WillBeOff(g) }
 		if len(h.Clients) == 0 || slices.ContainsFunc(h.Clients, stillRuns) {
 			verdicts = append(verdicts, HarmVerdict(h))

@@ -49,6 +49,8 @@ type Facts struct {
 
 	// served is what the cluster loses with the storages that the node serves.
 	served infra.Outage
+	// deviceWork is the unfinished work on the QDevice's host.
+	deviceWork []infra.Harm
 }
 
 // ReadOptions say what is read beyond what the gates need, and what is not.
@@ -68,6 +70,8 @@ type ReadOptions struct {
 	noVotes, noLinks bool
 	// noOthersGate is set if no selected gate refuses an offline node.
 	noOthersGate bool
+	// deviceWork asks for unfinished work on the QDevice's host.
+	deviceWork bool
 	// poll is set by a Poller.
 	poll *frame.Poll
 }
@@ -142,6 +146,7 @@ func Read(ctx context.Context, t module.Target, node string, o ReadOptions) Fact
 	r.readClients(ctx)
 	r.own()
 	r.elsewhere(ctx)
+	r.readDeviceWork(ctx)
 	if !o.NoCeph {
 		r.askCeph(ctx)
 	}

@@ -172,6 +172,7 @@ func (o Options) readOptions() ReadOptions {
 	return ReadOptions{
 		Away: o.Away, NoCeph: o.NoCeph, AllBackups: o.Outage.Backups, Clients: o.GoesDown, Extra: extra,
 		noVotes: !losesVote && !o.StopsQDevice, noLinks: !o.selects(Links), noOthersGate: !o.selects(Others),
+		deviceWork: losesVote,
 	}
 }
 
@@ -201,6 +202,7 @@ func Judge(f Facts, o Options) Judgement {
 			v, votes := f.quorum(o)
 			j.Votes = votes
 			add(v)
+			j.Verdicts = append(j.Verdicts, Decide(f.Node, o.Policy, f.deviceAtWork(o)...)...)
 		}
 		add(f.others(o))
 		for _, v := range f.scheduledReboots(o) {
