@@ -148,6 +148,13 @@ func runInit(ctx context.Context, a *app, o initOptions) error {
 	return err
 }
 
+// announceStep shows a person at a terminal why init is waiting. Slow nodes can need half a minute.
+func (a *app) announceStep(text string) {
+	if a.ErrTerminal && !a.global.quiet && !a.global.json {
+		_, _ = fmt.Fprintln(a.Err, text)
+	}
+}
+
 func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err error) {
 	if e, ok := examples.Find(o.example); ok {
 		site = newSite{lead: "Try it on simulated hosts:", next: e.Commands}
@@ -171,8 +178,12 @@ func (o initOptions) newSite(ctx context.Context, a *app) (site newSite, err err
 	var settings firstnight.Settings
 	var chosen []string
 	o.whileConnected = func(net *network, text []byte) (err error) {
+		a.announceStep("Checking whether the cluster is ready for an upgrade...")
 		settings, chosen, err = a.chooseSettings(ctx, o.network, net, text)
 		return err
+	}
+	if !o.ansible {
+		a.announceStep("Reading the cluster's configuration...")
 	}
 	found, err := o.read(ctx, a)
 	if err != nil {

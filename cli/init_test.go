@@ -108,3 +108,14 @@ func requireEmpty(t *testing.T, folders ...string) {
 		require.Empty(t, entries, folder)
 	}
 }
+
+func TestInitTellsATerminalWhatItIsWaitingFor(t *testing.T) {
+	n := newNewcomer(t)
+	for terminal, steps := range map[bool]int{true: 2, false: 0} {
+		t.Chdir(t.TempDir())
+		s, _, errs := quietStreams(t)
+		s.Home, s.Dial, s.ErrTerminal = n.home, n.lab.Dial, terminal
+		require.Equal(t, exitOK, Main([]string{"init", "root@192.0.2.11", "--host-keys", "accept_new"}, s), errs.String())
+		require.Equal(t, steps, strings.Count(errs.String(), "...\n"), errs.String())
+	}
+}
