@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pxrun/pxrun/internal/base/capture"
 	"github.com/pxrun/pxrun/internal/base/humanize"
 )
 
@@ -40,25 +41,24 @@ type Command struct {
 func (c Command) Run(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("%w after %s", ErrTimeout, humanize.Span(c.Timeout)))
 	defer cancel()
-	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, "git", append([]string{"--literal-pathspecs", "-c", "core.hooksPath=/dev/null", "-c", "gc.autoDetach=false"}, args...)...)
-	cmd.Dir, cmd.Env, cmd.Stderr, cmd.WaitDelay = c.Dir, c.Environ, &stderr, 2*time.Second
+	cmd.Dir, cmd.Env, cmd.WaitDelay = c.Dir, c.Environ, 2*time.Second
 	if c.Stdin != "" {
 		cmd.Stdin = strings.NewReader(c.Stdin)
 	}
 	// In its own session, ssh has no terminal to ask on, and ends with git. On SIGTERM git removes its lock files.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	out, err := cmd.Output()
-	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // a persistent ssh master may hold the pipes open
+	out, stderr, err := capture.Run(cmd) // a persistent ssh master may hold the pipes open
+	if err == nil {
 		return out, nil
 	}
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, fmt.Errorf("git is not installed on this machine; install it, for example with: apt install git (%w)", exec.ErrNotFound)
 	}
 	err = cmp.Or(context.Cause(ctx), err)
-	if stderr.Len() > 0 {
-		err = fmt.Errorf("%w: %s", err, Excerpt(stderr.String()))
+	if len(stderr) > 0 {
+		err = fmt.Errorf("%w: %s", err, Excerpt(string(stderr)))
 	}
 	return nil, fmt.Errorf("git %s: %w", args[0], err)
 }

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/pxrun/pxrun/internal/base/capture"
 )
 
 const (
@@ -91,16 +93,16 @@ func (c *clientConfig) run(ctx context.Context, program string, args ...string) 
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, configTimeout, fmt.Errorf("%w (%s)", errSlow, configTimeout))
 	defer cancel()
-	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = c.cfg.Environ, &stdout, &stderr, endStep
-	switch err := cmd.Run(); {
+	cmd.Env = c.cfg.Environ
+	stdout, stderr, err := capture.Run(cmd) // Match exec may leave a daemon that holds the pipes
+	switch {
 	case ctx.Err() != nil:
 		return "", context.Cause(ctx)
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // Match exec may leave a daemon that holds the pipes
-		return stdout.String(), fmt.Errorf("%w: %s", err, lastLines(string(bytes.ReplaceAll(stderr.Bytes(), []byte("\r"), nil)), 2))
+	case err != nil:
+		return string(stdout), fmt.Errorf("%w: %s", err, lastLines(string(bytes.ReplaceAll(stderr, []byte("\r"), nil)), 2))
 	}
-	return stdout.String(), nil
+	return string(stdout), nil
 }
 
 // userShell is the shell in which ssh runs the commands of its configuration.
