@@ -292,7 +292,7 @@ func (h *host) software(release cluster.Release) error {
 	}
 	if h.loader != nil {
 		var err error
-		if h.startup, err = hardware.InstallStartup(l.ctx, h.machine, h.loader); err != nil {
+		if h.startup, err = hardware.InstallStartup(l.ctx, h.machine, h.loader, h.disks); err != nil {
 			return err
 		}
 		if err := h.cable(); err != nil {

@@ -168,7 +168,8 @@ func (d *Disks) addSystem(name string) {
 	d.label(root)
 	d.disks = append(d.disks, root)
 	d.addPart(root, mib, "", "BIOS boot")
-	d.addPart(root, gib, "vfat", "EFI System").mount = "/boot/efi"
+	esp := d.addPart(root, gib, "vfat", espKind)
+	esp.uuid, esp.mount = SystemESP, "/boot/efi"
 	d.addPart(root, root.size-gib-3*mib, "", "Linux LVM")
 	_ = d.createGroup("pve", root.parts[2]) // it is new
 	for _, one := range []struct {
@@ -432,7 +433,8 @@ func (d *Disks) link() {
 		}
 		for _, p := range one.parts {
 			nodes = append(nodes, p.name)
-			links = append(links, entry{fmt.Sprintf("disk/by-id/%s-part%d", one.spec.ID, p.partnum), "../../" + p.name})
+			links = append(links, entry{fmt.Sprintf("disk/by-id/%s-part%d", one.spec.ID, p.partnum), "../../" + p.name},
+				entry{"disk/by-partuuid/" + p.partID, "../../" + p.name})
 		}
 		rota := map[bool]string{true: "1", false: "0"}[one.spec.Rotational]
 		sys := "/sys/block/" + one.name

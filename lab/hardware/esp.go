@@ -2,6 +2,7 @@ package hardware
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/vfs"
 )
 
@@ -33,6 +35,8 @@ type fat struct {
 	// disk reads the partition as the firmware does.
 	disk  *vfs.Tree
 	setUp sync.Once
+	// on is its place on a disk; the zero value for a partition that only has its name in /dev/disk/by-uuid.
+	on disk.ESP
 
 	mu sync.Mutex
 	// taken is the space of each copy of a kernel's file, and reserved that of all other files.
@@ -47,7 +51,9 @@ type partitionSet struct {
 }
 
 // MountInfo says what it is in lists of mounts.
-func (*fat) MountInfo() (source, kind, options string) { return "/dev/sda2", "vfat", "rw,relatime" }
+func (f *fat) MountInfo() (source, kind, options string) {
+	return cmp.Or(f.on.Device, byUUID+f.uuid), "vfat", "rw,relatime"
+}
 
 // UUID is that of its file system.
 func (f *fat) UUID() string { return f.uuid }
@@ -99,9 +105,32 @@ func (l *Loader) filesystem(uuid string) *fat {
 	return l.partitions.byUUID[uuid]
 }
 
+// place returns the file system on a partition of a disk.
+func (l *Loader) place(on disk.ESP) *fat {
+	f := l.filesystem(on.UUID)
+	l.partitions.mu.Lock()
+	defer l.partitions.mu.Unlock()
+	f.on = on
+	return f
+}
+
+// nameByUUID turns any name of a disk's EFI system partition into its name in /dev/disk/by-uuid. Other names stay as they are.
+func (l *Loader) nameByUUID(device string) string {
+	resolved, err := l.m.FS.Realpath(device, false)
+	l.partitions.mu.Lock()
+	defer l.partitions.mu.Unlock()
+	for uuid, f := range l.partitions.byUUID {
+		if err == nil && f.on.Device == resolved {
+			return byUUID + uuid
+		}
+	}
+	return device
+}
+
 // open returns the partition on a device; nil if the device is missing, or if its superblock was overwritten.
 // A partition that appears in the list of proxmox-boot-tool is taken to have been set up just then.
 func (l *Loader) open(device string) *fat {
+	device = l.nameByUUID(device)
 	uuid, isPartition := strings.CutPrefix(device, byUUID)
 	if !isPartition || !l.exists(device) || l.text(device) != "" {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/pxrun/pxrun/lab/pvetool"
 )
 
-// fsckFAT is fsck.fat -n on an EFI system partition, with the lines about its size (-v) or its top folder (-l) only.
+// fsckFAT is fsck.fat -n on an EFI system partition, with the lines about its size (-v) or its files (-l) only.
 func (l *Loader) fsckFAT(_ context.Context, p *machine.Proc) int {
 	args := p.Args()
 	if len(args) != 3 || args[0] != "-n" || !slices.Contains([]string{"-v", "-l"}, args[1]) {
@@ -28,13 +28,21 @@ func (l *Loader) fsckFAT(_ context.Context, p *machine.Proc) int {
 	files, _ := f.disk.ReadDir("/") // its root is always there
 	if args[1] == "-l" {
 		p.Println("Checking file /")
-		for _, file := range files {
-			p.Println("Checking file /" + file.Name)
-		}
+		f.listAll(p, "/")
 	}
 	used := espClusters - f.free()/espClusterSize
 	p.Printf("%10d bytes per cluster\n%s: %d files, %d/%d clusters\n", espClusterSize, args[2], len(files), used, espClusters)
 	return 0
+}
+
+func (f *fat) listAll(p *machine.Proc, folder string) {
+	files, _ := f.disk.ReadDir(folder) // a file has none
+	for _, file := range files {
+		p.Println("Checking file " + path.Join(folder, file.Name))
+	}
+	for _, file := range files {
+		f.listAll(p, path.Join(folder, file.Name))
+	}
 }
 
 // grubFstest reads a partition that is not mounted.

@@ -40,7 +40,11 @@ func (s *Startup) mountESP() error {
 	if s.mounted() {
 		return nil
 	}
-	return errors.Join(s.m.FS.MkdirAll(espMount, 0o755), s.m.FS.Mount(espMount, s.esp))
+	esp := s.firmwareESP.Load()
+	if !strings.Contains(s.read("/etc/fstab"), esp.on.PartUUID) {
+		esp = s.esp
+	}
+	return errors.Join(s.m.FS.MkdirAll(espMount, 0o755), s.m.FS.Mount(espMount, esp))
 }
 
 func (s *Startup) setEntry(entry int) {
@@ -71,7 +75,7 @@ func (s *Startup) startLoader() error {
 	entry := s.entry
 	s.started = entry
 	s.mu.Unlock()
-	image, err := s.disk.ReadFile(entries[entry].file)
+	image, err := s.firmwareESP.Load().disk.ReadFile(entries[entry].file)
 	switch {
 	case err != nil:
 		return fmt.Errorf("no bootable device: %w", err)
@@ -98,8 +102,10 @@ func (s *Startup) efibootmgr(_ context.Context, p *machine.Proc) int {
 		numbers = append(numbers, fmt.Sprintf("%04d", i))
 	}
 	p.Printf("BootCurrent: %s\nBootOrder: %s\n", numbers[len(numbers)-1], strings.Join(numbers, ","))
+	on := s.firmwareESP.Load().on
 	for _, i := range order {
-		p.Printf("Boot%04d* %s\tHD(2,GPT,5b1c07e2-3f6a-4d18-9c40-7e2a61d0b3f5,0x800,0x200000)/File(%s)\n", i, entries[i].label, strings.ReplaceAll(entries[i].file, "/", `\`))
+		file := strings.ReplaceAll(entries[i].file, "/", `\`)
+		p.Printf("Boot%04d* %s\tHD(%d,GPT,%s,0x800,0x200000)/File(%s)\n", i, entries[i].label, on.Number, on.PartUUID, file)
 	}
 	return 0
 }
@@ -112,6 +118,8 @@ func (s *Startup) mount(ctx context.Context, p *machine.Proc) int {
 			return p.Fail(32, "%s: can't read superblock on %s.", p.Args()[3], p.Args()[2])
 		}
 		return exit(p, s.m.FS.Mount(p.Args()[3], f))
+	case p.UID == 0 && len(p.Args()) == 2 && p.Args()[1] == espMount && s.loader.open(p.Args()[0]) != nil:
+		return exit(p, s.m.FS.Mount(espMount, s.loader.open(p.Args()[0])))
 	case p.UID != 0 || !slices.Equal(p.Args(), []string{espMount}):
 		return machine.Mount(ctx, p)
 	case !strings.Contains(s.read("/etc/fstab"), espMount):

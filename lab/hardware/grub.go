@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/machine"
 )
 
@@ -17,7 +18,7 @@ const (
 	efiTarget         = "x86_64-efi"
 	biosTarget        = "i386-pc"
 
-	espDevice = "/dev/disk/by-uuid/3C2A-91F4"
+	espDevice = byUUID + disk.SystemESP
 
 	debconfDir   = "/var/cache/debconf/"
 	askRemovable = "grub2/force_efi_extra_removable"
@@ -47,14 +48,14 @@ func (s *Startup) setUpGrub(ctx context.Context, name string) (err error) {
 	for _, target := range []string{efiTarget, biosTarget} {
 		err = errors.Join(err, s.write("/usr/lib/grub/"+target+"/modinfo.sh", "grub_package_version="+p.Version+"\n"))
 	}
-	switch disk := s.read(debconfDir + askDevices); {
+	switch device := s.read(debconfDir + askDevices); {
 	case s.loader.esp():
 	case name == efiGrub:
 		if failed := s.writeGrub(s.read(debconfDir+askRemovable) == "true"); failed != nil {
 			fmt.Fprintf(machine.ScriptOutput(ctx), "grub-install: error: %v.\n", failed) // and dpkg goes on
 		}
-	case !s.loader.exists(disk):
-		return fmt.Errorf("%s does not exist, so GRUB cannot be written to it", disk)
+	case !s.loader.exists(device):
+		return fmt.Errorf("%s does not exist, so GRUB cannot be written to it", device)
 	default:
 		err = errors.Join(err, s.copyModules(biosTarget))
 	}
@@ -93,6 +94,9 @@ func (s *Startup) grubInstall(_ context.Context, p *machine.Proc) int {
 	err := s.writeGrub(slices.Contains(p.Args(), "--force-extra-removable"))
 	if err == nil && !slices.Contains(p.Args(), "--no-nvram") {
 		s.setEntry(grubEntry)
+		if mounted, ok := s.m.FS.Mounted(espMount).(*fat); ok {
+			s.firmwareESP.Store(mounted)
+		}
 	}
 	return exit(p, err)
 }

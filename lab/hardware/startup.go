@@ -12,8 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/pxrun/pxrun/lab/disk"
 	"github.com/pxrun/pxrun/lab/machine"
-	"github.com/pxrun/pxrun/lab/vfs"
 )
 
 // Startup is what a node needs between power-on and its first login, besides a kernel: GRUB, drivers, NIC names and networking.
@@ -21,9 +21,10 @@ import (
 type Startup struct {
 	m      *machine.Machine
 	loader *Loader
-	// esp is the EFI system partition, mounted or not. disk reads it as the firmware does.
-	esp  *fat
-	disk *vfs.Tree
+	disks  *disk.Disks
+	// esp is the installer's EFI system partition, mounted or not. firmwareESP is the partition that the boot entries name.
+	esp         *fat
+	firmwareESP atomic.Pointer[fat]
 
 	mu sync.Mutex
 	// entry is the firmware's first choice, and started the one that it took last.
@@ -47,9 +48,10 @@ type Startup struct {
 }
 
 // InstallStartup makes a node boot by UEFI: through proxmox-boot-tool if the loader uses that, else by GRUB from /boot/efi.
-func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader) (*Startup, error) {
-	s := &Startup{m: m, loader: l, esp: l.filesystem(path.Base(espDevice))}
-	s.disk, s.around.Bonds = s.esp.disk, &Bonds{m: m}
+func InstallStartup(ctx context.Context, m *machine.Machine, l *Loader, disks *disk.Disks) (*Startup, error) {
+	s := &Startup{m: m, loader: l, disks: disks, esp: l.place(disks.InstalledESP())}
+	s.firmwareESP.Store(s.esp)
+	s.around.Bonds = &Bonds{m: m}
 	s.adopt()
 	l.refresh() // the node may come with pins
 	for name, program := range map[string]machine.Program{

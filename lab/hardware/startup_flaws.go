@@ -3,6 +3,7 @@ package hardware
 import (
 	"context"
 	"errors"
+	"path"
 	"strings"
 
 	"github.com/pxrun/pxrun/lab/machine"
@@ -23,6 +24,7 @@ type Flaw struct {
 // Flaws are all of them.
 var Flaws = []Flaw{
 	{"esp-unmounted", "/boot/efi is not mounted: after an upgrade of GRUB the node does not boot", (*Startup).unmountESP},
+	{"esp-other", "the firmware starts a second EFI system partition, which no package updates: after an upgrade of GRUB the node does not boot", (*Startup).startOtherESP},
 	{"grub-wrong-package", "a UEFI node has grub-pc: after an upgrade of GRUB it does not boot", (*Startup).wrongGrub},
 	{"grub-removable", "the firmware starts EFI/BOOT, which no package updates: after an upgrade of GRUB the node does not boot", (*Startup).removableGrub},
 	{"grub-disk-gone", "the node boots by BIOS, and grub-pc names a replaced disk: its upgrade fails", (*Startup).lostDisk},
@@ -38,6 +40,21 @@ var Flaws = []Flaw{
 
 func (s *Startup) unmountESP(context.Context) (func() error, error) {
 	return s.mountESP, s.m.FS.Unmount(espMount)
+}
+
+// startOtherESP adds a disk with a copy of today's GRUB, as a hoster's installer does. The disk stays when the flaw is undone.
+func (s *Startup) startOtherESP(context.Context) (func() error, error) {
+	const uuid = "9E41-07BC"
+	if s.loader.esp() || !s.loader.exists(efiDir) {
+		return nil, errors.New("the node does not boot GRUB from /boot/efi")
+	}
+	if !s.loader.exists(byUUID + uuid) {
+		s.loader.place(s.disks.AddESP(uuid))
+	}
+	other, file := s.loader.filesystem(uuid), entries[grubEntry].file
+	s.firmwareESP.Store(other)
+	return func() error { s.firmwareESP.Store(s.esp); return nil },
+		errors.Join(s.write(byUUID+uuid, ""), other.disk.MkdirAll(path.Dir(file), 0o755), other.disk.WriteFile(file, []byte(s.grubImage()), 0o644))
 }
 
 func (s *Startup) wrongGrub(ctx context.Context) (func() error, error) {

@@ -51,7 +51,7 @@ func (n flawedNode) comesBack(t *testing.T) bool {
 }
 
 func TestScenarioBootFlawsKeepANodeFromComingBack(t *testing.T) {
-	for _, fault := range []string{"esp-unmounted", "grub-wrong-package", "grub-removable", "systemd-boot", "nic-unpinned", "link-conflict", "networking-disabled", "frr-post-up", "dkms-no-headers", "crypttab"} {
+	for _, fault := range []string{"esp-unmounted", "esp-other", "grub-wrong-package", "grub-removable", "systemd-boot", "nic-unpinned", "link-conflict", "networking-disabled", "frr-post-up", "dkms-no-headers", "crypttab"} {
 		withFlaw(t, "ignored", fault, func(t *testing.T, n flawedNode) {
 			n.upgrade()
 			_, err := n.Plan(bootReady(), "repair = false")
@@ -145,5 +145,36 @@ func TestBootReadyAcceptsOnlyTheExactName(t *testing.T) {
 		n.Accepted = []string{"next_boot:pve1:dkms:r8125:missing"}
 		require.Empty(t, n.Converge(bootReady(), ""))
 		require.Contains(t, fmt.Sprint(n.Records()), "accepted with --accept")
+	})
+}
+
+func TestTheFixForAnotherESPWorksWhenPasted(t *testing.T) {
+	withFlaw(t, "before the upgrade", "esp-other", func(t *testing.T, n flawedNode) {
+		found := n.survey(t)
+		require.Len(t, found, 1)
+		require.Equal(t, "next_boot:pve1:boot:other-esp", boot.Problem("pve1", found[0]).Name())
+		require.Equal(t, major.Decision, found[0].Kind)
+		n.Must("pve1", found[0].Remedy())
+		require.Empty(t, n.survey(t))
+		n.Must("pve1", "umount /boot/efi && mount /boot/efi") // by the new line in /etc/fstab
+		n.upgrade()
+		require.True(t, n.comesBack(t))
+	})
+	withFlaw(t, "after the upgrade", "esp-other", func(t *testing.T, n flawedNode) {
+		n.upgrade()
+		_, err := n.Plan(bootReady(), "")
+		var refusals module.Refusals
+		require.ErrorAs(t, err, &refusals)
+		n.Must("pve1", refusals[0].Fix)
+		require.Empty(t, n.Converge(bootReady(), ""))
+		require.True(t, n.comesBack(t))
+	})
+	withFlaw(t, "not listed by proxmox-boot-tool", "", func(t *testing.T, n flawedNode) {
+		n.Must("pve1", "umount /boot/efi; touch /dev/disk/by-uuid/7D10-5E22; proxmox-boot-tool init /dev/disk/by-uuid/7D10-5E22 grub")
+		found := n.survey(t)
+		require.Len(t, found, 1)
+		require.Equal(t, "boot:other-esp", found[0].Name)
+		n.Must("pve1", found[0].Remedy())
+		require.Empty(t, n.survey(t))
 	})
 }

@@ -102,7 +102,7 @@ func copyFacts(ctx context.Context, made *lab.Lab, m *machine.Machine, u *snapsh
 // bootFlaws are the lab's faults that cause findings, by their names.
 var bootFlaws = map[string]string{
 	"boot:mount": "esp-unmounted", "boot:grub-efi": "grub-wrong-package", "boot:removable": "grub-removable", "boot:systemd-boot": "systemd-boot",
-	"network:service": "networking-disabled", "network:frr": "frr-post-up", "boot:disks": "grub-disk-gone",
+	"network:service": "networking-disabled", "network:frr": "frr-post-up", "boot:disks": "grub-disk-gone", "boot:other-esp": "esp-other",
 }
 
 func copyBootSetup(ctx context.Context, made *lab.Lab, node string, u *snapshot.Upgrade) (err error) {
@@ -114,7 +114,7 @@ func copyBootSetup(ctx context.Context, made *lab.Lab, node string, u *snapshot.
 			err = errors.Join(err, made.AddDriver(ctx, node, driver, !u.Has("headers")))
 		case isCard && !strings.Contains(card, ":"):
 			err = errors.Join(err, made.AddBridgePort(node, card))
-		case bootFlaws[f.Name] != "" && f.Kind != snapshot.Decision:
+		case bootFlaws[f.Name] != "" && (f.Kind != snapshot.Decision || f.Name == "boot:other-esp"):
 			_, _ = made.AddFault(lab.Fault{Kind: bootFlaws[f.Name], Target: node}) // a failure shows as a difference
 		}
 	}

@@ -2,10 +2,12 @@ package labsite
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"testing"
 	"testing/synctest"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lab"
@@ -23,7 +25,7 @@ type console struct {
 }
 
 func (c console) Run(ctx context.Context, command transport.Command) (transport.Result, error) {
-	return transport.Result{Stdout: runOnCopy(ctx, c.m, command.Script)}, nil
+	return transport.Result{Stdout: runOnCopy(ctx, c.m, cmp.Or(command.Script, shellescape.QuoteCommand(command.Argv)))}, nil
 }
 
 func (c console) Batch(ctx context.Context, commands []transport.Command) ([]transport.Result, error) {
@@ -95,6 +97,7 @@ func TestScenarioCopyHasTheFindingsOfTheOriginal(t *testing.T) {
 		{finding: "boot:grub-efi", fault: "grub-wrong-package"},
 		{finding: "boot:removable", fault: "grub-removable"},
 		{finding: "boot:systemd-boot", fault: "systemd-boot"},
+		{finding: "boot:other-esp", fault: "esp-other"},
 		{finding: "boot:disks", fault: "grub-disk-gone"},
 		{finding: "headers", fault: "dkms-no-headers"},
 		{finding: "dkms:r8125", fault: "dkms-no-headers", script: "apt-get -y install proxmox-default-headers"},

@@ -30,15 +30,19 @@ func (l loader) partitions() (refreshed, skipped []string) {
 	return refreshed, skipped
 }
 
-func (l loader) proveNoneSkipped() (f findings) {
-	mode := " grub"
+// initScript sets a partition up for proxmox-boot-tool, with the loader that the node uses.
+func (l loader) initScript(device string) string {
 	if l.bySystemdBoot() {
-		mode = ""
+		return "proxmox-boot-tool init " + device
 	}
+	return "proxmox-boot-tool init " + device + " grub"
+}
+
+func (l loader) proveNoneSkipped() (f findings) {
 	_, skipped := l.partitions()
 	for _, uuid := range skipped {
 		f.add(major.Decision, missingCopy, "the EFI system partition "+uuid+" gets no kernel, because it lacks this node's boot loader",
-			"proxmox-boot-tool init /dev/disk/by-uuid/"+uuid+mode)
+			l.initScript("/dev/disk/by-uuid/"+uuid))
 	}
 	return f
 }

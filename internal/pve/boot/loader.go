@@ -61,7 +61,7 @@ func (s State) systemdBoot() (f findings) {
 
 // bootOrder finds a systemd-boot that has put itself ahead of the GRUB in use.
 func (l loader) bootOrder() (f findings) {
-	if slices.Contains(l.ahead, l.systemdBootFile()) && l.onESP(l.systemdBootFile()) != "" {
+	if l.triesFirst(l.systemdBootFile()) && l.onESP(l.systemdBootFile()) != "" {
 		f.add(major.Decision, "boot:order", "the firmware will try systemd-boot first, although the node was booted by GRUB", "put GRUB first with efibootmgr -o")
 	}
 	return f
@@ -75,7 +75,7 @@ func (s State) surveyLoader() findings {
 	if !ok && !unmounted {
 		return f
 	}
-	f = slices.Concat(f, s.systemdBoot(), l.bootOrder())
+	f = slices.Concat(f, s.systemdBoot(), l.bootOrder(), l.proveStartedPartition())
 	switch {
 	case l.has("esp"):
 	case l.has("uefi"):
@@ -117,7 +117,7 @@ func (s State) proveLoader() findings {
 	if !ok {
 		return f
 	}
-	f = slices.Concat(f, l.bootOrder())
+	f = slices.Concat(f, l.bootOrder(), l.proveStartedPartition())
 	if s.newSystemd() {
 		f = append(f, s.systemdBoot()...)
 	}
@@ -140,7 +140,7 @@ func (s State) proveLoader() findings {
 func (l loader) proveEFIGrub() (f findings) {
 	var stale []string
 	folder := l.grubFolder()
-	command := []string{"grub-install", "--target=" + l.platform().grubTarget, "--bootloader-id=" + folder, "--no-nvram"}
+	command := l.grubInstall(folder)
 	if !l.imageCurrent(l.efi(folder + "/grub")) {
 		stale = append(stale, "EFI/"+folder)
 	}
@@ -154,4 +154,8 @@ func (l loader) proveEFIGrub() (f findings) {
 		f.repair("boot:grub", "the GRUB in "+list(stale)+" is not the installed version", major.Repair{Summary: "write GRUB to the EFI system partition", Script: shellescape.QuoteCommand(command)})
 	}
 	return f
+}
+
+func (l loader) grubInstall(folder string) []string {
+	return []string{"grub-install", "--target=" + l.platform().grubTarget, "--bootloader-id=" + folder, "--no-nvram"}
 }

@@ -22,9 +22,9 @@ var copiesScript string
 // loaderRead compares the kernels on the partitions with those in /boot: by size, or inFull by content.
 func loaderRead(inFull bool) frame.Read {
 	if !inFull {
-		return script("boot_loader", "in_full=\n"+copiesScript+loaderScript)
+		return script("boot_loader", "in_full=\n"+copiesScript+entriesScript+loaderScript)
 	}
-	r := script("boot_loader", "in_full=yes\n"+copiesScript+loaderScript)
+	r := script("boot_loader", "in_full=yes\n"+copiesScript+entriesScript+loaderScript)
 	r.Seconds = 300 // the system may be on a slow memory card
 	return r
 }
@@ -34,14 +34,12 @@ type loader struct {
 	facts
 	// sums are checksums by path, in lower case: FAT ignores case.
 	sums map[string]string
-	// current is the file of the firmware's entry that started the node, such as "proxmox/shimx64.efi"; "" if it names none.
-	// ahead are the files of the entries that the firmware will try before it.
-	current string
-	ahead   []string
+	// started is the firmware's entry that has started the node, and order are the entries that it will try at the next boot.
+	started entry
+	order   []entry
 }
 
 var (
-	firmwareEntry = lazy.Compile(`^boot([0-9a-f]{4})\*.*\\efi\\([\w.-]+)\\([\w.-]+?\.efi)`)
 	grubKernel    = lazy.Compile(`^/vmlinuz-([^/]+)$`)
 	systemdKernel = lazy.Compile(`(?i)^/EFI/proxmox/[^/]+/vmlinuz-([^/]+)$`)
 )
@@ -55,27 +53,14 @@ func parseLoader(text string) loader {
 		sum, file, _ := strings.Cut(line, "  ")
 		l.sums[strings.ToLower(file)] = sum
 	}
-	firmware, files := strings.ToLower(strings.Join(l.facts["firmware"], "\n")), map[string]string{}
-	for line := range strings.Lines(firmware) {
-		if m := firmwareEntry.FindStringSubmatch(line); m != nil {
-			files[m[1]] = m[2] + "/" + m[3]
-		}
-	}
-	variables := parseFacts(firmware)
-	l.current = files[variables.last("bootcurrent:")]
-	for _, entry := range append(variables["bootnext:"], strings.Split(variables.last("bootorder:"), ",")...) {
-		if entry == variables.last("bootcurrent:") {
-			break
-		}
-		l.ahead = append(l.ahead, files[entry])
-	}
+	l.order, l.started = parseEntries(l.facts["firmware"])
 	return l
 }
 
 func (l loader) onESP(file string) string { return l.sums["/boot/efi/efi/"+file] }
 
 func (l loader) bySystemdBoot() bool {
-	return strings.Contains(l.last("started"), "systemd-boot") || l.current == l.systemdBootFile()
+	return strings.Contains(l.last("started"), "systemd-boot") || l.started.file == l.systemdBootFile()
 }
 
 // isReadable reports whether a partition of proxmox-boot-tool can be read. That of a dead disk cannot.
@@ -117,7 +102,7 @@ func (l loader) foreign() bool {
 	if started := l.last("started"); started != "" && !strings.Contains(started, "GRUB") {
 		return true
 	}
-	return l.current != "" && !slices.Contains([]string{l.efi("shim"), l.efi("grub"), l.efi("boot")}, path.Base(l.current))
+	return l.started.file != "" && !slices.Contains([]string{l.efi("shim"), l.efi("grub"), l.efi("boot")}, path.Base(l.started.file))
 }
 
 // grubFolder is where on the ESP the node's GRUB is; "" if another loader starts the node.
@@ -125,7 +110,7 @@ func (l loader) grubFolder() string {
 	if l.foreign() {
 		return ""
 	}
-	if folder, file := path.Split(l.current); file != "" && file != l.efi("boot") && folder != "boot/" {
+	if folder, file := path.Split(l.started.file); file != "" && file != l.efi("boot") && folder != "boot/" {
 		return path.Clean(folder)
 	}
 	for _, folder := range []string{"proxmox", "debian"} {

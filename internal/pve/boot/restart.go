@@ -94,6 +94,11 @@ func (s State) bootsAnyway(finding string) bool {
 		return len(s.provePartitions()) == 0
 	case "boot:mount", "boot:grub":
 		return !slices.Contains(s.system["edited"], "grub") || finding == "boot:grub" && l.startsCurrentGrub()
+	case otherESP: // its loader and kernels stay as they were at the last boot
+		if l.has("esp") {
+			return s.Next() == s.Running
+		}
+		return !slices.Contains(s.system["edited"], "grub")
 	case "boot:menu": // it starts the kernel that runs now
 		half := slices.Contains(l.facts["menu"], "vmlinuz-"+s.Next())
 		return !half && slices.Contains(s.Kernels, s.Running) && l.lists(s.Running)
@@ -107,6 +112,10 @@ func (s State) foresee(ahead Ahead) (f findings) {
 	if ahead.Kernel && s.system.has("esp-empty-list") {
 		f.add(major.Note, "boot:pins", "a rollback could not select the old kernel, because "+kernel.EmptyList+" disables pins",
 			kernel.EmptyListFix)
+	}
+	outdatesESP := ahead.Kernel && s.loader.has("esp") || ahead.Grub && !s.loader.has("esp") && !s.loader.foreign()
+	if outdatesESP && s.has("pve-manager") && s.bootsAnyway(otherESP) {
+		f = append(f, s.loader.proveStartedPartition()...)
 	}
 	if !ahead.Grub || !s.has("pve-manager") {
 		return f
@@ -126,7 +135,9 @@ func (s State) foresee(ahead Ahead) (f findings) {
 }
 
 // startsRemovable reports whether the firmware has started EFI/BOOT. An entry for a whole disk names no file.
-func (l loader) startsRemovable() bool { return l.current == "" || path.Dir(l.current) == "boot" }
+func (l loader) startsRemovable() bool {
+	return l.started.file == "" || path.Dir(l.started.file) == "boot"
+}
 
 // startsCurrentGrub reports whether the copy of GRUB that the firmware starts is the installed one.
 func (l loader) startsCurrentGrub() bool {

@@ -82,7 +82,8 @@ func bootForms() []form {
 		{reads: "boot_cards", program: "udevadm test-builtin", shape: reported("udevadm"), partial: true, hides: "next_boot:nic:"},
 		{reads: "boot_network", program: "ifquery -c -a", shape: reported("ifquery"), partial: true},
 		{
-			reads: "boot_loader", program: "efibootmgr -v", partial: true, hides: "next_boot:boot:order next_boot:boot:removable",
+			reads: "boot_loader", program: "efibootmgr -v", partial: true,
+			hides: "next_boot:boot:order next_boot:boot:removable next_boot:boot:other-esp",
 			shape: prefixed("firmware ", some(`^(Boot(Current:|Order:|[[:xdigit:]]{4})|No BootOrder|Timeout:|EFI variables)`)),
 		},
 		{reads: "boot_loader", program: "fsck.fat -n -l", shape: reported("fsck.fat"), partial: true, hides: "next_boot:boot:esp next_boot:boot:menu"},
