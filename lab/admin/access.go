@@ -54,6 +54,11 @@ func (a access) call(r pvetool.Request, text, verb, route string) call {
 		}
 		return true
 	})
+	for _, pool := range c.config["pool"] {
+		if !c.knowsPoolNetworks() { // an older node drops them when it writes the file
+			delete(pool, "network")
+		}
+	}
 	return c
 }
 

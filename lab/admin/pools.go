@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -10,12 +11,13 @@ import (
 	"unicode"
 
 	"github.com/pxrun/pxrun/lab/pvetool"
+	"github.com/pxrun/pxrun/lab/sdn"
 )
 
 func (a access) addPools() {
 	const one = "/pools/{poolid}" // the old form, which cannot name a nested pool
 	id := options{"poolid": matching(`[\w.-]+(/[\w.-]+){0,2}`, "invalid format - pool name '%s' contains invalid characters")}
-	fields := options{"comment": {}, "vms": {}, "storage": {}, "allow-move": flag, "delete": flag}
+	fields := options{"comment": {}, "vms": {}, "storage": {}, "network": {}, "allow-move": flag, "delete": flag}
 	a.read("pool list", "/pools", "poolid comment", id, func(c call) (any, error) {
 		if c.get("poolid") != "" {
 			o, err := c.pool()
@@ -58,6 +60,9 @@ func (c call) pool() (pvetool.Object, error) {
 			members = append(members, pvetool.Object{"id": "storage/" + node + "/" + id, "type": "storage", "node": node, "storage": id})
 		}
 	}
+	for _, id := range splitList(e["network"]) {
+		members = append(members, pvetool.Object{"id": "network/" + id, "type": "network", "network-type": "vnet", "network": id})
+	}
 	o := e.object("", "poolid comment")
 	o["members"] = members
 	return o, err
@@ -72,6 +77,9 @@ func addPool(c call) (any, error) {
 		return nil, errors.New("pool name must start with a letter")
 	}
 	e := entry{}
+	if c.knowsPoolNetworks() {
+		e["network"] = ""
+	}
 	c.assignTexts(e, "comment")
 	return nil, c.create("pool", e)
 }
@@ -84,7 +92,10 @@ func modifyPool(c call) (any, error) {
 	}
 	c.assignTexts(e, "comment")
 	add := !c.Options.Is("delete")
-	for _, m := range []struct{ field, name string }{{"vms", "VM %s"}, {"storage", "Storage '%s'"}} {
+	if err := c.checkNetworks(add); err != nil {
+		return nil, err
+	}
+	for _, m := range []struct{ field, name string }{{"vms", "VM %s"}, {"storage", "Storage '%s'"}, {"network", "Network resource '%s'"}} {
 		for _, id := range splitList(c.get(m.field)) {
 			switch member, name := e.includes(m.field, id), fmt.Sprintf(m.name, id); {
 			case member && add:
@@ -106,6 +117,39 @@ func modifyPool(c call) (any, error) {
 	return nil, nil
 }
 
+// poolNetworksSince is the first pve-manager whose pools have VNets as members.
+const poolNetworksSince = "9.2.34"
+
+func (c call) knowsPoolNetworks() bool { return c.node.Release().Has("pve-manager", poolNetworksSince) }
+
+// checkNetworks rejects a new member unless all nodes can keep it, and the running SDN configuration has its VNet.
+func (c call) checkNetworks(add bool) error {
+	networks := splitList(c.get("network"))
+	if len(networks) > 0 && !c.knowsPoolNetworks() {
+		return pvetool.Invalid("network", "this version has no such parameter")
+	}
+	if len(networks) == 0 || !add {
+		return nil
+	}
+	for _, name := range c.node.Members() {
+		if other := c.node.World().Node(name); other != nil && !other.Release().Has("pve-manager", poolNetworksSince) {
+			return fmt.Errorf("node '%s' is older than Proxmox VE %s", name, poolNetworksSince)
+		}
+	}
+	vnets, err := sdn.AppliedVNets(c.Proc.View())
+	for _, network := range networks {
+		switch parts := strings.Split(network, "/"); {
+		case len(parts) < 3 || len(parts) > 4 || parts[0] != "vnet":
+			return pvetool.Invalid("network", "'"+network+"' is not a valid network resource")
+		case vnets[parts[2]]["zone"] != parts[1]:
+			return cmp.Or(err, fmt.Errorf("no VNet '%s' is applied in zone '%s'", parts[2], parts[1]))
+		case len(parts) == 4 && vnets[parts[2]]["vlanaware"] != "1":
+			return fmt.Errorf("VNet '%s' is not VLAN-aware", parts[2])
+		}
+	}
+	return nil
+}
+
 func deletePool(c call) (any, error) {
 	id := c.get("poolid")
 	o, err := c.pool()
@@ -121,6 +165,8 @@ func deletePool(c call) (any, error) {
 	case len(members) == 0:
 	case members[0]["type"] == "storage":
 		return nil, fmt.Errorf("pool '%s' is not empty (contains storage '%s')", id, members[0]["storage"])
+	case members[0]["type"] == "network":
+		return nil, fmt.Errorf("pool '%s' is not empty (contains network resource '%s')", id, members[0]["network"])
 	default:
 		return nil, fmt.Errorf("pool '%s' is not empty (contains VM %d)", id, members[0]["vmid"])
 	}

@@ -19,7 +19,7 @@ var layouts = map[string][]string{
 	"user":  {"userid", "enable", "expire", "firstname", "lastname", "email", "comment", "keys"},
 	"token": {"tokenid", "expire", "privsep", "comment"},
 	"group": {"groupid", "users", "comment"},
-	"pool":  {"poolid", "comment", "vms", "storage"},
+	"pool":  {"poolid", "comment", "vms", "storage", "network"},
 	"role":  {"roleid", "privs"},
 	"acl":   {"propagate", "path", "ugid", "roleid"},
 }
@@ -96,7 +96,9 @@ func (c userConfig) format(size int) []byte {
 			}
 			b.WriteString(kind + ":")
 			for _, name := range layouts[kind] {
-				b.WriteString(e[name] + ":")
+				if _, known := e[name]; known || name != "network" {
+					b.WriteString(e[name] + ":")
+				}
 			}
 			b.WriteString("\n")
 		}

@@ -179,6 +179,12 @@ func readRunning(v *vfs.View) (all running, err error) {
 	return all, errors.Join(err, json.Unmarshal(data, &all))
 }
 
+// AppliedVNets returns the options of the VNets in the running configuration, by name.
+func AppliedVNets(v *vfs.View) (map[string]map[string]string, error) {
+	ran, err := readRunning(v)
+	return ran["vnets"].IDs, err
+}
+
 func commit(v *vfs.View) error {
 	all := running{}
 	for kind := range collections {

@@ -26,7 +26,7 @@ func populated(t *testing.T, facts ...canned.Fact) *reconcile.Session {
 		canned.Says(roles.Path, `[{"roleid":"Administrator","privs":"Permissions.Modify,VM.Audit"}]`),
 		canned.Says(aclPath, `[{"path":"/","type":"user","ugid":"ann@pve","roleid":"Administrator","propagate":1}]`),
 		canned.Says(guests.Path, `[{"vmid":100},{"vmid":101}]`),
-		canned.Says(`\*pool:`, "pool:web::100::\npool:team::::\npool:team/a::::\n"),
+		canned.Says(`\*pool:`, "pool:web::100::\npool:team::::\npool:team/a::::\npool:tenant::::vnet/zone1/lan7:\n"),
 		canned.All(facts...),
 	).Target
 	return &reconcile.Session{Node: "pve1", Conn: target.Conns["pve1"], Target: target}
@@ -88,6 +88,8 @@ func TestWhichChangesOfPoolsAreRefused(t *testing.T) {
 		{deleting("team"), poolArgs{Release: true}, "the pool contains pool team/a"},
 		{deleting("web"), poolArgs{}, "the pool has the members 100"},
 		{deleting("web"), poolArgs{Release: true}, ""},
+		{deleting("tenant"), poolArgs{}, "the pool has the members vnet/zone1/lan7"},
+		{deleting("tenant"), poolArgs{Release: true}, ""},
 	} {
 		testkit.Refused(t, checkPool(t.Context(), populated(t), c.args, c.step), c.want)
 	}

@@ -14,8 +14,10 @@ import (
 	"strconv"
 	"strings"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lazy"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/claim"
 	"github.com/pxrun/pxrun/internal/plan/permit"
@@ -83,6 +85,7 @@ func pool() module.Module {
 			object.Arg{Name: "guests", Value: cty.EmptyTupleVal},
 			object.Arg{Name: "storages", Value: cty.EmptyTupleVal},
 		),
+		Omit: omitNetworks,
 		Claim: func(t module.Target, o claim.Object, want object.Object) claim.Object {
 			for _, id := range (object.Field{}).Elements(want.Values["vms"]) {
 				if !want.Absent {
@@ -91,10 +94,33 @@ func pool() module.Module {
 			}
 			return o
 		},
-		Describe: func(_ poolArgs, _ reconcile.Step, c *module.Change) {
-			c.Impact.Access = []string{"vms", "storage"} // the ACL entries of a pool hold for its members
+		Describe: func(_ poolArgs, step reconcile.Step, c *module.Change) {
+			if networks := elements(step.Have["network"]); step.Action == module.Delete && len(networks) > 0 {
+				c.Final += ", and its users' access to " + strings.Join(networks, ", ")
+			}
+			c.Impact.Access = memberFields // the ACL entries of a pool hold for its members
 		},
 	})
+}
+
+// memberFields are the columns of user.cfg with a pool's members, by their names in the API. No argument declares the networks, which
+// Proxmox VE 9.3 has added: they stay as they are until the pool is removed.
+var memberFields = []string{"vms", "storage", "network"}
+
+func membersOf(pool object.Values) []string {
+	return elements(strings.Join(lists.Map(memberFields, func(field string) string { return pool[field] }), ","))
+}
+
+// omitNetworks names the networks that an import leaves out. A site with them could not be applied to a new cluster, since an import
+// has no SDN.
+func omitNetworks(id string, pool object.Values) []string {
+	networks := pool["network"]
+	delete(pool, "network")
+	if networks == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("not imported: the networks of pool %s, which its task leaves alone. On a new cluster, add them after SDN with: %s",
+		id, shellescape.QuoteCommand([]string{"pveum", "pool", "modify", id, "--network", networks}))}
 }
 
 // reviewPool deletes the ACL entries of a nested pool, which Proxmox VE would keep for the next pool of that name
@@ -146,8 +172,8 @@ func listPools(ctx context.Context, s *reconcile.Session) (object.Objects, error
 	})
 	all := object.Objects{}
 	for line := range strings.Lines(out) {
-		if f := strings.Split(strings.TrimSpace(line)+":::", ":"); poolID.MatchString(f[1]) {
-			all[f[1]] = object.Values{"comment": config.DecodeText(strings.TrimSpace(f[2])), "vms": f[3], "storage": f[4]}
+		if f := strings.Split(strings.TrimSpace(line)+"::::", ":"); poolID.MatchString(f[1]) {
+			all[f[1]] = object.Values{"comment": config.DecodeText(strings.TrimSpace(f[2])), "vms": f[3], "storage": f[4], "network": f[5]}
 		}
 	}
 	return all, err
@@ -206,7 +232,7 @@ func checkEmpty(s *reconcile.Session, a poolArgs, id string, all object.Objects)
 			return s.Refuse("the pool contains pool "+other, "a pool without nested pools", "remove the nested pool in an earlier task")
 		}
 	}
-	if held := elements(all[id]["vms"] + "," + all[id]["storage"]); len(held) > 0 && !a.Release {
+	if held := membersOf(all[id]); len(held) > 0 && !a.Release {
 		return overridable(s.Refuse("the pool has the members "+strings.Join(held, ", "), "an empty pool",
 			"move the members to other pools first"), permit.Set("release_members", true))
 	}
@@ -220,7 +246,7 @@ func poolCalls(step reconcile.Step, _ api.Call) (calls []api.Call) {
 		calls = append(calls, api.Call{Method: method, Path: "/pools", Params: params})
 	}
 	out, in := url.Values{}, url.Values{}
-	for _, field := range []string{"vms", "storage"} {
+	for _, field := range memberFields {
 		want, declared := step.Want.Values[field]
 		if step.Action == module.Delete {
 			want, declared = "", true

@@ -26,7 +26,7 @@ func undeclaredPools(st state, tasks rights.Tasks) (found []rights.Right) {
 	grants, keep := poolGrants(st), tasks.Of(completeName).Values("keep")
 	for _, id := range slices.Sorted(maps.Keys(st[pools.Name])) {
 		path, pool := "/pool/"+id, st[pools.Name][id]
-		members := elements(pool["vms"] + "," + pool["storage"])
+		members := membersOf(pool)
 		inherited := lists.Filter(grants, func(g grant) bool { return strings.HasPrefix(path, g.path+"/") })
 		known := named(id).Judge(rights.With{"id": id}).Settled() || rights.Kept(keep, path)
 		if known || len(members) == 0 || len(inherited) == 0 {

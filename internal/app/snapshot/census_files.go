@@ -65,7 +65,7 @@ var userColumns = map[string][]string{
 	"user":  {"enable", "expire", "firstname", "lastname", "email", "comment", "keys"},
 	"token": {"expire", "privsep", "comment"},
 	"group": {"users", "comment"},
-	"pool":  {"comment", "members", "storages"},
+	"pool":  {"comment", "members", "storages", "networks"},
 	"role":  {"privs"},
 }
 
