@@ -30,6 +30,9 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 	if err := n.obstructed(s); err != nil {
 		return err
 	}
+	if standsIn(v, s) {
+		return n.activateStandIn(v, s)
+	}
 	if base, _, ok := strings.Cut(s.Values["base"], ":"); ok {
 		if _, err := n.use(ctx, v, base); err != nil {
 			return err
@@ -50,7 +53,7 @@ func (n *Node) activate(ctx context.Context, v *vfs.View, s pvetool.Section) err
 		if _, err := n.status(v, s); err != nil {
 			return err
 		}
-		return n.mountCephFS(v, s)
+		return n.mountCommonFiles(v, s, s.Values["fs-name"]+s.Values["subdir"], "ceph")
 	case "iscsi":
 		if n.w.find("iscsi", serverOf(s), s.Values["target"]) == nil {
 			return fmt.Errorf("command '/usr/bin/iscsiadm --mode node --targetname %s --login' failed: exit code 21", s.Values["target"])
@@ -213,16 +216,16 @@ func withOwnOptions(defaults string, s pvetool.Section) string {
 	return strings.Join(listed, ",")
 }
 
-// mountCephFS mounts the files that all nodes share.
-func (n *Node) mountCephFS(v *vfs.View, s pvetool.Section) error {
+// mountCommonFiles mounts a file system that all nodes share by its name.
+func (n *Node) mountCommonFiles(v *vfs.View, s pvetool.Section, name, kind string) error {
 	m, at := n.n.Machine(), s.Values["path"]
 	if m.FS.Mounted(at) == nil {
-		files, _ := n.w.cephFiles.LoadOrStore(s.Values["fs-name"]+s.Values["subdir"], vfs.NewMem(m.Now))
+		files, _ := n.w.commonFiles.LoadOrStore(name, vfs.NewMem(m.Now))
 		if err := mkdirs(v, at); err != nil {
 			return err
 		}
 		options := withOwnOptions("rw,relatime", s)
-		if err := m.FS.Mount(at, &mount{Mem: files.(*vfs.Mem), source: m.Name() + ":/", kind: "ceph", options: options, total: poolSize}); err != nil {
+		if err := m.FS.Mount(at, &mount{Mem: files.(*vfs.Mem), source: m.Name() + ":/", kind: kind, options: options, total: poolSize}); err != nil {
 			return err
 		}
 	}
@@ -244,6 +247,9 @@ func passwordFile(id string) string { return "/etc/pve/priv/storage/" + id + ".p
 
 // status is the space of a storage that has been activated.
 func (n *Node) status(v *vfs.View, s pvetool.Section) (usage, error) {
+	if standsIn(v, s) {
+		return n.standInStatus(s), nil
+	}
 	switch s.Type {
 	case "dir":
 		used, limit := n.n.Machine().Disk().Usage()

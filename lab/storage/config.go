@@ -25,10 +25,10 @@ type config struct {
 	digest  string
 }
 
-// readConfig reads the storages of the types that the lab has.
+// readConfig reads the storages of the types that the lab has, and the stand-ins.
 func readConfig(v *vfs.View) config {
 	raw, _ := v.ReadFile(storageFile) // none is fine
-	known := func(s pvetool.Section) bool { return kinds[s.Type].options != nil }
+	known := func(s pvetool.Section) bool { return kinds[s.Type].options != nil || standsIn(v, s) }
 	return config{entries: lists.Filter(pvecfg.Storages(string(raw)), known), digest: pvetool.Digest(string(raw))}
 }
 

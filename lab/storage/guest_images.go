@@ -34,7 +34,7 @@ func (w *World) Images(ctx context.Context, node *cluster.Node, id string, owner
 		return nil, err
 	}
 	var items []item
-	if s.Values["path"] == "" {
+	if s.Values["path"] == "" || standsIn(v, s) {
 		items = n.blockVolumes(v, s, owner)
 	} else {
 		items, err = images(v, s, owner)
@@ -53,7 +53,7 @@ func (w *World) SetImage(ctx context.Context, node *cluster.Node, volid string, 
 	if err != nil {
 		return err
 	}
-	if s.Values["path"] != "" {
+	if s.Values["path"] != "" && !standsIn(v, s) {
 		return setImageFile(v, fmt.Sprintf("%s/%d/%s", subdir(s, "images"), vmid, path.Base(name)), size)
 	}
 	if thick := s.Type == "lvm" || s.Type == "zfspool" && s.Values["sparse"] != "1" && strings.HasPrefix(name, "vm-"); thick && size > 0 {

@@ -48,7 +48,7 @@ func (w *World) Holdings() (all map[Holding]int, complete bool) {
 			found.addFiles(e.fs, "/")
 		}
 	}
-	for _, files := range w.cephFiles.Range {
+	for _, files := range w.commonFiles.Range {
 		found.addFiles(files.(*vfs.Mem), "/")
 	}
 	w.mu.Lock()

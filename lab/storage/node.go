@@ -307,8 +307,8 @@ func (w *World) Usable(ctx context.Context, node *cluster.Node, id string) error
 	if w.node(node.Name()) == nil {
 		return nil
 	}
-	n, _, s, err := w.activated(ctx, node, id)
-	if err != nil || s.Type != "rbd" {
+	n, v, s, err := w.activated(ctx, node, id)
+	if err != nil || s.Type != "rbd" || standsIn(v, s) {
 		return err
 	}
 	// Activation asks no monitor, but opening an image does. A pool that the lab does not simulate counts as usable.

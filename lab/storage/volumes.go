@@ -83,7 +83,7 @@ func (n *Node) itemsOf(v *vfs.View, s pvetool.Section, content string) ([]item, 
 	switch {
 	case s.Type == "pbs":
 		return n.snapshots(v, s)
-	case s.Values["path"] == "":
+	case s.Values["path"] == "", (content == "images" || content == "rootdir") && standsIn(v, s):
 		return n.blockVolumes(v, s, anyGuest), nil
 	case content == "images" || content == "rootdir":
 		return images(v, s, anyGuest)

@@ -75,7 +75,7 @@ type World struct {
 	cluster *cluster.World
 	ctx     context.Context //nolint:containedctx // ends with the lab; what hangs and what the scheduler runs end with it
 
-	cephFiles sync.Map // a *vfs.Mem for each CephFS
+	commonFiles sync.Map // a *vfs.Mem for each CephFS, and for each mounted stand-in
 
 	// mu guards everything below and the changing parts of nodes and exports. No file of a machine is touched while it is
 	// held.

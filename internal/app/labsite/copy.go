@@ -301,30 +301,27 @@ func (c *copied) arbiter(address string) {
 // storages writes storage.cfg and puts what it names where it is looked for.
 func (c *copied) storages(s *snapshot.Snapshot) {
 	sections, _ := config.ParseSections([]byte(s.Files["storage.cfg"]))
-	var kept []config.Section
 	for _, one := range sections {
-		if c.storage(s, &one) {
-			kept = append(kept, one)
-		}
+		c.storage(s, one)
 		if key := s.Backups[one.ID].Key; key != "" { // a stand-in that opens what the real one opens
 			one.Values["encryption-key"] = key
 			c.formed.Files["priv/storage/"+one.ID+".enc"] = fmt.Sprintf(`{"data":"bGFi","fingerprint":%q}`, key)
 		}
 	}
-	c.formed.Files["storage.cfg"] = config.FormatSections(kept)
+	c.formed.Files["storage.cfg"] = config.FormatSections(sections)
 }
 
-func (c *copied) storage(s *snapshot.Snapshot, one *config.Section) bool {
+func (c *copied) storage(s *snapshot.Snapshot, one config.Section) {
 	v := one.Values
+	if v["is_mountpoint"] != "" {
+		delete(v, "is_mountpoint")
+		c.note("storage %s: the rehearsal does not check whether its folder is mounted", one.ID)
+	}
 	switch one.Type {
 	case "dir":
-		if v["is_mountpoint"] != "" {
-			delete(v, "is_mountpoint")
-			c.note("storage %s: the rehearsal does not check whether its folder is mounted", one.ID)
-		}
 	case "cephfs", "rbd":
 		if v["monhost"] != "" {
-			c.note("storage %s is on an external Ceph cluster, so it is inactive in the rehearsal", one.ID)
+			c.standIn(one, "its external Ceph cluster")
 		}
 	case "nfs":
 		c.export(s, one.ID, v["server"], labstorage.Export{Kind: "nfs", Name: v["export"]})
@@ -345,10 +342,24 @@ func (c *copied) storage(s *snapshot.Snapshot, one *config.Section) bool {
 			h.Groups = added(added(h.Groups, v["vgname"]), v["vgname"]+"/"+v["thinpool"])
 		})
 	default:
-		c.note("storage %s is missing from the rehearsal, because its type %s cannot be simulated", one.ID, one.Type)
-		return false
+		c.standIn(one, "its type "+one.Type)
 	}
-	return true
+}
+
+// standIn lets a storage work although the lab lacks a part of it. The entry keeps its type, which decides where guests can move.
+func (c *copied) standIn(one config.Section, lacking string) {
+	c.note("storage %s: %s is not simulated, so a stand-in with the same sharing and content takes its place, and never fails", one.ID, lacking)
+	if !storage.Shared(one) && !storage.NodeLocal(one) {
+		one.Values["shared"] = "1"
+		c.note("storage %s: the snapshot does not say whether the storage is shared, so the rehearsal assumes that it is. Take the snapshot again", one.ID)
+	}
+	isFile := func(content string) bool {
+		return !slices.Contains([]string{"images", "rootdir", "none"}, storage.Generic(content))
+	}
+	if one.Value("path") == "" && (storage.OwnMount(one) != "" || slices.ContainsFunc(storage.Content(one), isFile)) {
+		one.Values["path"] = "/mnt/pve/" + one.ID
+	}
+	c.onNodes("", func(h *lab.HostSpec) { addFile(h, labstorage.StandInFile, one.ID+"\n") })
 }
 
 func added(list []string, name string) []string {

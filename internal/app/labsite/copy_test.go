@@ -2,12 +2,17 @@ package labsite
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/pxrun/pxrun/internal/app/snapshot"
 	"github.com/pxrun/pxrun/internal/app/snapshot/synthetic"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/config"
+	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/lab"
@@ -117,4 +122,54 @@ func TestACopyKeepsStretchMode(t *testing.T) {
 	c, err := copyOf(s, &inventory.Site{}, 1, 1)
 	require.NoError(t, err)
 	require.EqualValues(t, stretch, c.formed.Ceph.Stretch)
+}
+
+func TestAStorageThatTheLabLacksHasAStandIn(t *testing.T) {
+	for _, c := range []struct {
+		kind, options, volume string
+		isShared              bool
+	}{
+		{"btrfs", "path /mnt/far\n\tshared 1\n\tis_mountpoint 1\n\tcontent images,iso", "100/vm-100-disk-0.raw", true},
+		{"btrfs", "path /mnt/far", "100/vm-100-disk-0.raw", false},
+		{"zfs", "portal 192.0.2.60\n\tpool tank", "vm-100-disk-0", true},
+		{"iscsidirect", "portal 192.0.2.60", "lun0", true},
+		{"glusterfs", "server 192.0.2.60\n\tvolume v", "100/vm-100-disk-0.qcow2", true},
+		{"drbd", "disable 0", "pm-1a2b3c4d_100", true},
+		{"vendor", "shared 1\n\tcontent images,iso", "vm-100-disk-0", true},
+		{"vendor", "shared 0\n\tcontent images", "vm-100-disk-0", false},
+		{"vendor", "content images", "vm-100-disk-0", true}, // as in the snapshot of an earlier release
+		{"rbd", "monhost 192.0.2.60\n\tpool vm", "vm-100-disk-0", true},
+	} {
+		s := synthetic.Cluster(synthetic.Size{Nodes: 3})
+		entry, conf := c.kind+": far\n\t"+c.options+"\n", "memory: 512\nscsi0: far:"+c.volume+",size=1G\n"
+		hasISO := strings.Contains(c.options, "iso")
+		if hasISO {
+			conf += "ide2: far:iso/one.iso,media=cdrom\n"
+		}
+		s.Files["storage.cfg"] += "\n" + entry
+		s.Guests = []snapshot.Guest{{ID: 100, Kind: "vm", Node: "pve1", Running: true, Config: conf}}
+		synctest.Test(t, func(t *testing.T) {
+			copied, err := copyOf(s, nil, 1, 1)
+			require.NoError(t, err)
+			copied.spec.Common = &copiedLabs
+			made, err := lab.New(copied.spec)
+			require.NoError(t, err)
+			defer made.Close()
+			require.NoError(t, made.Form(t.Context(), copied.formed))
+			run := func(node, command string) string { return string(runOnCopy(t.Context(), made.Machine(node), command)) }
+			require.Regexp(t, `far +`+c.kind+` +active`, run("pve2", "pvesm status"), entry)
+			require.Contains(t, run("pve1", "pvesm list far"), "far:"+c.volume, entry)
+			require.Equal(t, hasISO, strings.Contains(run("pve2", "pvesm list far"), "one.iso"), entry)
+			require.Equal(t, c.isShared, strings.Contains(run("pve1", "qm migrate 100 pve2 --online && echo moved"), "moved"), entry)
+
+			again, err := snapshot.Read(t.Context(), "pve1", console{m: made.Machine("pve1")}, func(_ context.Context, name, _ string) (transport.Conn, error) {
+				return console{m: made.Machine(name)}, nil
+			})
+			require.NoError(t, err)
+			sections := storage.ParseStorages([]byte(again.Files["storage.cfg"]))
+			require.False(t, slices.ContainsFunc(sections, storage.Incomplete), "a snapshot has what only the plugin knows: %s", entry)
+			far, _ := lists.Find(sections, func(s config.Section) bool { return s.ID == "far" })
+			require.Equal(t, c.isShared, storage.Shared(far), entry)
+		})
+	}
 }

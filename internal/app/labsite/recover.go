@@ -50,7 +50,7 @@ func Lost(ctx context.Context, s *snapshot.Snapshot, doc *runbooks.Document, o O
 	}
 	for _, one := range old {
 		if _, read := s.Backups[one.ID]; read {
-			c.storage(s, &one)
+			c.storage(s, one)
 		}
 	}
 	c.addBackups(s, doc)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/ceph"
+	"github.com/pxrun/pxrun/internal/pve/config"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/pve/guest"
@@ -96,6 +97,7 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 	if err != nil {
 		return nil, err
 	}
+	r.askPlugins(ctx, conn)
 	if err := r.nodes(ctx, first, conn); err != nil {
 		return nil, err
 	}
@@ -110,6 +112,19 @@ func Read(ctx context.Context, host string, conn transport.Conn, connect Connect
 
 func (r *reader) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+// askPlugins writes into storage.cfg the sharing and content that only a storage's plugin knows. The copy has no plugins.
+func (r *reader) askPlugins(ctx context.Context, conn transport.Conn) {
+	sections, _ := config.ParseSections([]byte(r.Files["storage.cfg"])) // keep has written it
+	if !slices.ContainsFunc(sections, storage.Incomplete) {
+		return
+	}
+	if err := storage.AskDefaults(ctx, conn, sections); err != nil {
+		r.note("%v", err)
+		return
+	}
+	r.Files["storage.cfg"] = config.FormatSections(sections)
 }
 
 // shared reads the files of /etc/pve, and returns the configs of the guests.

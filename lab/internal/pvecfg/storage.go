@@ -14,7 +14,7 @@ import (
 // usualContent is what a type of storage holds when nothing is said. The other types hold images and containers.
 var usualContent = map[string]string{
 	"nfs": "images", "cifs": "images", "rbd": "images", "lvm": "images", "iscsi": "images", "nvmeof": "images",
-	"cephfs": "backup", "pbs": "backup",
+	"zfs": "images", "iscsidirect": "images", "glusterfs": "images", "cephfs": "backup", "pbs": "backup", "esxi": "import",
 }
 
 // sharedTypes are reached by all nodes without saying so.
