@@ -39,6 +39,7 @@ func TestStoredPermanentEffect(t *testing.T) {
 	older, err := engine.LoadPlan(strings.NewReader(strings.Replace(text, "%s", "", 1)))
 	require.NoError(t, err)
 	require.Empty(t, older.Tasks[0].Hosts[0].Changes[0].Loss())
+	require.Empty(t, older.Tasks[0].Hosts[0].Changes[0].Impact.Lasting)
 
 	var now engine.Plan
 	require.NoError(t, json.Unmarshal([]byte(strings.Replace(text, "%s", `,"impact":{"permanent":"larger disks"}`, 1)), &now))
@@ -48,6 +49,16 @@ func TestStoredPermanentEffect(t *testing.T) {
 	saved, err := engine.LoadPlan(strings.NewReader(file.String()))
 	require.NoError(t, err)
 	require.Equal(t, "larger disks", saved.Tasks[0].Hosts[0].Changes[0].Loss())
+
+	var grown engine.Plan
+	require.NoError(t, json.Unmarshal([]byte(strings.Replace(text, "%s", `,"impact":{"permanent":"","lasting":["growth"]}`, 1)), &grown))
+	require.NoError(t, older.Same(&grown))
+	file.Reset()
+	require.NoError(t, grown.Save(&file, nil))
+	saved, err = engine.LoadPlan(strings.NewReader(file.String()))
+	require.NoError(t, err)
+	require.Equal(t, []string{"growth"}, saved.Tasks[0].Hosts[0].Changes[0].Impact.Lasting)
+	require.Empty(t, saved.Tasks[0].Hosts[0].Changes[0].Loss())
 }
 
 // As 42e63911 stores them.

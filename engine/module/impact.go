@@ -3,7 +3,7 @@ package module
 import "time"
 
 // Impact describes how a change or a rolling block affects the users of the hosts. The summary at the end of a plan is
-// built from it. It is an estimate, so it is not compared, and only Permanent is saved.
+// built from it. It is an estimate, so it is not compared, and only Permanent and Lasting are saved.
 type Impact struct {
 	// Takes is the estimated duration; 0 means unknown. For a rolling block, it covers all tasks, without soaks.
 	Takes time.Duration `json:"-"`
@@ -32,6 +32,9 @@ type Impact struct {
 	Effects  []string  `json:"-"`
 	// Permanent names an irreversible effect that Change.Final and Change.Risk do not already announce: "the removal of the account ann".
 	Permanent string `json:"permanent"`
+	// Lasting names effects that cannot be undone either, but that are not dangerous: "the growth of a disk". A plan lists them with the
+	// losses, and they need no further approval. The plans of earlier releases lack them.
+	Lasting []string `json:"lasting,omitempty"`
 	// WayBack describes how to roll back the reversible part of the change.
 	WayBack string `json:"-"`
 	// Opaque says that the change runs the user's commands, so that nothing is known of its impact.
@@ -43,7 +46,7 @@ type Impact struct {
 }
 
 // IsZero reports whether the impact has nothing that is saved.
-func (i Impact) IsZero() bool { return i.Permanent == "" }
+func (i Impact) IsZero() bool { return i.Permanent == "" && len(i.Lasting) == 0 }
 
 // Stop is a guest that does not run for a while.
 type Stop struct {

@@ -318,7 +318,7 @@ func (e *FatalError) Unwrap() error { return e.Cause }
 func (c Change) Text() string { return cmp.Or(c.Shown, c.Summary) }
 
 // Loss says what the change destroys, or what else cannot be undone after it; "" if there is nothing.
-// Plans show it, and such a change is not applied without a person's approval.
+// Plans show it, and such a change is not applied without a person's approval. Impact.Lasting is only shown.
 func (c Change) Loss() string {
 	loss := cmp.Or(c.Final, c.Impact.Permanent)
 	if loss == "" && c.Risk == RiskDestructive {

@@ -264,7 +264,7 @@ func (p *planning) editing(g guest.Guest, env guestconf.Env, edit guestconf.Edit
 		}),
 	}
 	edited := guestOf(g.Kind, g.ID, parameters(edit.Set))
-	c.Impact.Disks = passedDisks(edited, g)
+	c.Impact.Disks, c.Impact.Lasting = passedDisks(edited, g), edit.Lasting(g)
 	for _, v := range edited.Volumes {
 		if !slices.ContainsFunc(g.Volumes, func(old guest.Volume) bool { return old.File == v.File }) && !v.CDROM && v.Storage != "" {
 			maps.Copy(c.Slots, p.storageSlots(g.Node, []string{v.Storage}))

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -260,7 +261,7 @@ func (p imagePlan) writeSnippet(at imagePlace, have imageCopy, o imageOrigin, re
 	c.After = shown(o.text.Reveal(), o.checksum, "(secret)")
 	if have.exists && renewed != "" {
 		c.Summary += "; at the next start, cloud-init sees a new instance and makes new SSH host keys on " + renewed
-		c.Risk = module.RiskDisruptive
+		c.Risk, c.Impact.Lasting = module.RiskDisruptive, []string{guestconf.NewHostKeys(renewed)}
 	}
 	c.Apply = func(ctx context.Context, t module.Target) error { return at.write(ctx, t, o.text) }
 	return c

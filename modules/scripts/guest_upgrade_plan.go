@@ -157,6 +157,8 @@ func (u *guestUpgrade) describeUpgrade() module.Change {
 	if u.mayRollBack() {
 		stopsIf = append(stopsIf, "it is rolled back")
 		c.Final = fmt.Sprintf("only if its upgrade fails: %s is rolled back, and loses up to %s of its writes", u, humanize.Span(u.args.RollbackWithin))
+	} else {
+		c.Impact.Lasting = []string{"package upgrades in " + u.String()}
 	}
 	if stopsIf != nil {
 		c.Impact.Stops = []module.Stop{{Guest: u.String(), If: strings.Join(stopsIf, ", or ")}}

@@ -18,6 +18,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/schema"
 	"github.com/pxrun/pxrun/internal/plan/traits"
+	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/object"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
@@ -118,7 +119,7 @@ func zfsDataset() module.Module {
 			return diffs
 		},
 		Describe: func(a datasetArgs, step reconcile.Step, c *module.Change) {
-			c.Impact.Access = []string{"share*"}
+			c.Impact.Access, c.Impact.Lasting = []string{"share*"}, lastingEffects(a.Name, step.Diffs)
 			if step.Action == module.Delete {
 				c.Before = map[string]any{"type": step.Have["type"]}
 			} else if step.Want.Values["volsize"] != "" {
@@ -126,6 +127,19 @@ func zfsDataset() module.Module {
 			}
 		},
 	})
+}
+
+// lastingEffects lists the changes of the properties that checkFixed does not let go down again.
+func lastingEffects(name string, diffs []object.Difference) (effects []string) {
+	for _, d := range diffs {
+		switch d.Name {
+		case "volsize":
+			effects = append(effects, fmt.Sprintf("the growth of the volume %s to %s", name, guest.FormatBytes(zfsBytes(d.Want))))
+		case "version":
+			effects = append(effects, "the upgrade of the data set "+name+" to version "+d.Want)
+		}
+	}
+	return effects
 }
 
 func zfs(ctx context.Context, s *reconcile.Session, args ...string) ([][]string, error) {

@@ -33,6 +33,9 @@ func ListsOf(p *engine.Plan) PlanLists {
 			if c.Repair != "" {
 				l.Repairs = withItem(l.Repairs, PlanItem{Text: c.Text(), Detail: c.Repair}, c.Host)
 			}
+			for _, effect := range c.Impact.Lasting {
+				l.Final = withItem(l.Final, PlanItem{Text: withCondition(effect, c.condition)}, c.Host)
+			}
 			if loss := c.Loss(); loss != "" {
 				if c.Final != "" && len(t.Hosts) < len(t.On) { // a step for the whole cluster, on whichever node it is made
 					c.Host = ""

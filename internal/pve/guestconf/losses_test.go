@@ -1,6 +1,7 @@
 package guestconf_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -36,5 +37,27 @@ func TestAnEditNamesTheDataThatItDestroys(t *testing.T) {
 		}
 		require.Contains(t, c.Final, tt.lost, name)
 		require.Equal(t, tt.lost != "", c.Risk == module.RiskDestructive, name)
+	}
+}
+
+func TestTheLastingEffectsOfAnEdit(t *testing.T) {
+	grown := func(disk, before, set string) guestconf.Edit {
+		return guestconf.Edit{
+			Set: map[string]string{disk: set}, Resize: []guestconf.Resize{{Disk: disk, Size: "20G"}},
+			Fields: []guestconf.Field{{Name: disk + ".size", Before: before, After: "20G"}},
+		}
+	}
+	for name, tt := range map[string]struct {
+		edit  guestconf.Edit
+		lasts string
+	}{
+		"a disk grows":            {grown("scsi0", "10G", ""), "scsi0 .* 10G to 20G"},
+		"a mount point grows":     {grown("mp1", "10G", ""), "mp1 .* 10G to 20G"},
+		"an old volume is sized":  {grown("scsi1", "", "tank:vm-100-disk-3"), "scsi1 .* 20G"},
+		"a new image is sized":    {grown("scsi1", "", "tank:0,import-from=local:import/a.qcow2"), "^$"},
+		"cloud-init starts again": {guestconf.Edit{Fields: []guestconf.Field{{Name: "name", When: guestconf.NewInstance}}}, "host keys"},
+		"more memory":             {guestconf.Edit{Fields: []guestconf.Field{{Name: "memory", When: guestconf.NextStart}}}, "^$"},
+	} {
+		require.Regexp(t, tt.lasts, strings.Join(tt.edit.Lasting(guest.Guest{Kind: guest.VM, ID: 100}), "; "), name)
 	}
 }

@@ -94,6 +94,9 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 		}
 		c.Intent = names
 		forecast.Add(&c, forecast.Installs)
+		if replaced := lists.Filter(todo.names, func(name string) bool { return have.Installed[name] != "" }); len(replaced) > 0 {
+			c.Impact.Lasting = []string{"the new version of " + strings.Join(replaced, ", ") + ", unless a repository still has the old version"}
+		}
 	}
 	effects, err := simulate(ctx, t, host, todo)
 	earlier := forecast.Of(t)

@@ -88,6 +88,7 @@ func TestPlansThatNeedAPerson(t *testing.T) {
 	assert.Empty(t, change(module.Change{Predicted: "later", Asks: true}))
 	assert.Contains(t, change(module.Change{Risk: module.RiskDestructive}), "cannot be undone")
 	assert.Contains(t, change(module.Change{Impact: module.Impact{Permanent: "the removal of an account"}}), "cannot be undone")
+	assert.Empty(t, change(module.Change{Impact: module.Impact{Lasting: []string{"the growth of a disk"}}}))
 	assert.Contains(t, change(module.Change{Final: "no downgrade"}), "cannot be undone")
 	assert.Contains(t, change(module.Change{Predicted: "later"}), "depends on earlier tasks")
 	assert.Contains(t, of(engine.TaskPlan{Deferred: "later"}), "not known")
