@@ -147,6 +147,6 @@ func (l loader) adoptScript(id string, e entry) string {
 	}
 	return strings.Join([]string{
 		"umount /boot/efi", "mount " + device + " /boot/efi", "sed -E -i " + shellescape.Quote(edit) + " /etc/fstab",
-		"systemctl daemon-reload", shellescape.QuoteCommand(install),
+		shellescape.QuoteCommand(install),
 	}, " && ")
 }
