@@ -160,8 +160,10 @@ func (l *Lab) fetchLists(ctx context.Context, ages map[string]time.Duration) err
 func (l *Lab) settleHA(ctx context.Context, first *host, f Formed) error {
 	wanted := strings.Count("\n"+f.HA["resources.cfg"], "\nvm: ") + strings.Count("\n"+f.HA["resources.cfg"], "\nct: ")
 	wanted -= strings.Count(f.HA["resources.cfg"], "\tstate ignored") // the manager has no service for these resources
-	for _, node := range f.Maintenance {
-		first.machine.Exec(ctx, machine.Proc{Argv: []string{"ha-manager", "crm-command", "node-maintenance", "enable", node}, Dir: "/", Stdout: io.Discard, Stderr: io.Discard})
+	if len(f.Maintenance) > 0 {                                       // ha-manager may refuse a node that no master has seen yet
+		const queue = `mkdir -p /etc/pve/ha && printf 'enable-node-maintenance %s\n' "$@" >>/etc/pve/ha/crm_commands`
+		argv := append([]string{"sh", "-c", queue, "sh"}, f.Maintenance...)
+		first.machine.Exec(ctx, machine.Proc{Argv: argv, Dir: "/", Stdout: io.Discard, Stderr: io.Discard})
 	}
 	if wanted == 0 && len(f.Maintenance) == 0 {
 		return nil

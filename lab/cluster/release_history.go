@@ -46,6 +46,7 @@ var after91 = []milestone{
 	{"9.3.0", "7.0.14-30", map[string]string{
 		"proxmox-kernel-helper": "9.2.1", "corosync": "3.2.0-pve1", "libcorosync-common4": "3.2.0-pve1", "libpve-common-perl": "9.2.3", "pve-container": "6.1.14",
 		"pve-docs": "9.2.13", "pve-firewall": "6.0.6", "pve-qemu-kvm": "11.1.3-1", "qemu-server": "9.2.15", "zfsutils-linux": "2.4.4-pve1",
+		"pve-ha-manager": "5.2.7", // pve-manager depends on it
 	}},
 }
 

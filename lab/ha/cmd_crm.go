@@ -102,11 +102,36 @@ func (c *call) stop(ctx context.Context) error {
 	return c.queue(ctx, fmt.Sprintf("stop %s %s", sid, c.value("timeout")))
 }
 
-// maintenance is `ha-manager crm-command node-maintenance`. Whether the node can go is for the master to judge.
+// maintenance is `ha-manager crm-command node-maintenance`.
 func (c *call) maintenance(ctx context.Context, word string) error {
 	node := c.value("node")
 	if !slices.Contains(append(c.stack.node.Members(), c.stack.node.Name()), node) {
 		return refuse(pvetool.ExitDie, "no such cluster node '%s'", node)
 	}
+	if featuresOf(c.stack.node.Release()).checkedModes {
+		if why := c.whyNoMaintenance(word, node); why != "" {
+			return refuse(pvetool.ExitDie, "cannot %s maintenance mode for node '%s' - %s", word, node, why)
+		}
+	}
 	return c.queue(ctx, word+"-node-maintenance "+node)
+}
+
+// whyNoMaintenance judges a request by the master's last status. If that is old, or other commands are queued, the
+// master decides.
+func (c *call) whyNoMaintenance(word, node string) string {
+	status, err := readManagerStatus(c.view)
+	if err != nil || status.Nodes[node] == "" {
+		return "not tracked by HA yet"
+	}
+	queued, _ := read(c.view, commandsFile) // queue reports an error
+	isCurrent := ageWord(c.stack.machine.Now().Unix(), status.Time) == "active" && len(queued) == 0
+	switch state := status.Nodes[node]; {
+	case word == "disable", status.Requests[node].Maintenance != 0, !isCurrent:
+		return ""
+	case status.Disarm != nil:
+		return "HA stack is disarmed"
+	case state != nodeOnline && state != nodeMaintenance:
+		return "node is not online"
+	}
+	return ""
 }

@@ -337,3 +337,23 @@ func TestMaintenanceWithoutResources(t *testing.T) {
 		})
 	}
 }
+
+func TestNewerVersionsRefuseMaintenanceThatTheMasterWouldIgnore(t *testing.T) {
+	inCluster(t, repeat("9.3.1", 3), func(s *site) {
+		const ask = "ha-manager crm-command node-maintenance "
+		refusal := func(word, node, why string) said {
+			return said{line: ask + word + " " + node, err: "cannot " + word + " maintenance mode for node '" + node + "' - " + why + "\n", code: 255}
+		}
+		s.says(1, refusal("enable", "pve2", "not tracked by HA yet"), refusal("disable", "pve2", "not tracked by HA yet"))
+		s.guest(1, "vm:100", true)
+		s.must(1, "ha-manager add vm:100")
+		s.wait(1, "vm:100", "pve1, started", time.Minute)
+		s.isolate(3, true)
+		s.pass(4 * time.Minute)
+		s.says(1, refusal("enable", "pve3", "node is not online"), said{line: ask + "disable pve3"})
+		s.says(1, said{line: ask + "enable pve3"}) // behind a queued command, the master decides
+		s.must(1, ask+"enable pve2 && ha-manager crm-command disarm-ha freeze")
+		s.pass(time.Minute)
+		s.says(1, refusal("enable", "pve1", "HA stack is disarmed"), said{line: ask + "enable pve2"})
+	})
+}

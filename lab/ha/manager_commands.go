@@ -77,7 +77,7 @@ func (m *manager) commandMaintenance(line, node string) {
 	switch state := m.nodes.state(node); {
 	case m.status.Disarm != nil:
 		m.logf("ignoring maintenance command for node %s - HA stack is disarmed", node)
-	case state == nodeOnline:
+	case state == nodeOnline, state == nodeMaintenance && m.f.features.checkedModes:
 		m.request(node, 1)
 	case state == nodeMaintenance:
 		m.logf("ignoring crm command - node %s is already in maintenance state", node)

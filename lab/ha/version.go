@@ -15,6 +15,7 @@ type features struct {
 	ownRebalance  bool // a resource has the option auto-rebalance
 	negativeNodes bool // node affinity can be negative
 	idleCommands  bool // the CRM consumes commands although there is no resource
+	checkedModes  bool // node-maintenance refuses what the CRM would ignore
 }
 
 func featuresOf(r cluster.Release) features {
@@ -23,5 +24,6 @@ func featuresOf(r cluster.Release) features {
 		rules: r.Major() >= 9, idleCommands: machine.CompareVersions(r.Version, "8.3") >= 0,
 		purge: since("5.0.7"), allGuests: since("5.1.2"), fencing: since("5.1.3"),
 		dynamic: since("5.2.0"), ownRebalance: since("5.2.3"), negativeNodes: since("5.2.5"),
+		checkedModes: since("5.2.7"),
 	}
 }

@@ -75,8 +75,8 @@ func (f *evacuation) run(ctx context.Context, t module.Target) (failure error) {
 		}
 	}
 	if f.enter {
-		if err := f.maintenance(ctx, t, "enable"); err != nil {
-			return err
+		if err := f.maintenance(ctx, t, "enable", s); err != nil {
+			return f.explain(ctx, t, since, err)
 		}
 	}
 	err = t.WaitFor(ctx, module.Condition{Name: f.node + " is in maintenance mode", Timeout: takeUpWithin, Every: haEvery, Check: func(ctx context.Context) error {
@@ -180,17 +180,11 @@ func (f *evacuation) lockedGuest(ctx context.Context, t module.Target, except ma
 	return nil, nil
 }
 
-func (f *evacuation) maintenance(ctx context.Context, t module.Target, what string) error {
-	argv := []string{"ha-manager", "crm-command", "node-maintenance", what, f.node}
-	_, err := members.Run(ctx, t, f.actor, strings.Join(argv, " "), transport.Command{Argv: argv, Timeout: time.Minute})
-	return err
-}
-
 // thaw lets services go on that were frozen when the node's LRM ended. The HA manager does that only once the LRM is active, which it is not in
 // maintenance: such a service would stay on the node for good. So a maintenance that is in place is ended, and begun anew.
 func (f *evacuation) thaw(ctx context.Context, t module.Target, s *ha.State) error {
 	t.Log(f.node, "briefly disabling maintenance mode to unfreeze "+strings.Join(f.frozenOn(s), ", ")+" (frozen since the node's HA agent stopped)")
-	if err := f.maintenance(ctx, t, "disable"); err != nil {
+	if err := f.maintenance(ctx, t, "disable", s); err != nil {
 		return err
 	}
 	f.enter = true

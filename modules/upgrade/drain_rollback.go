@@ -114,9 +114,8 @@ func (w *world) planRejoins(ctx context.Context, t module.Target, nodes []string
 				return errors.New("the other nodes see it as offline")
 			}
 			if site, err := moves.Read(ctx, t, w.actor); err == nil && site.HA != nil && site.HA.Manager != nil && len(site.HA.Resources) > 0 {
-				state, requested := site.HA.Manager.Nodes[node], slices.Contains(site.HA.Manager.Maintenance, node)
-				if state != "online" && (state != "maintenance" || !requested) { // It would ignore a request for maintenance.
-					return errors.New("the HA manager reports it as " + state)
+				if err := takesRequest(site.HA.Manager, node, "enable"); err != nil {
+					return err
 				}
 			}
 			return runOn(ctx, t, node, "check the quorum", transport.Command{Script: quorumOfPmxcfs, Timeout: askTimeout})

@@ -43,7 +43,7 @@ func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *
 			v.expected = append(v.expected, rolling.Plan{ID: g.ID, Kind: g.Kind, Name: g.Name, Way: guest.Restart})
 		}
 	}
-	if err := v.maintenance(ctx, t, "disable"); err != nil {
+	if err := v.maintenance(ctx, t, "disable", before); err != nil {
 		return err
 	}
 	others.offer(len(f.awayForMaintenance(before)))
