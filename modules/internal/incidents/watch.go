@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -185,10 +186,16 @@ func (w *Watch) End(ctx context.Context, t module.Target, how module.Ending) err
 	return remove(ctx, t)
 }
 
-// over reports whether no node is left to protect: all have the update, or none has.
+// over reports whether no node is left to protect: all have the update, or none has, or the work was only a reboot.
 func (w *Watch) over(t module.Target, how module.Ending) bool {
 	updated := w.reading.Updated(w.record.Baseline)
 	if len(updated) == 0 && w.reading.Complete() && len(w.reading.Report.OutOfService) == 0 {
+		return true
+	}
+	// A node that cannot be read may have got packages from the run that has stored the baseline.
+	knowsAll := w.reading.Complete() || w.record.Run == t.Run()
+	onlyRebooted := knowsAll && len(slices.Concat(slices.Collect(maps.Values(updated))...)) == 0
+	if how == module.BlockComplete && onlyRebooted {
 		return true
 	}
 	return how == module.BlockComplete && !slices.ContainsFunc(t.Cluster().Nodes, func(node string) bool {

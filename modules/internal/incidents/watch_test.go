@@ -162,3 +162,37 @@ func TestASilentAgentStopsTheUpdateAlsoIfItsVMIsLockedMeanwhile(t *testing.T) {
 		tgt.Must("pve2", "qm config 100 | grep 'lock: backup'")
 	})
 }
+
+func TestAFinishedRebootOfSomeNodesLeavesNoBaseline(t *testing.T) {
+	const install = `echo "$(date '+%F %T') upgrade corosync:amd64 3.1.9-1 3.1.9-2" >>/var/log/dpkg.log`
+	for name, c := range map[string]struct {
+		before string
+		how    module.Ending
+		stays  bool
+	}{
+		"a finished reboot":  {before: "true", how: module.BlockComplete},
+		"a postponed reboot": {before: "true", how: module.BlockPostponed, stays: true},
+		"an upgraded node":   {before: install, how: module.BlockComplete, stays: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tgt, ctx := labkit.New(t, 3, nil), t.Context()
+				tgt.Form()
+				limited, w := onlyPVE1{tgt}, New()
+				require.NoError(t, w.BeforeChange(ctx, limited, "pve1"))
+				tgt.Must("pve1", c.before+`; sleep 2; mkdir -p /var/lib/pxrun
+printf 'run r\nboot_id %s\nat %s\n' "$(cat /proc/sys/kernel/random/boot_id)" "$(date +%s)" >`+pve.RestartNote+"; sync; systemctl reboot")
+				require.NoError(t, tgt.Sleep(ctx, 4*time.Minute))
+				require.NoError(t, w.End(ctx, limited, c.how))
+				stored, err := load(ctx, tgt)
+				require.NoError(t, err)
+				require.Equal(t, c.stays, stored != nil)
+			})
+		})
+	}
+}
+
+// onlyPVE1 is a target with --limit pve1.
+type onlyPVE1 struct{ module.Target }
+
+func (onlyPVE1) Selected(host string) bool { return host == "pve1" }
