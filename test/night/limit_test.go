@@ -60,6 +60,8 @@ func TestALimitThatLeavesNothingToDoIsAnError(t *testing.T) {
 		for line, want := range map[string]int{
 			"apply rolling_upgrade --auto-approve --limit web1":      engine.ExitInvalid,
 			"apply rolling_upgrade --auto-approve --limit web2":      engine.ExitInvalid, // only a hook would run
+			"plan rolling_upgrade --limit pve1,web1":                 engine.ExitInvalid,
+			"plan host_upgrade --limit pve1,web1":                    engine.ExitInvalid,
 			"plan rolling_upgrade --limit web*":                      engine.ExitInvalid,
 			"plan rolling_reboot --limit !pve":                       engine.ExitInvalid,
 			"plan guest_upgrade --arg guests=[101] --limit web1":     engine.ExitInvalid,
@@ -74,7 +76,8 @@ func TestALimitThatLeavesNothingToDoIsAnError(t *testing.T) {
 
 			"plan rolling_upgrade --limit pve1":      engine.ExitDone,
 			"plan rolling_upgrade --limit !pve2":     engine.ExitDone,
-			"plan rolling_upgrade --limit pve1,web1": engine.ExitDone,
+			"plan rolling_upgrade --limit pve1,web2": engine.ExitDone, // its hook runs there
+			"plan rolling_upgrade --limit pve1,web*": engine.ExitDone,
 			"plan nodes --limit pve2,web1":           engine.ExitDone,
 			"plan web --limit web2":                  engine.ExitDone, // a host of the runbook, although without a task
 			"plan mixed --limit web1":                engine.ExitDone,
@@ -83,7 +86,7 @@ func TestALimitThatLeavesNothingToDoIsAnError(t *testing.T) {
 		} {
 			code, out := ann.run(strings.Fields(line)...)
 			require.Equal(t, want, code, "%s\n%s", line, out)
-			require.Equal(t, line == "plan rolling_upgrade --limit pve1,web1", strings.Contains(out, "--limit names web1"), out)
+			require.Equal(t, strings.HasSuffix(line, "upgrade --limit pve1,web1"), strings.Contains(out, "--limit names "), out)
 		}
 		ann.ask("web2", "test ! -e /root/announced")
 	})

@@ -14,7 +14,7 @@ func TestScenarioARevertRestartsNoGuestOfAGate(t *testing.T) {
 		runbook = "runbook \"out\" {\ncluster = cluster.lab\ntask \"drain\" \"it\" {\nhosts = [\"pve1\"]\ncontainers = \"auto\"\nbring_home = \"moved\"\n}\n}\n"
 	)
 	routes := map[string]func(service){
-		"a failed node": func(v service) { v.fail("apply rolling_upgrade --limit pve1,nas --arg containers=auto") },
+		"a failed node": func(v service) { v.fail("apply rolling_upgrade --limit pve1 --arg containers=auto") },
 		"release": func(v service) {
 			v.succeed("apply out")
 			v.closeGate()
@@ -47,7 +47,7 @@ func TestScenarioAnHAContainerOfAGateReturnsUnlessItsFailbackIsOff(t *testing.T)
 	s.guests = s.guests[:1]
 	s.guests[0].ha = true
 	inService(t, s, membersGate, func(t *testing.T, v service) {
-		const reboot = "apply rolling_reboot --arg reboot=always --arg soak=0s --arg containers=auto --limit pve1,nas"
+		const reboot = "apply rolling_reboot --arg reboot=always --arg soak=0s --arg containers=auto --limit pve1"
 		v.succeed(reboot)
 		require.Equal(t, []string{"pve1"}, v.lab.Guests().Where(201))
 		v.must("pve1", "ha-manager set ct:201 --failback 0")
@@ -69,7 +69,7 @@ func TestScenarioHAReturnsNoMemberPastAClosedGate(t *testing.T) {
 			}
 		}
 		v.beside(closeDuringTheReboot, func() {
-			v.fail("apply rolling_reboot --arg reboot=always --arg soak=0s --arg containers=restart_container --limit pve1,nas")
+			v.fail("apply rolling_reboot --arg reboot=always --arg soak=0s --arg containers=restart_container --limit pve1")
 		})
 		v.pass(settles)
 		require.Len(t, v.stops(), 2, "each has only left")

@@ -12,7 +12,7 @@ import (
 // killedWhileDrained has a run that has shut vm 201 down, and was killed before the installation.
 func killedWhileDrained(t *testing.T, test func(v service)) {
 	inService(t, oneMember(), stoppingHook("rolling_upgrade", "after_drain", "{ touch /root/drained; sleep 600; }"), func(t *testing.T, v service) {
-		v.c.start("apply", "rolling_upgrade", "--auto-approve", "--limit", "pve1,nas", "--arg", `guests={"201"="shutdown"}`, "-i", v.path("site.hcl"))
+		v.c.start("apply", "rolling_upgrade", "--auto-approve", "--limit", "pve1", "--arg", `guests={"201"="shutdown"}`, "-i", v.path("site.hcl"))
 		v.until(v.has("pve1", "/root/drained"))
 		v.c = v.c.kill()
 		v.pass(settles)

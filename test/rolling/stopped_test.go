@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const onPVE1 = "apply rolling_upgrade --limit pve1,nas" + shutsDown
+const onPVE1 = "apply rolling_upgrade --limit pve1" + shutsDown
 
 func (v service) inject(f lab.Fault) {
 	v.t.Helper()
@@ -58,7 +58,7 @@ func TestScenarioTheFirstAdviceStartsAGuestThatIsDown(t *testing.T) {
 func TestScenarioAGuestThatHasMigratedIsNotCalledDown(t *testing.T) {
 	inService(t, oneMember(), "", func(t *testing.T, v service) {
 		v.inject(lab.Fault{Kind: "apt-broken", Target: "pve1", Value: "pve-manager"})
-		failure := v.fail("apply rolling_upgrade --limit pve1,pve2,nas" + startsAtPVE1)
+		failure := v.fail("apply rolling_upgrade --limit pve1,pve2" + startsAtPVE1)
 		require.Equal(t, []string{"pve3"}, v.lab.Guests().Where(201))
 		require.NotContains(t, failure+v.status(), "To start")
 	})
@@ -157,7 +157,7 @@ func TestScenarioAResumeInstallsNothingUnderAMigration(t *testing.T) {
 	s.guests[0].Disks[0].Storage = "local-lvm"
 	inService(t, s, "", func(t *testing.T, v service) {
 		v.inject(lab.Fault{Kind: "hang", Target: "pve1", Phase: "migrate:copying:201"})
-		v.c.start("apply", "rolling_upgrade", "--auto-approve", "--limit", "pve1,nas", "--arg", "containers=restart_container", "-i", v.path("site.hcl"))
+		v.c.start("apply", "rolling_upgrade", "--auto-approve", "--limit", "pve1", "--arg", "containers=restart_container", "-i", v.path("site.hcl"))
 		v.until(func() bool { return !v.runs("pve1", 201)() })
 		v.pass(30 * time.Second)
 		v.c.kill()
