@@ -111,7 +111,9 @@ func (p *planner) rolling(ctx context.Context, block *Rolling, planned []module.
 	}
 	slices.SortStableFunc(p.plan.Tasks, func(a, b TaskPlan) int { return index[a.Step] - index[b.Step] })
 	bp := BlockPlan{Name: block.Name, Order: hosts, Idle: idleOf(works), AtOnce: block.atOnce(len(hosts)), Soak: block.Soak}
-	p.planCourseAndWatch(ctx, block, &bp, hosts, works)
+	if roller == nil || !p.hasLostCluster(ctx) {
+		p.planCourseAndWatch(ctx, block, &bp, hosts, works)
+	}
 	if held := p.e.refuseFailedChecks(p.b, block); len(held) > 0 {
 		bp.Refused = append(bp.Refused, held...)
 		bp.Error = strings.TrimSpace(bp.Error + "\n" + held.Error())

@@ -194,7 +194,7 @@ func (p *planner) planItem(ctx context.Context, n *node, s *subject, item *Item)
 		setFailure(&hp, err)
 		return hp
 	}
-	if n.needsHost() {
+	if n.needsHost() || p.failsWithLostCluster(ctx, n) {
 		if _, err := t.link(ctx, s.machines[0].Name); err != nil {
 			// An unreachable guest is no error if an earlier task may still bring it up.
 			if hp.Deferred = p.reasonToAwaitGuest(s.machines[0], s.earlierChanges, err); !hp.isDeferred() {
