@@ -50,6 +50,7 @@ func (a packageArgs) predictDeb(host string, unread error) []module.Change {
 		Apply: func(context.Context, module.Target) error { return module.Untouched(unread) },
 	}
 	forecast.Add(&c, forecast.Installs)
+	forecast.Add(&c, forecast.RebootCause(a.Deb))
 	return []module.Change{c}
 }
 

@@ -44,7 +44,11 @@ func decideReboot(ctx context.Context, t module.Target, bootState start, args re
 	}
 	if args.Mode != rebootMajor {
 		pendingChange := coming(t, host) // says how an earlier task will change the packages or kernel settings
-		return decide(bootState, args, t.Run(), pendingChange)
+		d, err := decide(bootState, args, t.Run(), pendingChange)
+		if err == nil && pendingChange == "" && mayBecomeNecessary(ctx, t, args, d) {
+			return decide(bootState, args, t.Run(), comingPerhaps)
+		}
+		return d, err
 	}
 	r, err := members.Try(ctx, t, host, major.StageProbe)
 	if err != nil {
@@ -136,7 +140,7 @@ func predictRebootNeed(bootState packages.Boot, mode string, earlier forecast.Ea
 // reboot certain, it adds the reasons that the node has now and may still have afterwards.
 func futureRebootReasons(bootState packages.Boot, demand packages.Demand, earlier forecast.Earlier) (certain, possible []string) {
 	packagesOfUnknownOrigin := demand.Foreign
-	certain, possible = demand.Reboot, slices.Concat(demand.MayReboot, packagesOfUnknownOrigin)
+	certain, possible = demand.Reboot, slices.Concat(demand.MayReboot, packagesOfUnknownOrigin, otherRebootCauses(earlier))
 	if _, settingsWillChange := forecast.Last[kernel.NeedsReboot](earlier); settingsWillChange {
 		certain = append(certain, "kernel settings")
 	}
@@ -168,6 +172,8 @@ func (d decision) dependsOnEarlierTasks() bool { return d.predicted != "" }
 // displayText words the prediction for the plan, or returns "" if the reboot's Change.Summary is good enough.
 func (d decision) displayText(host string) string {
 	switch {
+	case d.predicted == comingPerhaps && d.expected.Likelihood == module.RebootPossible:
+		return "reboot " + host + " if an earlier task makes that necessary"
 	case !d.dependsOnEarlierTasks() || d.expected.Likelihood == module.RebootPossible:
 		return ""
 	case d.expected.Likelihood == module.RebootCertain:

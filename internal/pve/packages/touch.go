@@ -123,6 +123,12 @@ func ruleOf(c Change) rule {
 	return lists.First(rules, func(r rule) bool { return c.is(r.names) && (c.From == "" || !r.onlyNew) })
 }
 
+// TakesEffectAtBoot reports whether a package is a kernel or microcode.
+func TakesEffectAtBoot(name string) bool {
+	need := ruleOf(Change{Name: name}).need
+	return need == needsReboot || need == needsRebootIfNewest
+}
+
 // Touches are what this upgrade disturbs, each once.
 func (s Simulation) Touches() (out []Touch) {
 	touched := lists.Map(s.Installs, func(c Change) Touch { return ruleOf(c).touch })

@@ -113,6 +113,9 @@ func Plan(ctx context.Context, t module.Target, host string, r Request) ([]modul
 	default:
 		return nil, err
 	}
+	if name, found := effects.rebootCause(todo.names); found {
+		forecast.Add(&c, forecast.RebootCause(name))
+	}
 	if r.Purge {
 		c.Risk = module.RiskDestructive
 	}

@@ -110,6 +110,9 @@ type Mapping struct {
 // Packages are the packages that a change installs or removes, with their versions where those are known.
 type Packages map[string]string
 
+// RebootCause is a package whose installation or removal may make a reboot of its host necessary.
+type RebootCause string
+
 // Disks are disks that a change takes for a local pool, or without one for an OSD.
 type Disks struct {
 	Pool  string
