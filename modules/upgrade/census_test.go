@@ -66,11 +66,10 @@ func TestAGuestStoppedDuringTheRunStaysStoppedOverTheRestart(t *testing.T) {
 
 		tgt.Converge(drainModule(), "")
 		tgt.Converge(reboot(nobody), `mode = "always"`)
-		tgt.Eventually("pve2", "qm status 101 | grep -q running")
 		tgt.Converge(release(), "")
 		require.Empty(t, tgt.Converge(guestsRunning(), ""))
-		require.Empty(t, tgt.Lab.Guests().Where(100))
-		require.Contains(t, tgt.Must("pve2", "qm config 100"), "onboot: 1")
+		require.Empty(t, tgt.Lab.Guests().Places())
+		tgt.Must("pve2", "qm config 100 | grep 'onboot: 1' && qm config 101 | grep 'onboot: 1'")
 	})
 }
 

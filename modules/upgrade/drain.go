@@ -241,7 +241,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 	if err != nil {
 		return nil, false, err
 	}
-	e.keepStopped = e.stoppedMeanwhile(ctx, t)
+	e.keepStopped = e.findSwitchedOff(ctx, t)
 	changes = e.changes(t, plans)
 	if len(changes) == 0 {
 		return nil, false, nil

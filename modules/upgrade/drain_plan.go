@@ -157,9 +157,9 @@ func (e emptying) nextRecord(t module.Target) ledger {
 			l.Guests = slices.DeleteFunc(slices.Clone(l.Guests), func(g ledgerGuest) bool { return g.GoesDown() && !e.isDownHere(g) })
 		}
 		l.TakeOver(t.Run())
-		l.Home, l.InPlace = e.args.BringHome, false
+		l.Home, l.InPlace, l.RebootOnly = e.args.BringHome, false, false
 	}
-	if e.old == nil || e.old.InPlace {
+	if e.old == nil || e.old.InPlace || e.old.RebootOnly {
 		l.Load = e.w.LoadOf(e.node)
 	}
 	ignored := map[string]string{}
@@ -218,7 +218,7 @@ func (e emptying) recorded(t module.Target, decided []ledgerGuest) bool {
 		return len(decided) == 0 && t.Block() == nil
 	}
 	ours := t.Run() == "" || e.old.Run == t.Run()
-	return ours && !e.old.InPlace && e.old.QuorumLoss == e.args.QuorumLoss && e.noted(decided)
+	return ours && !e.old.InPlace && !e.old.RebootOnly && e.old.QuorumLoss == e.args.QuorumLoss && e.noted(decided)
 }
 
 // noted reports whether the ledger has these guests as decided.

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
@@ -16,17 +15,18 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/infra"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
 // When a node boots, it starts every guest that has the option onboot. During an upgrade that can be wrong: somebody
 // may have stopped the guest on purpose, or the guest must wait for another one. The drain (type emptying) turns onboot
 // off for such guests, and notes them in the drain record (type ledger). The return to service (type filling) turns it
-// on again.
+// on again. reboot_onboot.go does the same for a reboot without a drain.
 //
 // These guests are selected:
 //
 //  1. Guests that were not running, and must stay stopped. A small cluster (one or two nodes) keeps all of them off.
-//     A larger one only keeps off those that somebody has stopped during this run.
+//     A larger one lets the boot start those that should run, such as a guest that the update has crashed.
 //  2. In a small cluster, guests that would start out of order. If the drain stops a database with
 //     order 1 and no onboot, the boot must not start the application with order 2.
 //  3. Guests that need a "server", such as a storage VM, which is down with the node too.
@@ -40,29 +40,33 @@ func onbootID(node, sid string) string { return node + "/onboot/" + sid }
 func (e emptying) suspendOnboot(record *ledger) []module.Change {
 	var changes []module.Change
 	for _, g := range e.guestsNotToAutostart(record) {
-		why := e.whyNoAutostart(record, g)
-		record.OnbootOff = lists.SortedSet(record.OnbootOff, []string{g.SID()})
-		changes = append(changes, module.Change{
-			ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
-			Summary: fmt.Sprintf("turn off onboot of %s until %s is back: %s", g, e.node, why),
-			Undo: &module.Undo{
-				Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(),
-				Command: restoreOnbootCommand(g),
-				Minor:   true, // not worth a notification
-				Apart:   true, // runs even if another undo has failed
-				ByHand:  fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
-			},
-			Apply: func(ctx context.Context, t module.Target) error {
-				if g.Lock != hibernated {
-					if err := e.awaitUnlocked(ctx, t, g); err != nil {
-						return err
-					}
-				}
-				return runOn(ctx, t, e.node, "turn off onboot of "+g.String(), disableOnbootCommand(g))
-			},
-		})
+		changes = append(changes, e.suspendOnbootOf(record, g, e.whyNoAutostart(record, g)))
 	}
 	return changes
+}
+
+// suspendOnbootOf is suspendOnboot for one guest.
+func (e emptying) suspendOnbootOf(record *ledger, g guest.Guest, why string) module.Change {
+	record.OnbootOff = lists.SortedSet(record.OnbootOff, []string{g.SID()})
+	return module.Change{
+		ID: onbootID(e.node, g.SID()), Host: e.node, Action: module.Update,
+		Summary: fmt.Sprintf("turn off onboot of %s until %s is back: %s", g, e.node, why),
+		Undo: &module.Undo{
+			Host: e.node, Summary: "turn on onboot of " + g.String(), State: "onboot is off for " + g.String(),
+			Command: restoreOnbootCommand(g),
+			Minor:   true, // not worth a notification
+			Apart:   true, // runs even if another undo has failed
+			ByHand:  fmt.Sprintf("%s set %d --onboot 1", g.Kind.Tool(), g.ID),
+		},
+		Apply: func(ctx context.Context, t module.Target) error {
+			if g.Lock != hibernated && g.Lock != "backup" {
+				if err := e.awaitUnlocked(ctx, t, g); err != nil {
+					return err
+				}
+			}
+			return runOn(ctx, t, e.node, "turn off onboot of "+g.String(), onbootCommand(suspendOnbootScript, g))
+		},
+	}
 }
 
 // hibernated is the lock of a VM that is suspended to disk. It lasts until the VM is started.
@@ -93,17 +97,36 @@ done
 
 const awaitBootLimit = 30 * time.Minute
 
-// restoreOnbootScript turns onboot of a guest ($2, with the program $1) on again, unless the guest is gone.
-// It ends without a newline, so that options can be appended to its last command.
-const restoreOnbootScript = awaitBootScript + `grep -q "\"$2\":" /etc/pve/.vmlist
+// setOnbootScript defines set_onboot TOOL ID VALUE. It edits the file if the tool fails: an update may have broken the
+// tool, or the guest has a lock that keeps the tool out, but does not keep the boot from starting the guest.
+var setOnbootScript = moves.EditFunc + `set_onboot() {
+	"$1" set "$2" --onboot "$3" && return
+	for conf in /etc/pve/nodes/*/*/"$2.conf"; do
+		lock=$(sed -n '/^\[/q; s/^lock: //p' "$conf") || return
+		case $lock in '' | backup | suspended) ;; *) return 1 ;; esac
+		edit_configs '^onboot:' "1,/^\[/s/^onboot:.*/onboot: $3/" "$conf" || return
+	done
+}
+`
+
+// suspendOnbootScript turns onboot of a guest ($2, with the program $1) off. On a node that has only just booted, the
+// guest may be stopped only because pve-guests has not started it yet.
+var suspendOnbootScript = setOnbootScript + awaitBootScript + `if [ "$n" != 0 ] && "$1" status "$2" | grep -q running; then exit 0; fi
+set_onboot "$1" "$2" 0`
+
+// restoreOnbootScript turns it on again, unless the guest is gone.
+var restoreOnbootScript = setOnbootScript + awaitBootScript + `grep -q "\"$2\":" /etc/pve/.vmlist
 [ $? != 1 ] || exit 0
-exec "$1" set "$2" --onboot 1`
+set_onboot "$1" "$2" 1`
+
+func onbootCommand(script string, g guest.Guest) transport.Command {
+	return transport.Command{
+		Script: script, Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID)}, Mutates: true, Timeout: awaitBootLimit + 2*time.Minute,
+	}
+}
 
 func restoreOnbootCommand(g guest.Guest) transport.Command {
-	return transport.Command{
-		Script: strings.Join(append([]string{restoreOnbootScript}, skipLock(g)...), " "), Argv: []string{g.Kind.Tool(), strconv.Itoa(g.ID)},
-		Mutates: true, Timeout: awaitBootLimit + 2*time.Minute,
-	}
+	return onbootCommand(restoreOnbootScript, g)
 }
 
 // restoreOnboot reverts suspendOnboot, on the node that each guest is on now.
@@ -142,12 +165,10 @@ func (e emptying) bootWouldStart(g guest.Guest) bool { return g.Node == e.node &
 
 // guestsToKeepStopped applies rule 1.
 func (e emptying) guestsToKeepStopped(record *ledger) []guest.Guest {
-	if !e.w.isSmallCluster() {
-		return e.keepStopped
-	}
 	return lists.Filter(e.w.Guests, func(g guest.Guest) bool {
 		_, wasRunning := record.Find(g.SID())
-		return e.bootWouldStart(g) && !wasRunning || slices.ContainsFunc(e.keepStopped, func(other guest.Guest) bool { return other.ID == g.ID })
+		isSwitchedOff := slices.ContainsFunc(e.keepStopped, func(other guest.Guest) bool { return other.ID == g.ID })
+		return isSwitchedOff || (e.w.isSmallCluster() && e.bootWouldStart(g) && !wasRunning)
 	})
 }
 
@@ -184,25 +205,30 @@ func (e emptying) startsAfterServer(record *ledger, g guest.Guest) bool {
 	})
 }
 
-// stoppedMeanwhile finds the guests of the node that somebody has stopped during the run, and that its boot would
-// start. The drain keeps the result in e.keepStopped.
-func (e emptying) stoppedMeanwhile(ctx context.Context, t module.Target) (stopped []guest.Guest) {
-	c := newClosing(t)
-	c.selects = func(id int, _ asfound.Guest) bool {
-		g, _ := e.w.Guest(id)
+// findSwitchedOff finds the guests that the node's boot would start, although somebody has stopped them before or during
+// the run. The drain keeps the result in e.keepStopped.
+func (e emptying) findSwitchedOff(ctx context.Context, t module.Target) []guest.Guest {
+	stopped := lists.Filter(e.w.Guests, func(g guest.Guest) bool {
 		runs, known := e.w.Runs(g)
 		return e.bootWouldStart(g) && known && !runs
-	}
-	if t.Cluster() == nil || !slices.ContainsFunc(e.w.Guests, func(g guest.Guest) bool { return c.selects(g.ID, asfound.Guest{}) }) {
-		return nil
+	})
+	if len(stopped) == 0 || t.Cluster() == nil {
+		return stopped
 	}
 	record := readFound(ctx, t)
-	for _, v := range c.judge(ctx, e.w, record, c.selected(record)).down() {
-		if v.IsMeant() {
-			stopped = append(stopped, v.Guest)
-		}
+	if t.Upgrade().RollsBack() {
+		e.w.addUnseen(ctx, t, record)
 	}
-	return stopped
+	c := newClosing(t)
+	c.selects = func(id int, _ asfound.Guest) bool {
+		return slices.ContainsFunc(stopped, func(g guest.Guest) bool { return g.ID == id })
+	}
+	states := c.judge(ctx, e.w, record, c.selected(record))
+	return lists.Filter(stopped, func(g guest.Guest) bool {
+		_, hasRun := record.Guests[g.ID]
+		v := states.of(g.ID)
+		return !hasRun || v.IsMeant() || v.Forgotten
+	})
 }
 
 // whyNoAutostart returns the reason that the plan shows for a guest of guestsNotToAutostart. A guest that was running
@@ -211,11 +237,10 @@ func (e emptying) whyNoAutostart(record *ledger, g guest.Guest) string {
 	if e.startsAfterServer(record, g) {
 		return "the guest must wait for an infrastructure guest"
 	}
-	if _, ranBeforeDrain := record.Find(g.SID()); ranBeforeDrain {
+	if entry, _ := record.Find(g.SID()); entry.Fate == rolling.StopsIt {
 		return "the guest must start after another guest that has no onboot"
 	}
-	if e.w.isSmallCluster() {
-		return "the guest must stay stopped"
-	}
-	return "it was stopped outside this run"
+	return mustStayStopped
 }
+
+const mustStayStopped = "the guest must stay stopped"

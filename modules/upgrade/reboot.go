@@ -185,6 +185,9 @@ func (r rebooter) plan(ctx context.Context, t module.Target, args rebootArgs) ([
 	var settle []module.Change
 	s.Boot, settle = rejected.BeforeReboot(t, host, s.Boot)
 	changes, err := r.planSettled(ctx, t, args, s)
+	if err == nil {
+		changes, err = withOnbootSuspended(ctx, t, changes)
+	}
 	if err != nil {
 		return nil, err
 	}

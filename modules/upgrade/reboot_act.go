@@ -25,7 +25,7 @@ import (
 
 // restart restarts a node once: everything that speaks against it is read anew, right before.
 func restart(ctx context.Context, t module.Target, host string, args rebootArgs, d decision) error {
-	s, err := readStart(ctx, t, host, boot.ProbeBeforeReboot())
+	s, err := readStart(ctx, t, host, boot.ProbeBeforeReboot(), stoppedOnbootProbe)
 	if err != nil {
 		return module.Untouched(err)
 	}
@@ -59,6 +59,14 @@ func restart(ctx context.Context, t module.Target, host string, args rebootArgs,
 	}
 	if len(refusals) > 0 {
 		return module.Untouched(refusals)
+	}
+	if waited {
+		if s.more[1], err = members.Try(transport.Afresh(ctx), t, host, stoppedOnbootProbe); err != nil {
+			return module.Untouched(err)
+		}
+	}
+	if err := refuseAutostarts(ctx, t, s.more[1]); err != nil {
+		return module.Untouched(err)
 	}
 	stopping := guestsOn(ctx, t, host)
 	expect := s.Next()

@@ -47,16 +47,17 @@ func deferredStops(ctx context.Context, t module.Target, node string, args reboo
 	if err != nil {
 		return nil, err
 	}
-	return deferredStopChanges(w, node, record, args), nil
+	switchedOff := emptying{node: node, w: w}.findSwitchedOff(ctx, t)
+	return deferredStopChanges(w, node, record, args, switchedOff), nil
 }
 
 // deferredStopChanges plans three steps: check that the node may reboot, shut the guests down, and ensure that they are down.
 //
 // All three steps set Change.Prepares, so that the guests start again if the run fails before the reboot. Once a later
 // change without Prepares has begun, the engine no longer reverts the shutdowns.
-func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs) []module.Change {
+func deferredStopChanges(w *world, node string, record *ledger, args rebootArgs, switchedOff []guest.Guest) []module.Change {
 	drain := emptying{
-		node: node, w: w, old: record, workers: record.Deferred.Workers,
+		node: node, w: w, old: record, workers: record.Deferred.Workers, keepStopped: switchedOff,
 		args: drainArgs{Shutdown: record.Deferred.Shutdown, Wait: args.Wait},
 	}
 	if !record.Deferred.LockIsDefault {

@@ -48,8 +48,10 @@ func (e emptying) planShutdowns(record *ledger, guests []guest.Guest) []module.C
 	locked := lists.Filter(guests, func(g guest.Guest) bool { return g.Lock != "" })
 	out := lists.Map(guests, func(g guest.Guest) module.Change { return e.stopAfterUnlocks(g, locked) })
 	rebootTaskHandlesOnboot := e.deferring
-	neverReboots := e.args.OnlyOld // the drain only serves to give VMs the installed QEMU
-	if rebootTaskHandlesOnboot || neverReboots {
+	neverReboots := e.args.OnlyOld                           // the drain only serves to give VMs the installed QEMU
+	neverReturns := e.args.Permanent                         // so nothing would turn onboot on again
+	lacksQuorum := slices.Contains(e.w.disconnected, e.node) // and a rollback is about to repair that
+	if rebootTaskHandlesOnboot || neverReboots || neverReturns || lacksQuorum {
 		return out
 	}
 	return append(out, e.suspendOnboot(record)...)

@@ -13,6 +13,7 @@ func TestStoredLedgers(t *testing.T) {
 			"noout_hosts":["pve1"],"noout_from":"pve2","elsewhere":["vm:102"],
 			"guests":[{"sid":"vm:100","guest":"vm 100","fate":"moved","to":"pve2"},
 			{"sid":"vm:101","guest":"vm 101","fate":"stopped","state":"started"}]}`,
+		"a reboot": `{"run":"01RUN","node":"pve1","since":1795309323,"home":"","guests":null,"onboot_off":["vm:100"],"reboot_only":true}`,
 		"in place": `{"run":"01RUN","node":"pve1","since":1795309323,"home":"","in_place":true,
 			"guests":[{"sid":"vm:100","guest":"vm 100","fate":"kept"}]}`,
 		"42e63911": `{"run":"01RUN","node":"pve1","since":1795309323,"home":"never","runs":["01OLD","01RUN"],

@@ -40,6 +40,9 @@ type Record struct {
 	DisabledRules []string `json:"disabled_rules,omitempty"`
 	// OnbootOff are the guests whose onboot option drain has turned off.
 	OnbootOff []string `json:"onboot_off,omitempty"`
+	// RebootOnly says that the module reboot has written the record of a node without a drain, only for OnbootOff. That
+	// module then also deletes the record. Without the field, the record waits for the node's release.
+	RebootOnly bool `json:"reboot_only,omitempty"`
 	// Runs are the runs that have drained the node since it was last in service, oldest first.
 	Runs []string `json:"runs,omitempty"`
 	// Elsewhere are the guests that ran on other nodes, by their ids in the HA manager. Only a release without

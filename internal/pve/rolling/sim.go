@@ -269,8 +269,6 @@ func (m *sim) finish(at int) {
 		m.restartArbiter(at)
 	}
 	p.out, p.drained, p.back, p.upgraded = false, false, true, true
-	_, started := m.autostarted(at)
-	p.free -= started
 	if slices.Contains(m.s.Held, p.name) {
 		m.foreign = append(m.foreign, p.name)
 	} else if p.maintained {

@@ -22,6 +22,9 @@ var editScript string
 //go:embed lock.sh
 var lockScript string
 
+// EditFunc defines the shell function edit_configs PATTERN PROGRAM FILE..., for scripts that run without pxrun, such as an undo.
+var EditFunc = "edit_configs() (\n" + lockScript + editScript + ")\n"
+
 // ReplaceConfig replaces the config file of a guest, unless somebody has changed the old text that has the digest. The lock
 // excludes only the writers on host, which should be the guest's node. first, if given, runs just before the write.
 func ReplaceConfig(ctx context.Context, t module.Target, host, file, digest, text string, first transport.Command) error {
