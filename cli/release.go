@@ -28,6 +28,8 @@ A drained node is released as a whole, whichever runs have left changes on it. T
 fails if a change is still in effect. No guest returns to a node that is partly upgraded, or whose API or tools the
 update has broken.
 
+A guest that an interrupted shutdown or reboot has left in the HA state "ignored" is returned to HA.
+
 The command is refused while another run is working on the same cluster. It frees the lock (the lease) of a run that was
 killed on this machine.
 
@@ -74,6 +76,11 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	if !o.network.lab && len(store.PendingInScope(all)) < len(all) {
 		a.note("Other sites have temporary changes in place. To list them, run this command outside a site's folder, without -i.")
 	}
+	ignored, err := a.controller(o.network).IgnoredGuests(ctx, o.request(a))
+	if err != nil {
+		a.note(err.Error())
+	}
+	pending = append(pending, ignored...)
 	if a.global.json {
 		for _, p := range pending {
 			if err := report.WriteObject(a.Out, struct {

@@ -8,6 +8,9 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/handback"
+	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -29,14 +32,18 @@ func (r *replacing) planHolding() (held []string, changes []module.Change) {
 			held = append(held, sid)
 		}
 		summary := "keep " + g.String() + " on " + g.Node + " until the new machine has its replica"
-		c := r.command("hold/"+sid, summary, "ha-manager", "set", sid, "--state", "started")
-		manage := c.Apply
+		c := r.command("hold/"+sid, summary)
 		c.Apply = func(ctx context.Context, t module.Target) error {
-			if err := r.command("", summary, "ha-manager", "set", sid, "--state", "ignored").Apply(ctx, t); err != nil {
+			run := func(ctx context.Context, command transport.Command) error {
+				command.Timeout = removeTimeout
+				_, err := members.Run(ctx, t, r.from, summary, command)
+				return err
+			}
+			if err := run(ctx, handback.Suspend(g)); err != nil { // Its mark lets status and release find the guest after a kill.
 				return err
 			}
 			err := r.awaitManager(ctx, t, "HA has dropped "+sid, func(m *ha.Manager) bool { return m.Services[sid].Node == "" })
-			return errors.Join(err, manage(context.WithoutCancel(ctx), t))
+			return errors.Join(err, run(context.WithoutCancel(ctx), handback.Command(g, "started")))
 		}
 		changes = append(changes, c)
 	}

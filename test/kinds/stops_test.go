@@ -18,9 +18,11 @@ const stop102 = `task "vm" "app" {
 }`
 
 // cutInShutdown ends a run while HA ignores vm 102, which does not shut down.
-func (p *plant) cutInShutdown() {
+func (p *plant) cutInShutdown() { p.cutInTask(stop102) }
+
+func (p *plant) cutInTask(task string) {
 	p.fault(lab.Fault{Kind: "guest-deaf", Value: "102"})
-	p.declare(stop102)
+	p.declare(task)
 	began := time.Now()
 	p.cutAfter, p.cutBy = 60, func() int { return int(time.Since(began).Seconds()) }
 	code, out := p.run("apply", "site", "--auto-approve", "-i", p.dir)

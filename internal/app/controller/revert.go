@@ -169,9 +169,9 @@ func (c *Controller) revertOnSite(
 
 func (s *session) revertChosen(
 	ctx context.Context, store *journal.Store, selection Selection, chosen []event.Pending,
-) ([]orphanedDrain, error) {
+) (_ []orphanedDrain, err error) {
 	// 1. Drop the undos that another controller has run in the meantime.
-	chosen, err := s.stillPending(ctx, store, selection, runsOf(chosen))
+	chosen, err = s.stillPending(ctx, store, selection, runsOf(chosen))
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +183,8 @@ func (s *session) revertChosen(
 	if err := s.awaitRuns(ctx, store, runsOf(chosen)); err != nil {
 		return nil, err
 	}
+	hadIgnoredGuests, haErr := s.returnIgnoredGuests(ctx, store, selection)
+	defer func() { err = errors.Join(err, haErr) }() // The other changes are reverted nevertheless.
 
 	// 3. Find the drained nodes, add the undos that other runs have for them, and wait for those runs too.
 	scope, err := s.readScope(ctx, store, selection, chosen)
@@ -191,7 +193,7 @@ func (s *session) revertChosen(
 	}
 	scope.guestsDown, scope.withGuestsDown = s.findGuestsDown(ctx, store, selection, scope)
 	if len(scope.undos)+len(scope.drained)+len(scope.withGuestsDown) == 0 {
-		return nil, s.releaseOnlyJobs(ctx, store, selection)
+		return nil, s.releaseOnlyJobs(ctx, store, selection, hadIgnoredGuests)
 	}
 	addedRuns := except(runsOf(scope.undos), runsOf(chosen))
 	if err := s.awaitRuns(ctx, store, addedRuns); err != nil {
@@ -238,10 +240,10 @@ func (s *session) awaitRuns(ctx context.Context, store *journal.Store, runs []st
 	return s.awaitJobs(ctx, nodesOf(s.doc.Site), runs, releaseWithin)
 }
 
-// releaseOnlyJobs ends a command that has found nothing to revert. If there are no jobs either, it tells the user so.
-func (s *session) releaseOnlyJobs(ctx context.Context, store *journal.Store, selection Selection) error {
+// releaseOnlyJobs ends a command that has found no undo. If there were no jobs or ignored guests either, it tells the user so.
+func (s *session) releaseOnlyJobs(ctx context.Context, store *journal.Store, selection Selection, hadIgnoredGuests bool) error {
 	cleared, err := s.releaseJobs(ctx, store, selection)
-	if err == nil && cleared == 0 {
+	if err == nil && cleared == 0 && !hadIgnoredGuests {
 		s.c.nothingLeft(selection)
 	}
 	return err

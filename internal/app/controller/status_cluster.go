@@ -65,7 +65,7 @@ func (m *Monitor) readCluster(ctx context.Context, s *monitoredSite, cluster *in
 		report = health.Judge(snapshot, wanted)
 	}
 	guestsDown := m.findGuestsDown(ctx, guestRecord, report, cluster.Nodes, connect, m.acceptedProblems(s, cluster.Name))
-	report.Findings = slices.Concat(guestsDown, report.Findings, findingsOfRecords)
+	report.Findings = slices.Concat(guestsDown, m.findIgnoredGuests(ctx, s, snapshot, connect), report.Findings, findingsOfRecords)
 	report.Unfinished = status.Report.Unfinished
 	m.keepResumeLimits(report)
 	// If a node has an unfinished run, that run will install the updates or reboot. Do not advise doing so by hand.

@@ -2,12 +2,13 @@ package moves
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
+	"github.com/pxrun/pxrun/internal/pve/handback"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -45,26 +46,17 @@ func interrupted(ctx context.Context, t module.Target, g guest.Guest, host strin
 	if err != nil {
 		return "", "", err
 	}
-	before, after, marked := strings.Cut(r.Out(), " ")
+	mark, marked := handback.ParseMark(r.Out())
 	if !marked {
 		return "", "", r.Err(c)
 	}
 	running, err := members.Read(ctx, t, host, guest.ReadRunning)
-	switch {
-	case running[g.ID] != "":
-		return after, "started", err
-	case after == "restart":
-		return after, before, err
-	}
-	return after, after, err
+	return mark.After, mark.State(running[g.ID] != ""), err
 }
 
 // finishShutdown follows the shutdown's job if that still runs on host, and else does its last step.
 func finishShutdown(ctx context.Context, t module.Target, g guest.Guest, host, after, state string) error {
-	c := transport.Command{
-		Script: `[ ! -e "$1" ] || { ha-manager set "$2" --state "$3" && rm -f "$1"; }`,
-		Argv:   []string{g.ShutdownMark(), g.SID(), state}, Mutates: true,
-	}
+	c := handback.Command(g, state)
 	r, err := t.Detach(ctx, host, module.Job{Name: g.ShutdownJob(after), ByName: true, Command: c, Timeout: time.Hour})
 	if err == nil && r.Exit != guest.StillRuns { // the task's own shutdown says that
 		err = r.Err(c)
@@ -79,15 +71,10 @@ func handBack(ctx context.Context, t module.Target, g guest.Guest, after, state 
 	}
 	return t.WaitFor(ctx, module.Condition{Name: "HA manages " + g.String(), Timeout: shutdownSlack, Check: func(ctx context.Context) error {
 		s, err := ReadHA(ctx, t, g.Node)
-		if err != nil || s.Manager != nil && s.Manager.Disarmed != "" {
-			return err
+		if err == nil {
+			err = handback.Managed(s, g)
 		}
-		v, _ := s.Service(g.SID())
-		if v.State == "stopped" || v.State == "started" && v.Running {
-			return nil
-		}
-		err = fmt.Errorf("the guest's HA state is %q (check: ha-manager status)", v.State)
-		if v.State == "error" {
+		if errors.Is(err, handback.ErrFailed) {
 			return module.Fatal(err)
 		}
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
+	"github.com/pxrun/pxrun/internal/pve/handback"
 	"github.com/pxrun/pxrun/internal/remote/detach"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/members"
@@ -16,12 +17,8 @@ import (
 
 // HA ignores a guest until the job of its shutdown ends. If the node fails meanwhile, the run returns the guest to HA.
 
-const (
-	// resetAfter is the watchdog's 60 seconds, with a margin.
-	resetAfter = 90 * time.Second
-	// rejoinWithin is how long a node that has crashed may take to join the cluster again.
-	rejoinWithin = 3 * time.Minute
-)
+// rejoinWithin is how long a node that has crashed may take to join the cluster again.
+const rejoinWithin = 3 * time.Minute
 
 // RunShutdownJob runs the job of a guest.Shutdown.Command. An error means that the job's end was not seen.
 func RunShutdownJob(ctx context.Context, t module.Target, g guest.Guest, job module.Job) (r transport.Result, err error) {
@@ -71,15 +68,9 @@ func hostForHandBack(ctx context.Context, t module.Target, node string) (string,
 			return "", err
 		case !s.Quorate:
 			return "", fmt.Errorf("%s has no quorum", host)
-		case host != node && !wasReset(s.LRMs[node], s.Now):
+		case host != node && !handback.WasReset(s.LRMs[node], s.Now):
 			return "", fmt.Errorf("%s may still run the guest", node)
 		}
 		return host, nil
 	})
-}
-
-// wasReset reports whether a node's HA agent has fallen silent while it held the watchdog. An agent closes the watchdog ten
-// minutes after its last guest is ignored. Its node may then be cut off and still run the guest, which HA would start a second time.
-func wasReset(agent ha.LRM, now time.Time) bool {
-	return agent.State == "active" && agent.Mode == "active" && now.Sub(agent.Time) > resetAfter
 }
