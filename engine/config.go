@@ -81,6 +81,8 @@ type Config struct {
 	Began time.Time
 	// Urgent tells modules that the run is: see Runbook.Urgent.
 	Urgent bool
+	// OtherClusters is module.Situation.OtherClusters.
+	OtherClusters []string
 	// FinishBegun says that no person has started this process. It finishes the hosts that an earlier process of the run was cut
 	// off at, whatever the time, and keeps to that process's failures, rejections and time limits.
 	FinishBegun bool

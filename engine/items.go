@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/sourcegraph/conc"
 	"github.com/zclconf/go-cty/cty"
@@ -32,13 +34,7 @@ type assignment struct {
 
 // performItems runs the items and returns their joined outcome.
 func (s assignment) performItems(ctx context.Context, items []*Item) *outcome {
-	var outcomes []*outcome
-	if s.n.runsItemsInParallel() {
-		outcomes = s.runItemsInParallel(ctx, items)
-	} else {
-		outcomes = s.runItemsInOrder(ctx, items)
-	}
-	joined := s.joinItems(items, outcomes)
+	joined := s.joinItems(items, s.runItemsInStages(ctx, items))
 	// A resume may reuse the stored failures of these items instead of running them again. One more entry, without an item, tells
 	// the resume that the stored failures are complete.
 	if s.n.task.Items != nil && s.n.isInBlockOrIgnored() {
@@ -46,6 +42,32 @@ func (s assignment) performItems(ctx context.Context, items []*Item) *outcome {
 		s.r.updateStoredFailure(s.n, s.subject, wholeTask, joined)
 	}
 	return joined
+}
+
+// runItemsInStages runs an item after those whose milestones its approved changes await. Usually there is one stage.
+// It returns the outcome of each item, or nil for one that was not begun.
+func (s assignment) runItemsInStages(ctx context.Context, items []*Item) []*outcome {
+	run := s.runItemsInOrder
+	if s.n.runsItemsInParallel() {
+		run = s.runItemsInParallel
+	}
+	if len(items) < 2 {
+		return run(ctx, items)
+	}
+	work := lists.Map(items, func(item *Item) []module.Change {
+		return cmp.Or(s.r.approved.of(s.n.task.Path, s.subject, item.Key), &HostPlan{}).Changes
+	})
+	outcomes := make([]*outcome, len(items))
+	for _, stage := range module.Stages(work) {
+		ofStage := run(ctx, lists.Map(stage, func(i int) *Item { return items[i] }))
+		for i, o := range ofStage {
+			outcomes[stage[i]] = o
+		}
+		if slices.ContainsFunc(ofStage, func(o *outcome) bool { return o == nil || !s.n.allowsMoreItemsAfter(o) }) {
+			break
+		}
+	}
+	return outcomes
 }
 
 // runItemsInOrder returns the outcome of each item, or nil for one that was not begun.

@@ -79,7 +79,7 @@ func (t *target) Situation() module.Situation {
 	s := module.Situation{
 		Beside: t.beside, Deferred: t.deferred.names, DeferredEffects: t.deferred.effects,
 		Rehearsal: t.e.cfg.Rehearsal, Comparing: t.e.cfg.Compare, Step: t.key.step,
-		Urgent: t.e.cfg.Urgent, Elapsed: t.e.cfg.Clock.Now().Sub(t.e.cfg.Began),
+		Urgent: t.e.cfg.Urgent, OtherClusters: t.e.cfg.OtherClusters, Elapsed: t.e.cfg.Clock.Now().Sub(t.e.cfg.Began),
 	}
 	if t.key.item != "" {
 		s.Step += "[" + t.key.item + "]"

@@ -176,6 +176,10 @@ type Change struct {
 	// waits for others. Slots count for the whole run, with or without a Group: across the items of a task, and across the
 	// tasks of a parallel block.
 	Slots map[string]int `json:"-"`
+	// Milestone names what the change achieves, such as the stop of a guest. Awaits are the milestones that must precede it.
+	// They order the items of a for_each, and the clusters of one command: see Stages.
+	Milestone string   `json:"-"`
+	Awaits    []string `json:"-"`
 	// Overlap, if set, is closed by Apply when it only has to wait. The groups that directly follow the change may then begin.
 	Overlap <-chan struct{} `json:"-"`
 	// Independent says that nothing rests on this change. If it fails, the other changes are made and the run goes on.

@@ -93,6 +93,8 @@ type Situation struct {
 	Approved []Change
 	// Urgent says that the run has no lease and is about to be applied unread: see Urgency.
 	Urgent bool
+	// OtherClusters are those to which the same command applies the same runbook.
+	OtherClusters []string
 	// Elapsed is the time since the command began.
 	Elapsed time.Duration
 }

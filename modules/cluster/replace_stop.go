@@ -40,6 +40,9 @@ func (r *replacing) planStop(ctx context.Context, t module.Target) ([]module.Cha
 		}
 		data.warnOfLiving(ctx)
 		refusals = r.stranded(ctx, data)
+		if !t.Performing() { // The run asks right before the power-off.
+			refusals = append(refusals, gates.AboutHost(t, r.node).Look(ctx).Refusals(t, r.node, r.gateName())...)
+		}
 	} else if !r.record.PoweredOff && !retired {
 		data.warnOfDead(ctx)
 	}
@@ -135,6 +138,13 @@ func (r *replacing) powerOff(ctx context.Context, t module.Target, running bool)
 
 // mayPowerOff reads the cluster anew: hours of migrations may have passed since the gates of drain.
 func (r *replacing) mayPowerOff(ctx context.Context, t module.Target) error {
+	dependents, _, err := gates.AboutHost(t, r.node).Await(ctx, t, 0, gates.BackupWait(t))
+	if err != nil {
+		return err
+	}
+	if refusals := dependents.Refusals(t, r.node, r.gateName()); len(refusals) > 0 {
+		return refusals
+	}
 	now, err := survey(ctx, t, r.given)
 	if err != nil {
 		return err

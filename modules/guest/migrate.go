@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/inventory"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -185,21 +186,28 @@ func planMigrate(ctx context.Context, t module.Target, args migrateArgs) ([]modu
 	changes := w.changes(steps, args, coming)
 	for i := range changes {
 		c := &changes[i]
-		err = sitegate.Join(err, sitegate.GuardRestart(ctx, t, c, c, w.restartedBy(c.ID, steps)...))
+		restarted := w.restartedBy(c.ID, steps)
+		for _, s := range restarted {
+			if !s.mine {
+				err = sitegate.Join(err, gates.Stop{Guest: s.guest, Verb: "restart"}.Guard(ctx, t, c))
+			}
+		}
+		gated := lists.Map(restarted, func(s step) sitegate.Guest { return moves.Gated(s.guest) })
+		err = sitegate.Join(err, sitegate.GuardRestart(ctx, t, c, c, gated...))
 	}
 	return changes, err
 }
 
 // restartedBy lists the containers that restart during a change: its own guest, and those that HA migrates along with that guest.
-func (w *world) restartedBy(change string, steps []step) (guests []sitegate.Guest) {
+func (w *world) restartedBy(change string, steps []step) (restarted []step) {
 	own, _ := lists.Find(steps, func(s step) bool { return changeID(s.guest.ID) == change })
 	together := lists.Without(w.HA.Recovery(w.Site.Names()).Partners(own.guest.SID()), own.guest.SID())
 	for _, s := range steps {
 		if s.Way == guest.Restart && (s.guest.ID == own.guest.ID || slices.Contains(together, s.guest.SID())) {
-			guests = append(guests, moves.Gated(s.guest))
+			restarted = append(restarted, s)
 		}
 	}
-	return guests
+	return restarted
 }
 
 // routes are the ways that are to be tried. Containers and HA guests always use the datacenter's network.

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/storage"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/provision"
 )
@@ -145,7 +146,8 @@ func planMoveDisk(ctx context.Context, t module.Target, args moveDiskArgs) ([]mo
 		changes[i].Predicted = w.plannedStorage(t, args.Storage)
 	}
 	if last := len(changes) - 1; last > 0 { // The container stops for the move.
-		return changes, sitegate.GuardRestart(ctx, t, &changes[0], &changes[last], moves.Gated(g))
+		refused := gates.Stop{Guest: g, Verb: "restart"}.Guard(ctx, t, &changes[0])
+		return changes, sitegate.Join(refused, sitegate.GuardRestart(ctx, t, &changes[0], &changes[last], moves.Gated(g)))
 	}
 	return append(changes, start...), nil
 }

@@ -51,6 +51,9 @@ func (w *world) plan(ctx context.Context, t module.Target, steps []step, own []s
 	then := last.then // it follows the moves, whose failure would only make it time out
 	last.then = nil
 	changes := w.changes(steps)
+	if err := w.guardStops(ctx, t, steps, changes); err != nil {
+		return nil, err
+	}
 	w.before.Guests = slices.Clone(w.Guests)
 	for _, e := range forecast.Each[effect](forecast.Own(0, changes...)) {
 		w.project(e)
@@ -115,7 +118,7 @@ func (w *world) changes(steps []step) []module.Change {
 			},
 		}
 		if s.shutsDown {
-			out[i].Group, out[i].Slots = "shutdown", map[string]int{"ha-shutdown": shutdownsAtOnce}
+			out[i].Group, out[i].Slots = w.shutdownGroup(s.goal.sid), map[string]int{"ha-shutdown": shutdownsAtOnce}
 		}
 	}
 	return out

@@ -99,6 +99,9 @@ func haResource() module.Module {
 				return nil, err
 			}
 			w.findUnprotected(t, args)
+			if err := w.orderStops(ctx, t, args); err != nil {
+				return nil, err
+			}
 			steps, refusals := w.resources(args)
 			if refusals = append(halfMade, refusals...); len(refusals) > 0 {
 				return nil, refusals
@@ -188,7 +191,7 @@ func (w *world) findUngrouped(t module.Target, args haResourceArgs) {
 func (w *world) resources(args haResourceArgs) ([]step, module.Refusals) {
 	var steps []step
 	var refusals module.Refusals
-	for _, sid := range lists.SortedSet(args.Resources) {
+	for _, sid := range w.inStopOrder(lists.SortedSet(args.Resources)) {
 		own := args
 		if w.held[sid] {
 			own.State = "keep"

@@ -65,5 +65,16 @@ func refuseLostServers(ctx context.Context, t module.Target, node, gate string, 
 				outage.Arbiter, rest.Left, ballot.Expected(), rest.Needed),
 		}, rolling.VotesProblem(node)))
 	}
-	return refusals
+	return append(refusals, askBeforeCut(ctx, t, node, gate, servers.RunningOn(node))...)
+}
+
+// askBeforeCut asks the other clusters, and looks for installations. It does not wait: a hung one may be why the power is cut.
+func askBeforeCut(ctx context.Context, t module.Target, node, gate string, running []guest.Guest) module.Refusals {
+	q := gates.AboutHost(t, node)
+	q.Stay = lists.Map(running, guest.Guest.SID)
+	if !t.Performing() {
+		return q.Look(ctx).Refusals(t, node, gate)
+	}
+	left, _, _ := q.Await(ctx, t, 0, 0) // Without a wait, its only error is that of ctx, which the next command has too.
+	return left.Refusals(t, node, gate)
 }

@@ -24,6 +24,8 @@ var errNoCluster = errors.New(`the runbook does not specify a cluster: add "clus
 type world struct {
 	// held are the guests whose state a procedure in progress holds.
 	held map[string]bool
+	// stops are the guests that the task may shut down, by their HA ID.
+	stops map[string]orderedStop
 
 	cluster string
 	nodes   []string // of the cluster, those that an earlier task is going to add included

@@ -20,6 +20,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -273,7 +274,12 @@ func (l *lifecycle) finish(ctx context.Context, t module.Target, env guestconf.E
 	case l.template():
 		err = makeTemplate(ctx, t, now)
 	case l.State == stateStopped:
-		err = l.switchTo(ctx, t, now.Detail, stateStopped)
+		if now.Running() { // Somebody has started it early.
+			err = gates.Stop{Guest: now.Guest, Verb: "stop"}.Await(ctx, t)
+		}
+		if err == nil {
+			err = l.switchTo(ctx, t, now.Detail, stateStopped)
+		}
 	case !now.Template:
 		now.Unfinished, now.MissingData = false, "" // only the mark is left
 		err = l.switchTo(ctx, t, now.Detail, stateRunning)

@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -118,6 +119,12 @@ func (p *planning) planPower(d guest.Detail) ([]module.Change, error) {
 		c.Intent = forecast.Power{Guest: d.ID, Status: stateStopped}
 	} else {
 		c.Impact.On = d.String()
+	}
+	if p.State == stateStopped && d.Running() && !p.comparing {
+		stop := gates.Stop{Guest: d.Guest, Verb: "stop", StaysOff: true, Destroys: p.Ensure == "absent"}
+		if err := stop.Guard(p.ctx, p.t, &c); err != nil {
+			return nil, err
+		}
 	}
 	if d.ByHA() && !p.comparing {
 		err = p.foreseeHA(d, step.HAState, &c)

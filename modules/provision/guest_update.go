@@ -19,6 +19,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/guestconf"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 	"github.com/pxrun/pxrun/modules/storage"
@@ -160,10 +161,10 @@ func (p *planning) planEdit(d guest.Detail, env guestconf.Env, edit guestconf.Ed
 			Apply: p.withGuest(makeTemplate),
 		})
 	case env.Running && edit.NeedsStart() && p.Restart && (settled || !edit.Empty()):
-		if err := p.refuseDependents(d.Guest); err != nil {
+		restart := p.restarting(d.Guest, env, edit.Empty())
+		if err := (gates.Stop{Guest: d.Guest, Verb: "restart"}).Refuse(p.ctx, p.t, &restart); err != nil {
 			return nil, err
 		}
-		restart := p.restarting(d.Guest, env, edit.Empty())
 		if err := sitegate.GuardRestart(p.ctx, p.t, &restart, &restart, gated); err != nil {
 			return nil, err
 		}
@@ -423,7 +424,7 @@ func (l *lifecycle) restart(ctx context.Context, t module.Target, env guestconf.
 		if err := l.mayRestart(ctx, t, now); err != nil {
 			return err
 		}
-		if err := awaitDependents(ctx, t, now.Guest); err != nil {
+		if err := (gates.Stop{Guest: now.Guest, Verb: "restart"}).Await(ctx, t); err != nil {
 			return err
 		}
 		watch = watchStart(ctx, t, now.Guest)

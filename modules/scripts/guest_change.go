@@ -14,6 +14,8 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -146,16 +148,21 @@ func (g *scriptGuest) plan(ctx context.Context, task guestTask) (*guestChange, e
 		return nil, err
 	}
 	c := module.Change{ID: d.SID() + "/" + task.name, Host: d.Node, Summary: step.Summary, Action: task.action, Risk: task.risk}
+	var stop *gates.Stop
 	switch task.Operation.(type) {
 	case guest.Shutdown:
-		c.Impact.Stops = []module.Stop{{Guest: d.String()}}
+		c.Impact.Stops, c.Intent = []module.Stop{{Guest: d.String()}}, forecast.Power{Guest: d.ID, Status: "stopped"}
+		stop = g.stopOf(task.name, task.Operation, d)
 	case guest.Start:
-		c.Impact.On = d.String()
+		c.Impact.On, c.Intent = d.String(), forecast.Power{Guest: d.ID, Status: "running"}
 	}
 	if step.After != nil {
 		c.Before, c.After = step.Before, step.After
 	}
-	return &guestChange{Change: c, apply: func(ctx context.Context, a actor) error {
+	return &guestChange{Change: c, stop: stop, apply: func(ctx context.Context, a actor) error {
+		if err := g.awaitStop(ctx, a, stop); err != nil {
+			return err
+		}
 		limit := guestJobTimeout + 2*task.grace
 		command := transport.Command{Script: step.Script, Argv: step.Argv, Mutates: true, Timeout: limit}
 		// Detached: a snapshot that dies with the connection leaves the guest locked.

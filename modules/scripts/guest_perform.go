@@ -11,6 +11,7 @@ import (
 	"github.com/pxrun/pxrun/internal/plan/traits"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -36,11 +37,18 @@ type guestChange struct {
 	apply func(ctx context.Context, a actor) error
 	// restarts is the guest, if the change restarts it.
 	restarts sitegate.Guest
+	// stop is set if the change interrupts the guest. apply awaits it.
+	stop *gates.Stop
 }
 
 // bind sets Apply for a task, in which the site's gates guard a restart.
 func (c *guestChange) bind(ctx context.Context, t module.Target) error {
 	c.Apply = func(ctx context.Context, t module.Target) error { return c.apply(ctx, inRun{t}) }
+	if c.stop != nil && !t.Performing() {
+		if err := c.stop.Refuse(ctx, t, &c.Change); err != nil {
+			return err
+		}
+	}
 	return sitegate.GuardRestart(ctx, t, &c.Change, &c.Change, c.restarts)
 }
 

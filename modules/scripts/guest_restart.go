@@ -10,6 +10,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/remote/transport"
 	"github.com/pxrun/pxrun/lua"
+	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
 
@@ -76,11 +77,9 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 		if err := g.refuseRestart(ctx, task, d); err != nil {
 			return nil, err
 		}
-		if err := g.refuseDependents(ctx, task, d); err != nil {
-			return nil, err
-		}
-		c := &guestChange{Change: task.change(d, step), apply: func(ctx context.Context, a actor) error {
-			if err := g.awaitDependents(ctx, a, task, d); err != nil {
+		stop := g.stopOf(task.name, task.Cycle, d)
+		c := &guestChange{Change: task.change(d, step), stop: stop, apply: func(ctx context.Context, a actor) error {
+			if err := g.awaitStop(ctx, a, stop); err != nil {
 				return err
 			}
 			err := g.applyRestart(ctx, a, task, d, step)
@@ -102,6 +101,7 @@ func (g *scriptGuest) restart(ctx context.Context, task restartTask) (bool, erro
 func (task restartTask) change(d guest.Detail, step *guest.Step) module.Change {
 	c := module.Change{
 		ID: d.SID() + "/" + task.name, Host: d.Node, Summary: step.Summary, Action: module.Update, Risk: module.RiskDisruptive,
+		Intent: forecast.Power{Guest: d.ID, Status: task.Predict(d).Status},
 	}
 	if d.Running() {
 		c.Impact.Stops = []module.Stop{{Guest: d.String()}}

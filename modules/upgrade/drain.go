@@ -261,7 +261,7 @@ func (d drainer) decide(ctx context.Context, t module.Target, args drainArgs) (c
 		Noout: old.Noouts(), QuorumLoss: args.QuorumLoss, Settle: e.gateWait(t, t.Performing()),
 		BackupWait: args.backupWait(t),
 	}
-	refusals, waitedForOthers, err := e.askOtherClusters(ctx, t, w.interruptedGuests(plans, work.Reboot), options)
+	refusals, waitedForOthers, err := e.askAboutGuests(ctx, t, w.interruptedGuests(plans, work.Reboot), options)
 	if err == nil && len(refusals) == 0 {
 		refusals, waited, err = check(ctx, t, node, options)
 	}

@@ -137,6 +137,9 @@ func (m *mover) stall(ctx context.Context, t module.Target, stalled *moves.Stall
 		why := "the on_stall setting does not shut down a guest that provides " + m.w.servers.Provides(m.guest.ID)
 		return permit.WithNextStep(stalled, longer.After(why+"; "))
 	}
+	if err := m.awaitStall(ctx, t, m.guest); err != nil {
+		return errors.Join(stalled, err)
+	}
 	t.Warn(m.node, fmt.Sprintf("the memory of %s changes faster than it can be copied: shutting down the VM instead (on_stall)", m.guest))
 	l, err := readLedger(ctx, t, m.node)
 	if err != nil {

@@ -35,10 +35,12 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 	}
 	siteGates := s.siteGates(t)
 	refusals := checkSiteGates(ctx, siteGates)
+	dependents, awaited, waited := s.askAboutNodes(ctx, t)
+	refusals = append(refusals, dependents...)
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if gatesMayHaveWaited := len(siteGates) > 0 && t.Performing(); gatesMayHaveWaited {
+	if gatesMayHaveWaited := len(siteGates) > 0 && t.Performing(); gatesMayHaveWaited || waited {
 		s.readAndDecideOrder(ctx, t, readTimeout)
 		if len(s.up) == 0 {
 			return nil, s.unreachableErr
@@ -51,6 +53,7 @@ func (s *clusterStop) plan(ctx context.Context, t module.Target) ([]module.Chang
 	}
 	steps := s.steps(cephState)
 	steps[0].Impact.Warnings = s.servers.Notes() // about guests that the cluster itself needs, such as a storage VM
+	steps[0].Awaits, steps[len(steps)-1].Milestone = awaited, stopOfCluster(t.Cluster().Name)
 	return steps, nil
 }
 

@@ -138,6 +138,7 @@ func (h *emergencyStop) stopCluster(ctx context.Context, t module.Target) error 
 		defer close(bootPrepared)
 		h.prepareNextBoot(background)
 	})
+	preparation.Go(func() { h.warnOfOtherClusters(background) })
 	for i := range h.Stages {
 		if err := h.awaitStage(ctx, i, bootPrepared); errors.Is(err, errPowerOffCancelled) {
 			return err

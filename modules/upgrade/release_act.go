@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine/module"
+	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/guest"
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/internal/remote/transport"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 	"github.com/pxrun/pxrun/modules/internal/moves"
 )
@@ -22,6 +24,9 @@ import (
 // leaveMaintenance ends the maintenance, confirms that it is gone, and waits for the guests that come back by themselves.
 func (f filling) leaveMaintenance(ctx context.Context, t module.Target, others *overlap) (failure error) {
 	if err := f.refuseHAContainers(); err != nil {
+		return module.Untouched(err)
+	}
+	if err := f.awaitReturns(ctx, t, gates.BackupWait(t), lists.Filter(f.w.Guests, f.returnsByHA)...); err != nil {
 		return module.Untouched(err)
 	}
 	v := &evacuation{node: f.node, actor: f.w.actor, running: map[int]guest.Kind{}}
@@ -270,6 +275,9 @@ func (f filling) bringHome(ctx context.Context, t module.Target, g guest.Guest) 
 	if f.functions.hasBrokenTool(g) {
 		t.Warn(f.node, fmt.Sprintf("%s stays on %s: %s does not work on %s", g, g.Node, g.Kind.Tool(), f.node))
 		return nil
+	}
+	if err := f.awaitReturns(ctx, t, returnLockWait, g); err != nil {
+		return module.Untouched(onlyWarn(ctx, t, fmt.Errorf("%s stays on %s: %w", g, g.Node, err)))
 	}
 	if err := f.doubts.await(ctx, f.node); err != nil {
 		return module.Untouched(err)

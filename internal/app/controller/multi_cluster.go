@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pxrun/pxrun/engine"
+	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/app/drift"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve/changelog"
@@ -180,6 +181,10 @@ func (c *Controller) DriftMany(ctx context.Context, parts []*Part, undeclared bo
 func (c *Controller) PlanMany(ctx context.Context, parts []*Part, signals *Interrupts) error {
 	signals.SetWorking(false) // plans change nothing, so an interrupt simply ends ctx
 	changelogs := changelog.NewReader(changelogTimeout)
+	planned := lists.Map(lists.Filter(parts, func(p *Part) bool { return !p.Unplanned }), func(p *Part) string { return p.Request.Cluster })
+	for _, p := range parts {
+		p.Request.otherClusters = lists.Without(planned, p.Request.Cluster)
+	}
 	err := c.ReadMany(ctx, parts, func(one *Controller, p *Part) error { return one.planPart(ctx, p, changelogs) })
 	if err != nil {
 		return err
@@ -269,13 +274,27 @@ func (c *Controller) ApplyMany(ctx context.Context, parts []*Part, signals *Inte
 	fan := signals.Fan()
 	defer fan.Close()
 	runner := &waveRunner{controller: c, incidents: incidents, fan: fan}
-	todo := lists.Filter(parts, (*Part).shouldRun)
-	for len(todo) > 0 {
-		wave := lists.Filter(todo, func(p *Part) bool { return p.Wave == todo[0].Wave })
-		todo = todo[len(wave):] // the parts are sorted by wave
-		runner.applyWave(ctx, wave)
+	for _, todo := range inStages(lists.Filter(parts, (*Part).shouldRun)) {
+		for len(todo) > 0 {
+			wave := lists.Filter(todo, func(p *Part) bool { return p.Wave == todo[0].Wave })
+			todo = todo[len(wave):] // the parts are sorted by wave
+			runner.applyWave(ctx, wave)
+		}
 	}
 	return c.Outcome(parts)
+}
+
+// inStages puts a cluster after those whose changes it awaits, as a storage server's shutdown awaits that of its clients.
+func inStages(parts []*Part) [][]*Part {
+	work := lists.Map(parts, func(p *Part) (changes []module.Change) {
+		for _, task := range p.Plan.Tasks {
+			for _, host := range task.Hosts {
+				changes = append(changes, host.Changes...)
+			}
+		}
+		return changes
+	})
+	return lists.Map(module.Stages(work), func(stage []int) []*Part { return lists.Map(stage, func(i int) *Part { return parts[i] }) })
 }
 
 // waveRunner has the state that the runs of one ApplyMany share.

@@ -135,6 +135,7 @@ type Request struct {
 	beforeApply          bool                  // The plan is made for a run that follows.
 	splitByCluster       bool                  // The request is one cluster's part of a request for several clusters.
 	inCombinedPlan       bool                  // Its plan is shown together with those of the other clusters.
+	otherClusters        []string              // These are the other clusters of that plan.
 	combinedPlanApproved bool                  // All of those plans are approved.
 	withoutRunID         bool                  // pxrun has chosen the run to resume.
 }

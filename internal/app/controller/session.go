@@ -246,6 +246,7 @@ func (s *session) setEngineOptions(cfg *engine.Config) {
 	cfg.Accepted = s.acceptances()
 	cfg.Invocation = s.describeInvocation(cfg.Command)
 	cfg.Tested = s.req.Tested
+	cfg.OtherClusters = s.req.otherClusters
 	if s.req.Saved != nil {
 		cfg.Saved = s.req.Saved.plan
 	}

@@ -50,7 +50,7 @@ func Dependents(m Machine, clusters []Cluster) (o Outage) {
 			o.Harms = append(o.Harms, c.harms(m)...)
 		}
 	}
-	o.Harms = append(o.Harms, m.unknownClients(clusters)...)
+	o.Harms = slices.Concat(o.Harms, m.unknownClients(clusters), m.installations)
 	if len(m.tasks) > 0 && !m.Installs { // an update only reloads the daemons of a Backup Server
 		h := m.busy("backup_server", "has running tasks: "+humanize.Few(m.tasks, 4), "proxmox-backup-manager task list")
 		h.Problem.Repairable = m.tasks[0] == unreadTasks // an update may have broken the program
@@ -152,7 +152,7 @@ func (c Cluster) harms(m Machine) (harms []Harm) {
 	if len(c.Backups) > 0 && s.HoldsBackups(id) {
 		harms = append(harms, m.busy("backup", "holds backups, and these tasks may use it: "+humanize.Few(c.Backups, 4), "pvenode task list --source active"))
 	}
-	if g, isGuest := c.Site.Guest(id); isGuest && m.powersOff && s.Circular(g) {
+	if g, isGuest := c.Site.Guest(id); isGuest && m.powersOff && !m.NeverStarts && s.Circular(g) {
 		harms = append(harms, s.Cycle(g))
 	}
 	if id != 0 && !m.hasClientList {

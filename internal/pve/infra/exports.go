@@ -216,6 +216,11 @@ func (s Servers) RunsOn(g guest.Guest) string {
 	return g.Node
 }
 
+// RunningOn lists the guests that may be running on a node.
+func (s Servers) RunningOn(node string) []guest.Guest {
+	return lists.Filter(s.site.Guests, func(g guest.Guest) bool { return s.RunsOn(g) == node })
+}
+
 // WithNodeDown adds to an outage what is lost with the exports of a node. runsOn says where each guest runs by then,
 // or "". A guest that stays on the node goes down with it, and so is not harmed.
 func (s Servers) WithNodeDown(o Outage, node string, runsOn func(guest.Guest) string) Outage {

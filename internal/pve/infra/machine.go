@@ -28,6 +28,8 @@ type Machine struct {
 	Along []string
 	// StaysUp says that only some guests of the node are interrupted.
 	StaysUp bool
+	// NeverStarts says that the guest is destroyed.
+	NeverStarts bool
 
 	// powersOff is set for a guest that Proxmox VE stops. A reboot from the inside keeps its process.
 	powersOff    bool
@@ -43,6 +45,8 @@ type Machine struct {
 	hasClientList bool
 	// tasks are those of a Backup Server.
 	tasks []string
+	// installations has a harm for each running package manager of pxrun's.
+	installations []Harm
 }
 
 // client is the remote end of a connection to one of the machine's servicePorts.

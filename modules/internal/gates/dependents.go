@@ -18,7 +18,8 @@ import (
 	"github.com/pxrun/pxrun/inventory"
 )
 
-// This file asks infra.Dependents who depends on a machine, in a plan and right before the act. dependents_read.go has the reads.
+// Every stop of a guest or a host passes an Inquiry: Look in the plan, and Await right before the act. It asks infra.Dependents
+// who depends on the machine, and whether a package manager of pxrun's is running in it. dependents_read.go has the reads.
 
 // Connector connects to a host of the site.
 type Connector = func(ctx context.Context, host string) (transport.Conn, error)
@@ -29,6 +30,10 @@ type Inquiry struct {
 	Policy checks.Policy
 	// Stay are the guests that go down with a node, such as "vm:100".
 	Stay []string
+	// Arriving are containers of other nodes that restart to migrate to the node.
+	Arriving []guest.Guest
+	// IgnoresInstallations is for a guest whose disks are discarded, and for a caller that has itself awaited the installation.
+	IgnoresInstallations bool
 	// WillBeOff, if set, reports whether an earlier step of the plan stops a client.
 	WillBeOff func(guest.Guest) bool
 	// Readings, if set, lets Look share the answers of the clusters with other inquiries.
@@ -38,19 +43,24 @@ type Inquiry struct {
 	connect Connector
 	// inside is the guest, if the machine is asked through its node.
 	inside *guest.Detail
+	seen   *sightings
 }
 
 // AboutHost asks about a node or another host of the site.
 func AboutHost(t module.Target, host string) Inquiry {
 	h, _ := t.Site().Host(host)
-	return Inquiry{Machine: infra.HostMachine(h), Policy: accept.PolicyOf(t), Readings: SharedReadings(t), site: t.Site(), connect: t.Conn}
+	return Inquiry{
+		Machine: infra.HostMachine(h), Policy: accept.PolicyOf(t), Readings: SharedReadings(t), site: t.Site(), connect: t.Conn, seen: &sightings{},
+	}
 }
 
 var controllerIDs = sync.OnceValue(func() []string { return infra.ControllerIDs(os.ReadFile) })
 
 // AboutGuest asks about a guest that Proxmox VE stops. It needs no run, so the caller sets the policy.
 func AboutGuest(site *inventory.Site, connect Connector, cluster string, g guest.Guest) Inquiry {
-	return Inquiry{Machine: infra.GuestMachine(cluster, g, controllerIDs()), site: site, connect: connect, inside: &guest.Detail{Guest: g}}
+	return Inquiry{
+		Machine: infra.GuestMachine(cluster, g, controllerIDs()), site: site, connect: connect, inside: &guest.Detail{Guest: g}, seen: &sightings{},
+	}
 }
 
 // Objections are the verdicts of an inquiry: one for each problem, also for an accepted one.

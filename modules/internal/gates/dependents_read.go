@@ -52,8 +52,15 @@ func (q Inquiry) read(ctx context.Context, acting bool) (m infra.Machine, cluste
 	// A command in a guest starts Perl on its node. The guest's own cluster finds it by its configuration, if all nodes answer.
 	needsIdentity := len(asked) > 0 && (q.inside == nil || len(q.site.Clusters) > 1)
 	described := needsIdentity || acting && !m.Installs
-	if described && !m.StaysUp {
-		m = m.WithAnswer(q.describe(ctx))
+	asksInstallations := acting && !m.Installs && !q.IgnoresInstallations
+	switch {
+	case asksInstallations && m.StaysUp:
+		m = q.withInstallations(ctx, m, "")
+	case asksInstallations:
+		answer := q.ask(ctx, infra.StopProbe())
+		m = q.withInstallations(ctx, m.WithAnswer(answer), answer)
+	case described && !m.StaysUp:
+		m = m.WithAnswer(q.ask(ctx, infra.MachineProbe()))
 	}
 	if len(asked) == 0 || m.Installs && !m.MayVote() {
 		return m, nil
@@ -63,7 +70,7 @@ func (q Inquiry) read(ctx context.Context, acting bool) (m infra.Machine, cluste
 	}
 	m, clusters = q.readClusters(ctx, m)
 	if !described && slices.ContainsFunc(clusters, func(c infra.Cluster) bool { return len(c.UnreadNodes()) > 0 }) {
-		return q.readClusters(ctx, m.WithAnswer(q.describe(ctx)))
+		return q.readClusters(ctx, m.WithAnswer(q.ask(ctx, infra.MachineProbe())))
 	}
 	return m, clusters
 }
@@ -81,9 +88,9 @@ func (q Inquiry) readClusters(ctx context.Context, m infra.Machine) (_ infra.Mac
 		r.clusters = slices.Concat(wait.All(q.site.Clusters, 64, func(c *inventory.Cluster) []*clusterReading { return readCluster(ctx, q.connect, c) })...)
 	}
 	for _, c := range r.clusters {
-		if c.Name == m.Cluster && len(q.Stay) > 0 {
+		if c.Name == m.Cluster && len(q.Stay)+len(q.Arriving) > 0 {
 			all := lists.Map(r.clusters, func(c *clusterReading) infra.Cluster { return c.Cluster })
-			m = m.WithServers(stayingGuests(c.withGuests(ctx, q.connect).Site, m.Name, q.Stay), all)
+			m = m.WithServers(append(stayingGuests(c.withGuests(ctx, q.connect).Site, m.Name, q.Stay), q.Arriving...), all)
 		}
 	}
 	for _, c := range r.clusters {
@@ -104,22 +111,25 @@ func stayingGuests(site *guest.Site, node string, stay []string) []guest.Guest {
 	return lists.Filter(site.Guests, func(g guest.Guest) bool { return g.Node == node && slices.Contains(stay, g.SID()) })
 }
 
-// describe returns the machine's answer. It is empty for a machine that cannot be asked, such as a VM without an agent.
-func (q Inquiry) describe(ctx context.Context) string {
-	host := q.Name
+// ask returns the machine's answer. It is empty for a machine that cannot be asked, such as a VM without an agent.
+func (q Inquiry) ask(ctx context.Context, question transport.Command) string {
 	if q.inside != nil {
-		host = q.inside.Node
+		return q.askInside(ctx, q.inside.Guest, question)
 	}
-	conn, err := q.connect(ctx, host)
+	conn, err := q.connect(ctx, q.Name)
 	if err != nil {
 		return ""
 	}
-	var answer transport.Result
-	if q.inside != nil {
-		answer, _ = guest.Exec(ctx, conn, *q.inside, infra.MachineProbe())
-	} else {
-		answer, _ = conn.Run(ctx, infra.MachineProbe())
+	answer, _ := conn.Run(ctx, question)
+	return string(answer.Stdout)
+}
+
+func (q Inquiry) askInside(ctx context.Context, g guest.Guest, question transport.Command) string {
+	conn, err := q.connect(ctx, g.Node)
+	if err != nil {
+		return ""
 	}
+	answer, _ := guest.Exec(ctx, conn, guest.Detail{Guest: g}, question)
 	return string(answer.Stdout)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/ha"
 	"github.com/pxrun/pxrun/internal/pve/rolling"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
+	"github.com/pxrun/pxrun/modules/internal/gates"
 	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
@@ -72,6 +73,9 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 		if g, _ := site.Guest(r.Guest.ID); r.Way == guest.Restart {
 			if !others[r.Guest.SID()] { // No gate can hold a move that is due already.
 				restarts = append(restarts, Gated(g))
+				if err := guardRestart(ctx, t, g, first); err != nil {
+					return err
+				}
 			}
 			first.Apply = members.InOrder(func(ctx context.Context, t module.Target) error {
 				return module.Untouched(SyncReplica(ctx, t, site, g, r.To, FirstSyncLimit))
@@ -86,6 +90,14 @@ func (e Edit) Foresee(ctx context.Context, t module.Target, c *module.Change) er
 	}
 	c.Apply = members.InOrder(c.Apply, wait.await)
 	return sitegate.GuardRestart(ctx, t, first, c, restarts...)
+}
+
+// guardRestart asks about a container that restarts for its move. One that an earlier task creates is not known yet.
+func guardRestart(ctx context.Context, t module.Target, g guest.Guest, c *module.Change) error {
+	if g.ID == 0 {
+		return nil
+	}
+	return gates.Stop{Guest: g, Verb: "restart"}.Guard(ctx, t, c)
 }
 
 // starts reports whether the edit starts a guest, which a scheduler may then place anew.
