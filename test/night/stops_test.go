@@ -291,7 +291,7 @@ func TestScenarioADrainWaitsForThePackageManagerOfAKilledRun(t *testing.T) {
 		time.AfterFunc(2*time.Minute, func() { n.labs[0].ClearFault(hang) })
 		ann.must("apply", "out", "--auto-approve")
 		require.Equal(t, 2, n.bootsOf(210))
-		require.Zero(t, n.shell(t.Context(), "in210", `test -z "$(dpkg --audit)"`))
+		n.until(func() bool { return n.shell(t.Context(), "in210", `test -z "$(dpkg --audit)"`) == 0 }) // It is still booting.
 	})
 }
 
