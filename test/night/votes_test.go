@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var overlapsFlag = flag.Int("overlaps", 4, "how many times a QDevice's host and its nodes are upgraded together, each with the next seed")
+var overlapsFlag = flag.Int("overlaps", 12, "how many times a QDevice's host and its nodes are upgraded together, each with the next seed")
 
 const (
 	leaseFile = "/etc/pve/priv/pxrun-lease.json"
@@ -144,7 +144,7 @@ func playOverlap(t *testing.T, n *night, seed uint64) {
 	n.twoNodesAndArbiter()
 	n.pass(2 * time.Minute) // HA opens its watchdogs.
 	fenced := n.watchFences("pve1", "pve2")
-	installation, breaks := between(5, 420), draw.IntN(3) > 0
+	installation, breaks := between(90, 480), draw.IntN(4) > 0
 	n.slow("arbiter", "apt:setup", installation)
 	if breaks {
 		n.updateBreaksQnetd()
@@ -152,18 +152,18 @@ func playOverlap(t *testing.T, n *night, seed uint64) {
 		n.asksForReboot("arbiter")
 	}
 	for _, host := range []string{"arbiter", "pve1", "pve2"} {
-		n.slow(host, "boot:start", between(70, 240)) // A watchdog needs a minute.
+		n.slow(host, "boot:start", between(120, 240)) // A watchdog needs a minute.
 	}
 	hosts := &overlappingRun{c: n.laptop("ann"), command: patchHosts("--arg", "healthy_within=30s"), tries: 1}
 	nodes := &overlappingRun{c: n.laptop("bob"), tries: 12, command: []string{
 		"apply", []string{"rolling_upgrade", "rolling_reboot"}[draw.IntN(2)], "--auto-approve", "--arg", "reboot=always", "--arg", "soak=0s",
 	}}
-	offset := between(-180, 120)
+	offset := between(-90, 90)
 	hosts.next, nodes.next = max(-offset, 0), max(offset, 0)
 	isUndisturbed := !breaks
 	for i, r := range []*overlappingRun{hosts, nodes} {
 		r.pause, r.resumes = between(60, 120), draw.IntN(2) == 0
-		if kill := r.next + between(1, 240); seed>>i&1 == 1 { // Four seeds in a row have each combination of kills.
+		if kill := r.next + between(1, 120); seed>>i&1 == 1 { // Four seeds in a row have each combination of kills.
 			r.kill, isUndisturbed = kill, false
 		}
 	}
