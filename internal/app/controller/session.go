@@ -358,7 +358,7 @@ func (s *session) setEngineLease(cfg *engine.Config, run *journal.Run) {
 	keeper := &custody{s: s, run: run, leases: lease.New(lease.Config{Yield: emergencyStopFile(s.book)})}
 	cfg.Locker, cfg.Dial = keeper, keeper.dial
 	cfg.ChangeLocker = keeper.leases // the run's record does not belong on a cluster that a change only locks
-	if s.urgent { // an emergency shutdown cannot wait for a lease
+	if s.urgent {                    // an emergency shutdown cannot wait for a lease
 		cfg.Locker, cfg.ChangeLocker, cfg.Dial = nil, nil, s.dialUrgently
 	}
 	cfg.Gone = s.c.Gone // tells whether the owner of another lease has died
