@@ -17,19 +17,20 @@ func Env() map[string]string {
 }
 
 // Complaints joins apt's lines that begin with "E:", and the unmet dependencies that it prints before them.
+// The solver of apt 3.1 and later gives its reasons on indented lines below its complaint.
 func Complaints(output string) string {
 	var said []string
-	unmet := false
+	continues := false
 	for line := range strings.Lines(output) {
 		text, complaint := strings.CutPrefix(strings.TrimSpace(line), "E: ")
 		if !strings.HasPrefix(line, " ") {
-			unmet = strings.HasPrefix(line, "The following packages have unmet dependencies")
+			continues = strings.HasPrefix(line, "The following packages have unmet dependencies") || complaint && strings.HasSuffix(text, ":")
 		}
-		if complaint || unmet && strings.HasPrefix(line, " ") {
+		if complaint || continues && strings.HasPrefix(line, " ") {
 			said = lists.AppendNew(said, text)
 		}
 	}
-	return strings.Join(said, "; ")
+	return strings.ReplaceAll(strings.Join(said, "; "), ":; ", ": ")
 }
 
 const (

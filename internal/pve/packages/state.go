@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/pxrun/pxrun/internal/base/lazy"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/pve"
+	"github.com/pxrun/pxrun/internal/pve/aptget"
 	"github.com/pxrun/pxrun/internal/pve/forms"
 	"github.com/pxrun/pxrun/internal/pve/frame"
 	"github.com/pxrun/pxrun/internal/remote/detach"
@@ -299,23 +301,7 @@ func (s *State) simulation(a frame.Answer) {
 }
 
 // complaint is what apt says in lines that begin with E:, and the dependencies that cannot be met.
-func complaint(text string) string {
-	var said []string
-	unmet := false
-	for line := range strings.Lines(text) {
-		inner, bad := strings.CutPrefix(strings.TrimSpace(line), "E: ")
-		if !strings.HasPrefix(line, " ") {
-			unmet = strings.HasPrefix(line, "The following packages have unmet dependencies")
-		}
-		if bad || unmet && strings.HasPrefix(line, " ") {
-			said = append(said, inner)
-		}
-	}
-	if len(said) == 0 {
-		return lastLine(text)
-	}
-	return strings.Join(said, "; ")
-}
+func complaint(text string) string { return cmp.Or(aptget.Complaints(text), lastLine(text)) }
 
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)
