@@ -78,7 +78,7 @@ func (a *apt) showRecords(words []string, all bool) int {
 				continue
 			}
 			found = true
-			for _, field := range []string{"Package", "Source", "Version", "Architecture", "Replaces", "Provides", "Depends", "Conflicts"} {
+			for _, field := range []string{"Package", "Source", "Version", "Installed-Size", "Architecture", "Replaces", "Provides", "Depends", "Conflicts"} {
 				if value := (known{Package: v}).field(field); value != "" {
 					a.p.Printf("%s: %s\n", field, value)
 				}

@@ -72,6 +72,8 @@ func (u *guestUpgrade) previewObstacle() (mayUpgrade bool) {
 		return false
 	case isObstructed && !errors.Is(u.unread, errBusy):
 		warn("cannot be patched now", obstacle)
+	case u.state.Hazard != nil: // The refreshed lists decide.
+		warn("cannot be patched now", u.state.Hazard)
 	}
 	return true
 }
@@ -104,7 +106,7 @@ func (u *guestUpgrade) isUnverified() bool {
 // planVerification returns the change for a guest that isUnverified. others are not attempted if it fails.
 func (u *guestUpgrade) planVerification(others []*guestUpgrade) module.Change {
 	c := module.Change{
-		ID: u.verificationID(), Host: u.Node, Summary: "verify the unfinished upgrade of " + u.String(), Action: module.Update,
+		ID: u.verificationID(), Host: u.Node, Summary: "repair and verify the unfinished upgrade of " + u.String(), Action: module.Update,
 		Apply: func(ctx context.Context, t module.Target) error {
 			u.bind(t)
 			return u.stopIfFailed(u.finishEarlierUpgrade(ctx), others)

@@ -40,6 +40,8 @@ func (u *guestUpgrade) triage(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return u.giveUp(ctx, err)
+	case u.state.Hazard != nil:
+		return u.giveUp(ctx, u.state.Hazard)
 	case u.state.NeedsInstallation():
 		if err := u.requireSnapshots(ctx); patch.ReasonOf(err) == noSnapshot {
 			return u.giveUp(ctx, err)
@@ -65,6 +67,9 @@ func (u *guestUpgrade) concludeUnchanged(ctx context.Context) error {
 func (u *guestUpgrade) shortfall() *patch.Obstacle {
 	if u.deadRepository != nil {
 		return u.deadRepository
+	}
+	if u.state.Hazard != nil {
+		return u.state.Hazard
 	}
 	if err := u.state.Shortfall(); err != nil {
 		return obstacleOf(err)
@@ -96,7 +101,7 @@ func (u *guestUpgrade) upgradeAndDownloadAhead(ctx context.Context, queue []*gue
 	defer downloads.Wait()
 	defer cancel()
 	for _, next := range queue[:min(len(queue), downloadsAhead)] {
-		if next.isOpen() && !next.triedAhead && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 {
+		if next.isOpen() && !next.triedAhead && next.unread == nil && next.hasFreshLists() && len(next.state.Updates) > 0 && next.state.Hazard == nil {
 			next.triedAhead = true
 			next.bind(u.t)
 			downloads.Go(func() { _ = next.tryDownload(ahead) }) // The guest's own change tries again, and reports a failure.
@@ -159,7 +164,7 @@ func (u *guestUpgrade) prepare(ctx context.Context) error {
 	if u.state.Begun || !u.hasWork() {
 		return nil
 	}
-	return wait.InOrder(ctx, u.requireSnapshots, u.checkFirst, u.download, u.awaitIdle, u.askGates, u.checkVote, u.awaitIdle, u.awaitState, u.mayBegin)
+	return wait.InOrder(ctx, u.checkHazard, u.requireSnapshots, u.checkFirst, u.download, u.awaitIdle, u.askGates, u.checkVote, u.awaitIdle, u.awaitState, u.checkHazard, u.mayBegin)
 }
 
 func (u *guestUpgrade) hasFreshLists() bool {
@@ -200,13 +205,25 @@ func (u *guestUpgrade) change(ctx context.Context) error {
 
 // installAndVerify returns the obstacle if the package manager has refused, and the guest is healthy with its old packages.
 func (u *guestUpgrade) installAndVerify(ctx context.Context) (refused *patch.Obstacle, _ error) {
-	job, err := u.install(ctx)
+	if err := u.revealUpdates(ctx); err != nil {
+		return nil, err
+	}
+	if hazard := u.state.Hazard; hazard != nil { // Only an installation that has begun gets here with one.
+		if err := u.repairAndVerify(ctx); err != nil {
+			return nil, errors.Join(err, hazard)
+		}
+		return hazard, nil
+	}
+	job, err := u.install(ctx, patch.Start)
 	if err != nil {
 		return nil, err
 	}
 	refused, isRefused := errors.AsType[*patch.Obstacle](job.Failure)
-	if job.Failure != nil && !isRefused {
+	switch {
+	case job.Failure != nil && !isRefused:
 		return nil, job.Failure
+	case isRefused && !job.Begun: // Without a baseline, nothing was started.
+		return refused, nil
 	}
 	if err := u.verify(ctx, &job.Observation); err != nil {
 		return nil, errors.Join(err, job.Failure)
@@ -254,17 +271,13 @@ func (u *guestUpgrade) finishEarlierUpgrade(ctx context.Context) error {
 	case err != nil:
 	case u.state.Begun && u.isResumed():
 		ctx = module.Finishing(ctx)
-		_ = u.refreshLists(ctx) // The old lists may suffice to finish.
+		_ = u.refreshLists(ctx)                  // The old lists may suffice to finish.
 		if err := u.checkVote(ctx); err != nil { // The guest has not failed again, so it must not be rolled back.
 			return module.Untouched(err)
 		}
 		_, err = u.installAndVerify(ctx)
 	case u.state.Begun:
-		var job patch.Installation
-		if job, err = u.awaitInstallation(ctx); err == nil {
-			err = u.verify(ctx, &job.Observation)
-		}
-		u.done.verified = job.Changed
+		err = u.repairAndVerify(ctx)
 	default:
 		err = u.verify(ctx, nil)
 	}

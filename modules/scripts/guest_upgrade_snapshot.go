@@ -87,22 +87,25 @@ func (u *guestUpgrade) takeSnapshot(ctx context.Context) error {
 		_, err := u.ops.Snapshot(ctx, u.snapshotName(), "pxrun deletes this snapshot when it has verified the upgrade.", false)
 		return err
 	}
-	err := take()
-	if err != nil && u.deleteSnapshots(ctx) == nil { // A sync or a backup may have begun just before.
-		err = take()
+	for isRetry := false; ; isRetry = true { // A sync or a backup may have begun just before the first try.
+		err := take()
+		if err == nil {
+			u.attempt.ownSnapshot = u.mayRollBack()
+			return nil
+		}
+		if left := u.deleteSnapshots(ctx); left != nil || isRetry {
+			return errors.Join(&patch.Obstacle{Reason: snapshotFailed, Detail: "its snapshot has failed: " + err.Error()}, left)
+		}
 	}
-	if err != nil {
-		return errors.Join(&patch.Obstacle{Reason: snapshotFailed, Detail: "its snapshot has failed: " + err.Error()}, u.deleteSnapshots(ctx))
-	}
-	u.attempt.ownSnapshot = u.mayRollBack()
-	return nil
 }
 
 // deleteSnapshots deletes the snapshots of all runs.
 func (u *guestUpgrade) deleteSnapshots(ctx context.Context) error {
 	var d guest.Detail
+	var wasIdle bool
 	try := func() (err error) {
-		if err = u.awaitIdle(ctx); err == nil {
+		err = u.awaitIdle(ctx)
+		if wasIdle = err == nil; wasIdle {
 			d, err = u.ops.locate(ctx)
 		}
 		for _, name := range patchSnapshots(d.Snapshots) {
@@ -112,9 +115,12 @@ func (u *guestUpgrade) deleteSnapshots(ctx context.Context) error {
 		}
 		return err
 	}
-	if try() == nil {
+	switch err := try(); {
+	case err == nil:
 		u.Snapshots = nil
 		return nil
+	case !wasIdle: // The wait has had its time.
+		return err
 	}
 	// A sync or a backup may have begun just before. And a rollback may have removed the last snapshot of a replication job, which then
 	// needs this one until its next sync (pve-guest-common 6.0.2, AbstractConfig.pm, snapshot_delete).

@@ -2,7 +2,6 @@ package scripts
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,12 +14,6 @@ import (
 )
 
 // This file has the steps of a guest's upgrade. Package patch has their commands, and judges the answers.
-
-const (
-	installWithin = 4 * time.Hour
-	// silentWithin is how long an installation may keep the guest agent down.
-	silentWithin = time.Hour
-)
 
 func (u *guestUpgrade) readState(ctx context.Context) error {
 	return u.readStateBy(ctx, patch.Inspect())
@@ -80,7 +73,7 @@ func (u *guestUpgrade) tryDownload(ctx context.Context) error {
 	return err
 }
 
-// step runs Begin, Start or Finish of package patch.
+// step runs Begin, Start, Repair or Finish of package patch.
 func (u *guestUpgrade) step(ctx context.Context, c transport.Command) error {
 	return u.persist(ctx, "answers", func(ctx context.Context) error {
 		r, err := u.exec(ctx, c)
@@ -100,47 +93,6 @@ func (u *guestUpgrade) finish(ctx context.Context, isPatched bool) error {
 	return u.step(ctx, patch.Finish(refreshedBy, isPatched))
 }
 
-// install starts the installation, and waits for its end. It starts once more if that was killed, as by a backup that stops the guest.
-func (u *guestUpgrade) install(ctx context.Context) (job patch.Installation, err error) {
-	for range 2 {
-		err = u.step(ctx, patch.Start(rand.Text()))
-		if patch.ReasonOf(err) == patch.DiskFull && !job.Changed && !u.state.Begun { // It had no space for the baseline.
-			job.Failure = err
-			job.Observation, err = u.observe(ctx)
-			return job, err
-		}
-		if err == nil {
-			job, err = u.awaitInstallation(ctx)
-		}
-		if err != nil || !job.Lost {
-			break
-		}
-	}
-	return job, err
-}
-
-func (u *guestUpgrade) awaitInstallation(ctx context.Context) (job patch.Installation, _ error) {
-	isRunning, heard := errors.New("the installation is running; its output is in "+patch.LogFile+" in the guest"), u.elapsed()
-	err := u.poll(ctx, "has installed its updates", installWithin, func() (bool, error) {
-		r, err := u.exec(ctx, patch.Poll())
-		if err == nil {
-			job, err = patch.ParseInstallation(r)
-		}
-		if err == nil || errors.Is(err, errBusy) {
-			heard = u.elapsed()
-		}
-		if err == nil && !job.Ended {
-			err = isRunning
-		}
-		return !errors.Is(err, errNotRunning) && u.elapsed()-heard < silentWithin, err
-	})
-	u.notePackages(job.Observation)
-	if errors.Is(err, errNotRunning) {
-		err = fmt.Errorf("%w, and its installation may be unfinished", err)
-	}
-	return job, err
-}
-
 func (u *guestUpgrade) notePackages(o patch.Observation) {
 	if !o.Changed {
 		return
@@ -157,12 +109,17 @@ func (u *guestUpgrade) observe(ctx context.Context) (patch.Observation, error) {
 	return patch.ParseObservation(r)
 }
 
-// reboot sets mustStayUp instead if the guest could not start again.
+// reboot sets mustStayUp instead if the guest could not start again, or could not be verified.
 func (u *guestUpgrade) reboot(ctx context.Context) error {
-	if err := u.step(ctx, patch.Begin()); err != nil {
+	err := u.step(ctx, patch.Begin())
+	if failed, isReported := errors.AsType[*patch.StepError](err); isReported && failed.NoBaseline {
+		u.mustStayUp = "it could not be verified afterwards: " + err.Error()
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	_, err := u.ops.Reboot(ctx, answerWithin, false, false)
+	_, err = u.ops.Reboot(ctx, answerWithin, false, false)
 	if refusal, isRefused := errors.AsType[*module.Refusal](err); isRefused {
 		u.mustStayUp = refusal.Saw
 		return nil

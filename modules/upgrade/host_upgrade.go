@@ -18,7 +18,6 @@ import (
 	"github.com/pxrun/pxrun/internal/pve/patch"
 	"github.com/pxrun/pxrun/modules/internal/forecast"
 	"github.com/pxrun/pxrun/modules/internal/gates"
-	"github.com/pxrun/pxrun/modules/internal/members"
 )
 
 // This file plans the module host_upgrade. The first pass on a host refreshes its package lists, and the second has the installation
@@ -144,7 +143,7 @@ func (u *hostUpgrade) wasChangedEarlier() bool {
 
 // read sets state and apt. Its error is a *patch.Obstacle that refreshing the lists would not remove.
 func (u *hostUpgrade) read(ctx context.Context) error {
-	r, err := members.Try(ctx, u.t, u.host, patch.Inspect())
+	r, err := u.send(ctx, patch.Inspect())
 	if err != nil {
 		return &patch.Obstacle{Reason: hostUnreachable, Detail: "it cannot be reached: " + err.Error()}
 	}

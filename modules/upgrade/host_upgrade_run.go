@@ -63,7 +63,7 @@ func (u *hostUpgrade) refresh(ctx context.Context) error {
 		return err
 	}
 	err := u.await(ctx, "has refreshed its package lists", hostUnlocksWithin, func(ctx context.Context) error {
-		r, err := members.Try(ctx, u.t, u.host, patch.Refresh(u.t.Run()))
+		r, err := u.send(ctx, patch.Refresh(u.t.Run()))
 		if err == nil {
 			_, err = patch.ParseState(r, u.t.Run())
 		}
@@ -214,9 +214,15 @@ func (u *hostUpgrade) begin(ctx context.Context) error {
 	return nil
 }
 
+// send runs a command of package patch once.
+func (u *hostUpgrade) send(ctx context.Context, c transport.Command) (transport.Result, error) {
+	r, err := members.Try(ctx, u.t, u.host, c)
+	return r, patch.Abridge(err)
+}
+
 func (u *hostUpgrade) step(ctx context.Context, c transport.Command) error {
 	return u.await(ctx, "answers", hostAnswersWithin, func(ctx context.Context) error {
-		r, err := members.Try(ctx, u.t, u.host, c)
+		r, err := u.send(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -233,7 +239,7 @@ func (u *hostUpgrade) verify(ctx context.Context) error {
 	var watch patch.Watch
 	var seen patch.Observation
 	isHealthy := func(ctx context.Context) error {
-		r, err := members.Try(ctx, u.t, u.host, patch.Observe())
+		r, err := u.send(ctx, patch.Observe())
 		if err != nil {
 			return err
 		}

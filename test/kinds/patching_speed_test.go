@@ -46,7 +46,7 @@ systemctl daemon-reload && systemctl enable --now shop`
 	began := s.lab.Clock().Elapsed()
 	for b.Loop() {
 		version++
-		update := fmt.Sprint("base-files=", version)
+		update := fmt.Sprint("base-files=13.", version)
 		for i := range 100 {
 			system := fmt.Sprint("in", i)
 			require.NoError(b, s.lab.AddUpdates([]string{system}, update))

@@ -44,6 +44,7 @@ type controller struct {
 	n                 *night
 	user, site, state string
 	timer             bool
+	isPatient         bool               // the test limits the time of its commands itself
 	flags             []string           // of its ticks
 	onLine            func(string)       // sees the output of its processes; may be nil
 	on                *computer          // nil outside the cluster
@@ -112,7 +113,7 @@ func (c *controller) main(args []string, out io.Writer) int {
 	if c.adapt != nil {
 		c.adapt(&streams)
 	}
-	if !slices.Contains(args, "serve") {
+	if !slices.Contains(args, "serve") && !c.isPatient {
 		defer labkit.Limit(c.n.t)()
 	}
 	return judged.Main(c.n.t, args, streams, c.n.labs...)

@@ -20,14 +20,19 @@ import (
 
 type hostResults = map[string]module.PatchResult
 
-// withOtherHosts runs a test on a site without a cluster. Its hosts one, two and three have an update.
+// otherHostsToPatch makes a site without a cluster. Its hosts one, two and three have an update.
+func (n *night) otherHostsToPatch() {
+	hosts := []lab.HostSpec{{Name: "one", Address: subnet + "201"}, {Name: "two", Address: subnet + "202"}, {Name: "three", Address: subnet + "203"}}
+	for i := range hosts {
+		hosts[i].Updates = []string{"libc"}
+	}
+	n.site += n.addLab("host", hosts, nil)
+}
+
+// withOtherHosts runs a test with those hosts.
 func withOtherHosts(t *testing.T, test func(t *testing.T, n *night)) {
 	at(t, sunday, func(t *testing.T, n *night) {
-		hosts := []lab.HostSpec{{Name: "one", Address: subnet + "201"}, {Name: "two", Address: subnet + "202"}, {Name: "three", Address: subnet + "203"}}
-		for i := range hosts {
-			hosts[i].Updates = []string{"libc"}
-		}
-		n.site += n.addLab("host", hosts, nil)
+		n.otherHostsToPatch()
 		test(t, n)
 	})
 }

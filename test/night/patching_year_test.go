@@ -176,7 +176,7 @@ func (y *patchYear) playMonth(kind string) {
 	y.month++
 	y.counts["month: "+kind]++
 	_, _ = fmt.Fprintf(y.admin, "MONTH %d: %s, reboot %s, rollback within %s\n", y.month, kind, y.reboot, y.rollback)
-	version := fmt.Sprintf("100.%d", y.month)
+	version := fmt.Sprintf("13.%d", 100+y.month) // base-files stays within Debian 13
 	badUpdate := ""
 	if strings.HasPrefix(kind, "bad update") {
 		badUpdate = oneOf(y.random, "apt-broken", "service-loop", "service-broken")

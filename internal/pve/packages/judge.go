@@ -92,7 +92,7 @@ func (s State) kernel() Objections {
 // debianJump notices the next Debian whatever its repository is called: base-files carries the number of the release.
 func (s State) debianJump(l Limits) Objections {
 	c, ok := s.Upgrade.Find("base-files")
-	if !ok || !s.IsNode() && !l.SameRelease || c.From == "" || releaseOfBaseFiles(c.From) == releaseOfBaseFiles(c.To) {
+	if !ok || !s.IsNode() && !l.SameRelease || c.From == "" || ReleaseOfBaseFiles(c.From) == ReleaseOfBaseFiles(c.To) {
 		return nil
 	}
 	return Objections{{About: "release", Diagnosis: module.Diagnosis{
@@ -101,8 +101,8 @@ func (s State) debianJump(l Limits) Objections {
 	}}}
 }
 
-// releaseOfBaseFiles is the part of a version that no update within a release changes. Ubuntu 24.04 has 13ubuntu10, and 24.10 has 13.3ubuntu6.
-func releaseOfBaseFiles(version string) string {
+// ReleaseOfBaseFiles is the part of a version that no update within a release changes. Ubuntu 24.04 has 13ubuntu10, and 24.10 has 13.3ubuntu6.
+func ReleaseOfBaseFiles(version string) string {
 	if release, _, isUbuntu := strings.Cut(version, "ubuntu"); isUbuntu {
 		return release
 	}

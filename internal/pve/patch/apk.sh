@@ -15,6 +15,11 @@ apk_pending() {
   cat /etc/apk/world
 }
 
+apk_sizes() {
+  section old-sizes
+  sed -n 's/^I://p' /lib/apk/db/installed
+}
+
 # Some releases of apk 2 exit with 0 if a repository is missing, and 2.14.12 keeps lists that are younger than four hours.
 apk_refresh() {
   said=$(apk --no-progress --force-refresh update 2>&1)

@@ -13,21 +13,9 @@ import (
 func TestRealApkWithOpenRC(t *testing.T) {
 	for _, release := range []string{"apk2", "apk3"} {
 		t.Run(release, func(t *testing.T) {
-			recorded := func(name string) transport.Result {
-				text, err := os.ReadFile(filepath.Join("testdata", release, name+".txt"))
-				require.NoError(t, err)
-				return transport.Result{Stdout: text}
-			}
-			state := func(name string) State {
-				s, err := ParseState(recorded(name), "RUN")
-				require.NoError(t, err, name)
-				return s
-			}
-			installation := func(name string) Installation {
-				job, err := ParseInstallation(recorded(name))
-				require.NoError(t, err, name)
-				return job
-			}
+			recorded := func(name string) transport.Result { return recordedAnswer(t, release+"/"+name) }
+			state := func(name string) State { return recordedState(t, release+"/"+name) }
+			installation := func(name string) Installation { return recordedInstallation(t, release+"/"+name) }
 			update := func(name string) Package { return Package{Name: name, From: "1.0-r0", To: "1.1-r0"} }
 			updates := []Package{{Name: "libtool", To: "1.0-r0"}, update("tool")}
 			require.Equal(t, Pending{Updates: updates, Held: []Package{update("my-agent"), update("pinned")}}, state("refresh").Pending)
@@ -61,7 +49,7 @@ func TestRealApkWithOpenRC(t *testing.T) {
 }
 
 func FuzzAnswers(f *testing.F) {
-	names, err := filepath.Glob("testdata/apk*/*.txt")
+	names, err := filepath.Glob("testdata/*/*.txt")
 	require.NoError(f, err)
 	for _, name := range names {
 		text, err := os.ReadFile(name)

@@ -42,6 +42,7 @@ func aptPending(a answer, installed []entry) (p Pending, _ *Obstacle) {
 	}
 	unheld, failure := aptSimulation(a, "plan-unheld")
 	upgradable := aptUpgradable(a.sections["upgradable"])
+	hasHolds := slices.ContainsFunc(installed, func(e entry) bool { return e.isHeld })
 	for _, qualified := range plan.KeptBack {
 		name, _, _ := strings.Cut(qualified, ":")
 		update := upgradable[name]
@@ -53,8 +54,10 @@ func aptPending(a answer, installed []entry) (p Pending, _ *Obstacle) {
 			p.KeptBack = append(p.KeptBack, update)
 		case slices.Contains(unheld.KeptBack, qualified):
 			p.Phased = append(p.Phased, update)
-		default:
+		case hasHolds:
 			p.Held = append(p.Held, update)
+		default: // Only the older solver finds a way.
+			p.KeptBack = append(p.KeptBack, update)
 		}
 	}
 	return p, failure

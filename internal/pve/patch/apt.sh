@@ -20,14 +20,29 @@ apt_read() {
 
 apt_simulate() { apt_read apt-get -q -s --with-new-pkgs "$@" upgrade; }
 
+# The default solver of apt 3.1 and later takes no notice of --ignore-hold.
+apt_without_holds() { apt_simulate --ignore-hold -o APT::Solver=internal "$@"; }
+
 apt_pending() {
   plan=$(attempt plan apt_simulate)
   echo "$plan"
   case $plan in *" and 0 not upgraded"*) return ;; esac
-  attempt plan-all apt_simulate --ignore-hold -o APT::Get::Always-Include-Phased-Updates=true
-  attempt plan-unheld apt_simulate --ignore-hold
+  attempt plan-all apt_without_holds -o APT::Get::Always-Include-Phased-Updates=true
+  attempt plan-unheld apt_without_holds
   section upgradable
   apt_read apt list --upgradable 2>/dev/null
+}
+
+# shellcheck disable=SC2086 # names of packages have no spaces
+apt_sizes() {
+  names=$(echo "${plan-}" | sed -n 's/^Inst \([^ ]*\) .*/\1/p')
+  [ -n "$names" ] || return 0
+  section new-sizes
+  apt_read apt-cache show --no-all-versions $names 2>/dev/null | grep -E '^(Package: |Architecture: |Installed-Size: |$)'
+  section old-sizes
+  dpkg-query -W -f '${Package}:${Architecture} ${Installed-Size}\n' $names 2>/dev/null
+  section initramfs-builders
+  grep -ls update-initramfs /var/lib/dpkg/info/*.triggers /var/lib/dpkg/info/*.postinst
 }
 
 # A failed refresh also changes the date of the folder, and one without news does not.
@@ -51,11 +66,13 @@ apt_is_interrupted() { [ -n "$(ls /var/lib/dpkg/updates 2>/dev/null)" ] || apt_p
 # apt refuses even a download after an interrupted dpkg. The repair runs the packages' scripts, so it waits for the snapshot.
 apt_download() { apt_is_interrupted || apt_change --with-new-pkgs --download-only upgrade; }
 
+apt_repair() {
+  ! apt_is_interrupted || dpkg --force-confdef --force-confold --configure -a
+  ! apt_is_interrupted || apt_change --fix-broken --no-remove install
+}
+
 apt_install() {
-  if apt_is_interrupted; then
-    dpkg --force-confdef --force-confold --configure -a
-    ! apt_is_interrupted || apt_change --fix-broken --no-remove install
-  fi
+  apt_repair
   apt_change --with-new-pkgs upgrade
 }
 

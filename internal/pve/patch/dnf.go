@@ -32,20 +32,24 @@ func dnfPending(a answer, installed []entry) (p Pending, _ *Obstacle) {
 	if a.has("plan") && !a.succeeded("plan") && !strings.Contains(a.sections["plan"], "Operation aborted") {
 		return p, a.obstacle("plan", Unresolved)
 	}
+	const hasUpdates = "100"
+	if a.has("preferred") && !a.succeeded("preferred") && strings.TrimSpace(a.sections["preferred-exit"]) != hasUpdates {
+		return p, a.obstacle("preferred", Unresolved)
+	}
 	versions, security := versionsByName(installed), Names(dnfUpgrades(a.sections["security"]))
 	complete := func(update Package) Package {
 		update.From, update.Security = versions[update.Name], slices.Contains(security, update.Name)
 		return update
 	}
-	for _, update := range dnfTransaction(a.sections["plan"]) {
+	for _, update := range dnfInstalls(a.sections["plan"]) {
 		p.Updates = append(p.Updates, complete(update))
 	}
-	planned, unheld := Names(p.Updates), Names(dnfUpgrades(a.sections["unheld"]))
-	withoutHolds := Names(dnfTransaction(a.sections["plan-all"]))
+	planned, preferred := Names(p.Updates), dnfPreferred(a.sections["preferred"])
+	withoutHolds := Names(dnfInstalls(a.sections["plan-all"]))
 	for _, update := range dnfUpgrades(a.sections["upgradable"]) {
 		switch {
 		case slices.Contains(planned, update.Name):
-		case slices.Contains(unheld, update.Name) && !slices.Contains(withoutHolds, update.Name):
+		case slices.Contains(preferred, update.Name) && !slices.Contains(withoutHolds, update.Name):
 			p.KeptBack = append(p.KeptBack, complete(update))
 		default:
 			p.Held = append(p.Held, complete(update))
@@ -64,16 +68,29 @@ func dnfUpgrades(text string) (all []Package) {
 	return all
 }
 
-// dnfTransaction reads the rows "name arch version repository size unit" of the packages that dnf would install. dnf 4 wraps long rows.
-func dnfTransaction(text string) (all []Package) {
-	var installs bool
+// dnfPreferred reads the names in rows such as "glibc.x86_64 2.39-23.fc40 updates". They lack the updates that a hold or a priority hides.
+func dnfPreferred(text string) (names []string) {
+	for line := range strings.Lines(text) {
+		first, _, _ := strings.Cut(line, " ")
+		if name, _, isRow := strings.CutLast(first, "."); isRow {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func dnfInstalls(text string) []Package { return dnfTransaction(text, "Upgrading", "Installing") }
+
+// dnfTransaction reads the rows "name arch version repository size unit" below some headings of a simulation. dnf 4 wraps long rows.
+func dnfTransaction(text string, headings ...string) (all []Package) {
+	var isWanted bool
 	var row []string
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		switch {
 		case !strings.HasPrefix(line, " "):
-			installs, row = strings.HasPrefix(line, "Upgrading") || strings.HasPrefix(line, "Installing"), nil
-		case installs && len(f) > 0 && f[0] != "replacing":
+			isWanted, row = slices.ContainsFunc(headings, func(h string) bool { return strings.HasPrefix(line, h) }), nil
+		case isWanted && len(f) > 0 && f[0] != "replacing":
 			if row = append(row, f...); len(row) >= 6 {
 				all, row = append(all, Package{Name: row[0], To: strings.TrimPrefix(row[2], "0:")}), nil
 			}

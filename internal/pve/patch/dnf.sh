@@ -20,7 +20,8 @@ dnf_without_holds() { "$@" '--setopt=disable_excludes=all,*' --disableplugin=ver
 
 dnf_simulate() { dnf_read upgrade --assumeno --nobest "$@"; }
 
-dnf_reboot() { ! dnf_read needs-restarting -r 2>/dev/null | grep -q '^Reboot is required' || section reboot-flag; }
+# dnf 5 would load the file lists of the repositories, which are not in its cache.
+dnf_reboot() { attempt needs-restarting dnf_read '--disablerepo=*' needs-restarting -r; }
 
 dnf_pending() {
   dnf_reboot
@@ -29,10 +30,14 @@ dnf_pending() {
   echo "$all" | grep -q '^update ' || return 0
   unheld=$(attempt unheld dnf_upgrades)
   echo "$unheld"
+  attempt preferred dnf_read -q check-update # Unlike repoquery, it follows the repositories' priorities.
   attempt security dnf_upgrades --security
   attempt plan dnf_simulate
   [ "$(echo "$all" | grep '^update ')" = "$(echo "$unheld" | grep '^update ')" ] || attempt plan-all dnf_without_holds dnf_simulate
 }
+
+# rpm checks the space for its own files before it changes any.
+dnf_sizes() { :; }
 
 dnf_refresh() { dnf -y makecache --refresh '--setopt=*.skip_if_unavailable=0' && touch /var/cache/pxrun-refreshed; }
 

@@ -1,5 +1,6 @@
 # The steps of patching, for any package manager. $1 names the step. The other scripts come before this one.
-# Each of apt.sh, apk.sh and dnf.sh defines NAME_packages, NAME_lists, NAME_pending, NAME_refresh, NAME_download, NAME_install and NAME_clean.
+# Each of apt.sh, apk.sh and dnf.sh defines NAME_packages, NAME_lists, NAME_pending, NAME_sizes, NAME_refresh, NAME_download, NAME_install
+# and NAME_clean.
 unit=pxrun-upgrade
 # The services and packages before the installation. The file exists until the upgrade is verified.
 baseline=/var/lib/$unit
@@ -9,6 +10,7 @@ stamp=/run/$unit.refreshed
 log=/run/$unit.log
 result=/run/$unit.exit
 started=/run/$unit.started
+process=/run/$unit.pid
 
 section() { printf '\n@@pxrun %s\n' "$1"; }
 has() { command -v "$1" >/dev/null 2>&1; }
@@ -41,8 +43,16 @@ attempt() {
   return $status
 }
 
+# A systemd that hangs must not cost the rest of the answer.
+ask_systemd() {
+  TZ=UTC timeout 30 systemctl "$@" && return
+  answered=$?
+  [ $answered != 124 ] || echo "systemctl has not answered within 30 seconds" >&2
+  return $answered
+}
+
 show_units() {
-  TZ=UTC systemctl show -p Id,Names,LoadState,ActiveState,SubState,NRestarts,MainPID,InvocationID,UnitFileState,Type,TriggeredBy \
+  ask_systemd show -p Id,Names,LoadState,ActiveState,SubState,NRestarts,MainPID,InvocationID,UnitFileState,Type,TriggeredBy \
     -p WantedBy,ConditionResult,Job,ActiveEnterTimestamp -- "$@"
 }
 
@@ -98,7 +108,20 @@ show_state() {
   echo "$dates"
   attempt packages "${manager}_packages"
   [ -z "$dates" ] || "${manager}_pending" # Without lists, apk and dnf would write.
+  section os
+  cat /etc/os-release 2>/dev/null
   show_kernels
+}
+
+# systemd-boot keeps a copy of each kernel beside its entries.
+show_space() {
+  section free
+  for folder in /usr /opt /boot /boot/efi/loader/entries /efi/loader/entries; do
+    [ ! -d $folder ] || echo "$folder $(df -Pk $folder 2>&1 | tail -n 1)"
+  done
+  section boot-files
+  stat -c '%s %n' /boot/vmlinuz-* /boot/initrd.img-* /boot/initramfs-* 2>/dev/null
+  "${manager}_sizes"
 }
 
 show_health() {
@@ -133,24 +156,21 @@ begin() {
   : >>$log
 }
 
+# The process is asked first, because an update can leave systemd unreachable.
 installing() {
-  if [ $init = systemd ]; then
-    systemctl is-active --quiet $unit
-  else
-    grep -qsa $unit "/proc/$(cat /run/$unit.pid 2>/dev/null || echo 0)/cmdline"
-  fi
+  grep -qsaF /run/$unit.sh "/proc/$(cat $process 2>/dev/null || echo 0)/cmdline" || { [ $init = systemd ] && ask_systemd is-active --quiet $unit; }
 }
 
-# start TOKEN SCRIPT detaches the installation, because a child of the guest agent would die with the agent.
+# start TOKEN SCRIPT STEP detaches the installation, because a child of the guest agent would die with the agent.
 start() {
   if [ -e $result ] && installing; then sleep 1; fi # The last installation is just ending.
   if installing || [ "$(cat $started 2>/dev/null)" = "$1" ]; then return; fi
   begin && rm -f $result && printf '%s\n' "$2" >/run/$unit.sh || return
   if [ $init = systemd ]; then
-    systemd-run --quiet --collect --unit $unit --description $unit -- sh /run/$unit.sh install || return
+    systemd-run --quiet --collect --unit $unit --description $unit -- sh /run/$unit.sh "$3" || return
   else
-    setsid sh /run/$unit.sh install </dev/null >/dev/null 2>&1 &
-    echo $! >/run/$unit.pid
+    setsid sh /run/$unit.sh "$3" </dev/null >/dev/null 2>&1 &
+    echo $! >$process
   fi
   echo "$1" >$started
 }
@@ -176,6 +196,11 @@ echo "now=$(date +%s)"
 echo "refreshed=$(cat $stamp 2>/dev/null)"
 echo "patched=$(cat $patched 2>/dev/null)"
 [ ! -e $baseline ] || echo begun=yes
+[ ! -e $result ] || echo ended=yes
+# SELinux hides the programs that a domain may not run, but not their names.
+case $(cat /proc/self/attr/current 2>/dev/null) in
+*:virt_qemu_ga_t:*) echo confined= /usr/bin/dn[f] /usr/bin/apt-ge[t] ;;
+esac
 [ -n "$manager" ] || step=none
 [ -n "$init" ] || [ "$step" = status ] || step=none
 
@@ -189,20 +214,22 @@ status)
   ;;
 inspect | refresh)
   show_state
+  show_space
   show_outdated
   ;;
 download)
   attempt step "${manager}_download" || "${manager}_clean"
   ;;
 begin)
-  attempt step begin
+  attempt step begin || [ -e $baseline ] || section no-baseline
   ;;
 start)
-  attempt step start "$2" "$3"
+  attempt step start "$2" "$3" "${4:-install}" || [ -e $baseline ] || section no-baseline
   ;;
-install)
+install | repair)
   exec </dev/null >$log 2>&1
-  "${manager}_install"
+  echo $$ >$process
+  "${manager}_$step"
   echo "pxrun-exit=$?" >$result.new
   mv $result.new $result
   exit
@@ -212,7 +239,7 @@ poll)
     if [ -e $result ] || ! installing; then break; fi
     sleep 1
   done
-  if installing && [ ! -e $result ]; then
+  if [ ! -e $result ] && installing; then
     section running
   else
     show_health

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/pve"
 )
 
 // Manager names a package manager.
@@ -22,6 +23,12 @@ const (
 type manager struct {
 	installed func(text string) []entry
 	pending   func(a answer, installed []entry) (Pending, *Obstacle)
+	// nextRelease names the other release of the distribution that the pending packages belong to, or returns "".
+	nextRelease func(a answer, os pve.OSRelease, pending []Package) string
+	// demand is the space that updates need.
+	demand func(a answer, updates []Package) demand
+	// removesOldKernels is a command that frees space in /boot, or "".
+	removesOldKernels string
 	// complaints returns the errors in an output, or "".
 	complaints func(text string) string
 	// hiddenFailures are the words of a failed installation that exits with 0.
@@ -30,9 +37,16 @@ type manager struct {
 }
 
 var managers = map[Manager]manager{
-	Apt: {installed: aptInstalled, pending: aptPending, complaints: aptComplaints, knowsSecurity: true},
-	Apk: {installed: apkInstalled, pending: apkPending, complaints: apkComplaints},
-	Dnf: {installed: dnfInstalled, pending: dnfPending, complaints: dnfComplaints, knowsSecurity: true, hiddenFailures: dnfScriptFailures},
+	Apt: {
+		installed: aptInstalled, pending: aptPending, complaints: aptComplaints, knowsSecurity: true,
+		nextRelease: aptNextRelease, demand: aptDemand, removesOldKernels: "apt-get autoremove --purge",
+	},
+	Apk: {installed: apkInstalled, pending: apkPending, complaints: apkComplaints, nextRelease: apkNextRelease, demand: apkDemand},
+	Dnf: {
+		installed: dnfInstalled, pending: dnfPending, complaints: dnfComplaints, knowsSecurity: true, hiddenFailures: dnfScriptFailures,
+		nextRelease: dnfNextRelease, demand: dnfDemand,
+		removesOldKernels: "dnf remove $(dnf -q repoquery --installonly --latest-limit=-2)",
+	},
 }
 
 // entry is a package in the package database.

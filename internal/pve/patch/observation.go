@@ -34,11 +34,16 @@ func ParseObservation(r transport.Result) (Observation, error) {
 	return a.observation()
 }
 
+// observation also returns the packages if only the services cannot be read.
 func (a answer) observation() (Observation, error) {
-	for _, section := range []string{"services", "packages"} {
-		if !a.succeeded(section) {
-			return Observation{}, fmt.Errorf("the %s cannot be read: %s", section, a.complaint(section))
+	unread := func(section string) error {
+		if a.succeeded(section) {
+			return nil
 		}
+		return fmt.Errorf("the %s cannot be read: %s", section, a.complaint(section))
+	}
+	if err := unread("packages"); err != nil {
+		return Observation{}, err
 	}
 	installed := a.manager.installed(a.sections["packages"])
 	o := Observation{
@@ -50,7 +55,7 @@ func (a answer) observation() (Observation, error) {
 		o.Packages = difference(a.manager.installed(a.sections["before-packages"]), installed)
 		o.Changed = len(o.Packages) > 0
 	}
-	return o, nil
+	return o, unread("services")
 }
 
 // Installation is the progress of the detached installation.
@@ -67,7 +72,8 @@ type Installation struct {
 	Observation
 }
 
-// ParseInstallation reads the answer to Poll. After an error, poll again.
+// ParseInstallation reads the answer to Poll. After an error, poll again. Ended is then true if only the machine's health is unknown,
+// and Failure and Packages are set if the packages could be read.
 func ParseInstallation(r transport.Result) (Installation, error) {
 	a, err := parseAnswer(r, true)
 	if ReasonOf(err) != "" { // A program may be missing while its package is replaced.
@@ -77,8 +83,8 @@ func ParseInstallation(r transport.Result) (Installation, error) {
 		return Installation{}, err
 	}
 	o, err := a.observation()
-	if err != nil {
-		return Installation{}, err
+	if !a.succeeded("packages") {
+		return Installation{Ended: true}, err
 	}
 	exit := config.ParsePairs(a.sections["result"], "=")["pxrun-exit"]
 	job := Installation{Ended: true, Lost: exit == "", Observation: o}
@@ -94,5 +100,5 @@ func ParseInstallation(r transport.Result) (Installation, error) {
 	default:
 		job.Failure = a.obstacle("log", InstallRefused)
 	}
-	return job, nil
+	return job, err
 }

@@ -2,6 +2,7 @@ package patch
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/remote/transport"
@@ -20,6 +21,9 @@ const (
 	DownloadFailed   Reason = "download_failed"
 	KeptBack         Reason = "kept_back"
 	DiskFull         Reason = "disk_full"
+	OtherRelease     Reason = "other_release"
+	// Confined means that SELinux keeps the guest agent from the package manager.
+	Confined Reason = "selinux"
 	// Locked means that another program uses the package manager. Try again for some minutes before reporting it.
 	Locked Reason = "locked"
 	// Unresolved means that the package manager cannot say what it would install, as with unmet dependencies or without lists.
@@ -54,6 +58,16 @@ func ReasonOf(err error) Reason {
 
 var errNoShell = &Obstacle{NoManager, "it has no shell, and so none of apt, apk and dnf"}
 
+var errConfined = &Obstacle{
+	Confined, "SELinux does not let its guest agent run the package manager; to allow that, run in the VM: semanage permissive -a virt_qemu_ga_t",
+}
+
+// isConfined reports whether the command runs in the guest agent's SELinux domain, in a machine with a package manager.
+// A pattern that has matched no file is left as it is.
+func (a answer) isConfined() bool {
+	return slices.ContainsFunc(strings.Fields(a.facts["confined"]), func(file string) bool { return !strings.Contains(file, "[") })
+}
+
 // Explain takes the results of guest.Exec. It returns an *Obstacle if the guest cannot run a shell, and otherwise err.
 // NoAgent may pass, as during a boot or an update of the agent.
 func Explain(r transport.Result, err error) error {
@@ -74,8 +88,21 @@ func Explain(r transport.Result, err error) error {
 	case containsAny(said, "guest agent", "qga command", "qmp command 'guest-"):
 		return &Obstacle{NoAgent, "its guest agent does not answer: " + strings.TrimSpace(string(r.Stderr))}
 	}
-	return err
+	return Abridge(err)
 }
+
+// Abridge omits the script from an error that quotes a command of this package, so that the cause stays on its first line.
+func Abridge(err error) error {
+	if err == nil || !strings.Contains(err.Error(), script()) {
+		return err
+	}
+	return abridgedError{err}
+}
+
+type abridgedError struct{ error }
+
+func (e abridgedError) Error() string { return strings.ReplaceAll(e.error.Error(), script(), "…") }
+func (e abridgedError) Unwrap() error { return e.error }
 
 func containsAny(text string, parts ...string) bool {
 	for _, part := range parts {
@@ -101,6 +128,8 @@ func (a answer) obstacle(section string, reason Reason) *Obstacle {
 
 func (a answer) knownObstacle(section string) *Obstacle {
 	switch {
+	case a.isConfined() && strings.Contains(a.sections[section], "Permission denied"):
+		return errConfined
 	case containsAny(a.sections[section], "No space left on device", "Disk quota exceeded", "enough free space", "more space needed", "more space on the"):
 		return a.obstacleFor(section, DiskFull)
 	case containsAny(a.complaint(section), "Could not get lock", "Unable to lock database", "Failed to obtain rpm transaction lock"):

@@ -7,7 +7,9 @@
 //	Refresh   ParseState        refreshes the package lists, and then inspects
 //	Download  ParseDownload     fetches the archives
 //	Start     ParseStep         records the baseline, and detaches the installation
+//	Repair    ParseStep         the same for only the repair of an interrupted dpkg
 //	Poll      ParseInstallation waits up to ten seconds for its end
+//	Peek      HasEnded          asks only whether it has ended
 //	Observe   ParseObservation  reads the baseline and the present, for a Watch
 //	Finish    ParseStep         deletes the baseline and the archives, and writes the date
 //
@@ -102,8 +104,22 @@ func Start(token string) transport.Command {
 	return write(2*time.Minute, "start", "try-"+token, script())
 }
 
+// Repair is Start for a machine with apt, and only finishes what an interrupted dpkg has begun.
+func Repair(token string) transport.Command {
+	return write(2*time.Minute, "start", "try-"+token, script(), "repair")
+}
+
 // Poll waits up to ten seconds for the end of the installation. Send Start until it is answered, or Poll may find an older result.
 func Poll() transport.Command { return read("poll") }
+
+// Peek is for a machine that does not answer Poll. It asks neither the package manager nor the service manager.
+func Peek() transport.Command { return read("peek") }
+
+// HasEnded reports whether the answer to Peek shows that the installation has left its result.
+func HasEnded(r transport.Result) bool {
+	a, _ := parseAnswer(r, false) // An incomplete answer has no facts.
+	return a.facts["ended"] != ""
+}
 
 // Observe reads the baseline, the services, the packages and what needs a restart.
 func Observe() transport.Command { return read("observe") }
@@ -117,13 +133,22 @@ func Finish(run string, isPatched bool) transport.Command {
 	return write(5*time.Minute, "finish", run, "unpatched")
 }
 
-// ParseStep reads the answer to Begin, Start or Finish. A full disk is an *Obstacle.
+// StepError is a failure that the machine has reported for Begin, Start, Repair or Finish.
+type StepError struct {
+	Complaint string
+	// NoBaseline says that the baseline could not be recorded, so that nothing was started.
+	NoBaseline bool
+}
+
+func (e *StepError) Error() string { return e.Complaint }
+
+// ParseStep reads the answer to Begin, Start, Repair or Finish. A full disk is an *Obstacle, and most other failures a *StepError.
 func ParseStep(r transport.Result) error {
 	a, err := parseAnswer(r, true)
 	if err != nil || a.succeeded("step") {
 		return err
 	}
-	return cmp.Or(a.knownObstacle("step").orNil(), errors.New(a.complaint("step")))
+	return cmp.Or[error](a.knownObstacle("step").orNil(), &StepError{a.complaint("step"), a.has("no-baseline")})
 }
 
 // ParseDownload reads the answer to Download. A failed download is an *Obstacle.
@@ -158,10 +183,13 @@ func parseAnswer(r transport.Result, needsServices bool) (answer, error) {
 	}
 	a.facts = config.ParsePairs(a.sections["facts"], "=")
 	var known bool
-	if a.manager, known = managers[Manager(a.facts["manager"])]; !known {
+	a.manager, known = managers[Manager(a.facts["manager"])]
+	switch lacksInit := needsServices && a.facts["init"] == ""; {
+	case (!known || lacksInit) && a.isConfined():
+		return a, errConfined
+	case !known:
 		return a, &Obstacle{NoManager, "it has none of apt, apk and dnf"}
-	}
-	if needsServices && a.facts["init"] == "" {
+	case lacksInit:
 		return a, &Obstacle{NoServiceManager, "it runs neither systemd nor OpenRC, so its services cannot be verified"}
 	}
 	return a, nil

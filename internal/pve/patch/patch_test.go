@@ -86,6 +86,13 @@ func TestAGuestThatCannotRunAShellHasAReason(t *testing.T) {
 	require.NoError(t, Explain(transport.Result{Exit: 1, Stderr: []byte("the shop has been disabled")}, nil))
 }
 
+func TestAnErrorNamesItsCauseAndNotTheScript(t *testing.T) {
+	late := &transport.TimeoutError{Host: "pve1", Command: Poll().String(), After: Poll().Timeout}
+	err := Explain(transport.Result{}, late)
+	require.ErrorIs(t, err, late)
+	require.NotContains(t, err.Error(), "\n")
+}
+
 func TestAnInstallationIsJudgedByItsResultAndTheDatabase(t *testing.T) {
 	const old, next = "app all 1 install ok installed", "app all 2 install ok installed"
 	for name, c := range map[string]struct {

@@ -14,6 +14,9 @@ func (s State) Remarks() (details []string) {
 	if s.NeedsReboot {
 		list("needs a reboot", []string{s.RebootCause})
 	}
+	if s.RebootUnknown {
+		details = append(details, "unknown whether it needs a reboot (dnf needs-restarting has failed)")
+	}
 	list("outdated until a restart", s.Outdated)
 	if s.OutdatedUnknown {
 		details = append(details, "unknown whether processes need a restart")

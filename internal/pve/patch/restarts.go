@@ -19,6 +19,8 @@ type Restarts struct {
 	// NeedsReboot follows the distribution's flag, or a newer kernel outside a container. RebootCause is a clause that says which.
 	NeedsReboot bool
 	RebootCause string
+	// RebootUnknown says that dnf could not tell whether it needs a reboot, as without its plugin needs-restarting.
+	RebootUnknown bool
 	// Outdated are the services, or else the programs, whose processes map a replaced file.
 	Outdated []string
 	// OutdatedUnknown says that some processes could not be read, so that Outdated may be incomplete.
@@ -26,13 +28,15 @@ type Restarts struct {
 }
 
 func (a answer) restarts() (r Restarts) {
+	dnfSays := a.sections["needs-restarting"]
 	if kernel := a.newKernel(); kernel != "" {
 		r.RebootCause = "the kernel " + kernel + " is not yet running"
-	} else if a.has("reboot-flag") {
+	} else if a.has("reboot-flag") || strings.Contains(dnfSays, "Reboot is required") {
 		names := lists.SortedSet(strings.Fields(a.sections["reboot-flag"]))
 		r.RebootCause = "a reboot is requested by " + cmp.Or(humanize.Few(names, 3), "an update")
 	}
 	r.NeedsReboot = r.RebootCause != ""
+	r.RebootUnknown = !r.NeedsReboot && a.has("needs-restarting") && !a.succeeded("needs-restarting")
 	r.Outdated, r.OutdatedUnknown = a.outdated()
 	return r
 }

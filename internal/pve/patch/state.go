@@ -53,6 +53,9 @@ type State struct {
 	Pending
 	// Unreadable says why Pending is unknown, or is nil. A machine without package lists is unreadable.
 	Unreadable *Obstacle
+	// Hazard says why the updates must not be installed, or is nil: they belong to another release, or do not fit.
+	// Status does not check the space.
+	Hazard *Obstacle
 	// KnowsSecurity is false if the package manager does not mark security updates.
 	KnowsSecurity bool
 	// ListAge is the age of the package lists, by the machine's clock. HasLists is false if they were never fetched.
@@ -117,6 +120,7 @@ func (a answer) state(run string) State {
 	default:
 		p, failure := a.manager.pending(a, installed)
 		s.Pending, s.Unreadable = Pending{sorted(p.Updates), sorted(p.Held), sorted(p.Phased), sorted(p.KeptBack)}, failure
+		s.Hazard = cmp.Or(a.otherRelease(s.Pending), a.lackOfSpace(s.Updates))
 	}
 	refreshedBy, failure, _ := strings.Cut(a.facts["refreshed"], " ")
 	s.AwaitsRefresh = run == "" || refreshedBy != run
