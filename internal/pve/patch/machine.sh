@@ -45,7 +45,7 @@ attempt() {
 
 # A systemd that hangs must not cost the rest of the answer.
 ask_systemd() {
-  TZ=UTC timeout 30 systemctl "$@" && return
+  TZ=UTC timeout -k 5 30 systemctl "$@" && return
   answered=$?
   [ $answered != 124 ] || echo "systemctl has not answered within 30 seconds" >&2
   return $answered
