@@ -44,7 +44,8 @@ func control(env Environment) []Func {
 		{
 			Name: "parallel", Doc: "Calls a function for each item of a list in parallel, and waits for all calls. " +
 				"Only one call executes Lua code at a time. While a call waits for a host, another call can change a shared variable. " +
-				"After an error, no new calls start.",
+				"After an error, no new calls start. In a runbook, a server's `shutdown` with running clients, or a `start` with an offline storage, " +
+				"lets other calls go first.",
 			Params: []Param{
 				{Name: "items", Type: typeList, Doc: "the items to process, such as hosts()"},
 				{Name: "fn", Type: typeFunction, Doc: "called with an item and its index; only the first return value is kept"},
@@ -159,7 +160,16 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 	var workers sync.WaitGroup
 	var failed, cause error
 	next, first := 0, n
-	for range min(limit, n) {
+	p := &slots{changed: sync.NewCond(s.turn), limit: limit}
+	if n > 1 {
+		s.order.slots = p
+	}
+	mayBegin := func() bool { return next < n && failed == nil && s.meter.over == nil }
+	p.addWorker = func() {
+		if !mayBegin() {
+			return
+		}
+		p.busy++
 		thread, cancel := l.NewThread()
 		cancel()
 		thread.SetContext(s.meter)
@@ -171,14 +181,19 @@ func (s *session) each(l *lua.LState, n, limit int, f func(thread *lua.LState, i
 			s.turn.Lock()
 			defer s.turn.Unlock()
 			defer s.order.leave(thread)
-			for next < n && failed == nil && s.meter.over == nil {
+			defer p.release()
+			for mayBegin() {
 				i := next
 				next++
 				if err := f(thread, i); err != nil && i < first {
 					failed, first, cause = err, i, s.cause
 				}
+				p.finished = true
 			}
 		})
+	}
+	for range min(limit, n) {
+		p.addWorker()
 	}
 	s.turn.Unlock()
 	workers.Wait()

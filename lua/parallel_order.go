@@ -18,6 +18,7 @@ type itemOrder struct {
 	// thread has an item, and replay.Unordered (last) for an operation that was not recorded.
 	positions map[*lua.LState]int
 	moved     *sync.Cond
+	slots     *slots // nil for a single item
 
 	// setByWait has the slots that the running wait of each thread has set; see parallel_sharing.go. recordSharing notes in the
 	// journal that another thread has read one.

@@ -169,6 +169,9 @@ func (s *session) recordCall(l *lua.LState, f *Func, name string, args []Value, 
 		s.raise(l, name, err)
 	}
 
+	if actsOnGuest {
+		f = s.withGiveWay(l, f)
+	}
 	results, err := s.callFunc(l, f, name, args, call)
 	s.must(l, s.meter.over) // The whole script may have been ended meanwhile, for example by a limit.
 	if call.Postponed && err == nil {

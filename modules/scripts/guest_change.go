@@ -112,6 +112,7 @@ func (g *scriptGuest) change(ctx context.Context, task guestTask) (bool, error) 
 			return false, err
 		}
 	}
+	g.awaitOtherItems(ctx, task.Operation, d)
 	changed, err := g.c.perform(ctx, d.Node, fmt.Sprintf("%s-%d", task.name, g.id), func(ctx context.Context) (*guestChange, error) {
 		return g.plan(ctx, task)
 	})
