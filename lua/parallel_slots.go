@@ -10,7 +10,7 @@ import (
 // An item of parallel() may need other items to finish first: a server stops after its clients. It then gives way, and does not
 // count toward the limit meanwhile. Otherwise the items that it waits for might never begin.
 
-// slots limits the items of a parallel() that are at work. It is guarded by session.turn.
+// slots limits the items of a parallel() that run at once. It is guarded by session.turn.
 type slots struct {
 	changed *sync.Cond
 	limit   int
