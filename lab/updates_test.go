@@ -45,7 +45,7 @@ func TestUpgradeOfEachRelease(t *testing.T) {
 		newer                            int
 	}{
 		{"9.1.8", "9.2.2", "6.17.4-1-pve", "6.17.2-1-pve", "15 upgraded", 16}, {"8.4.1", "8.4.14", "6.8.12-13-pve", "6.8.12-9-pve", "14 upgraded", 15},
-		{"9.2.11", "9.3.2", "7.0.14-30-pve", "7.0.14-14-pve", "13 upgraded", 14},
+		{"9.2.11", "9.3.2", "7.0.14-30-pve", "7.0.14-14-pve", "14 upgraded", 15},
 	} {
 		t.Run(c.pve, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
