@@ -73,7 +73,8 @@ type Param struct {
 	Fields []Param
 	Open   bool
 
-	isFilter bool // see checkFilter
+	// checkSelection judges a table that selects hosts or guests, as it is written and after its conversion.
+	checkSelection func(s *session, written lua.LValue, converted map[string]Value) error
 }
 
 // The types. Any other name is that of a class.
@@ -240,8 +241,8 @@ func (s *session) arguments(l *lua.LState, f *Func, class string) ([]Value, erro
 		if err == nil {
 			v, err = p.convert(v)
 		}
-		if filter, _ := v.(map[string]Value); err == nil && p.isFilter {
-			err = s.checkFilter(l.Get(first+i), filter)
+		if filter, _ := v.(map[string]Value); err == nil && p.checkSelection != nil {
+			err = p.checkSelection(s, l.Get(first+i), filter)
 		}
 		if err != nil {
 			return nil, argumentError(i, p, err)

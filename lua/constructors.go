@@ -141,7 +141,7 @@ func (c *constructor) addField(l *lua.LState, key, value lua.LValue) {
 	if name, ok := key.(lua.LString); ok {
 		c.table.RawSetString(string(name), value) // the memory cost of the enclosing block includes this field
 		if value == lua.LNil {
-			c.session.lastNilField = nilField{c.table, string(name)}
+			c.session.nilFields.add(c.table, string(name))
 		}
 		return
 	}

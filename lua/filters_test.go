@@ -1,6 +1,7 @@
 package lua_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/pxrun/pxrun/lua"
@@ -44,5 +45,23 @@ func TestOrdinaryFiltersSelect(t *testing.T) {
 		result, err := in(t, env, `local c, args = cluster(), {} return #`+call)
 		require.NoError(t, err, call)
 		assert.Equal(t, list(want), result.Values, call)
+	}
+}
+
+func TestAMissingValueDoesNotWidenATask(t *testing.T) {
+	for arguments, want := range map[string]int{
+		`{hosts = args.host, name = args.name}`: 0,
+		`{hosts = "pve1", name = args.name}`:    1,
+		`{name = "chrony"}`:                     1,
+	} {
+		env, _ := world()
+		tasks := 0
+		env.Task = func(context.Context, string, map[string]lua.Value) (map[string]lua.Value, error) {
+			tasks++
+			return map[string]lua.Value{}, nil
+		}
+		_, err := in(t, env, `local args = {} task("service", `+arguments+`)`)
+		assert.Equal(t, want == 0, err != nil, "%s: %v", arguments, err)
+		assert.Equal(t, want, tasks, arguments)
 	}
 }

@@ -135,7 +135,7 @@ func (s *session) receiver(v lua.LValue, class string) (Value, bool) {
 func clusterGuests() Func {
 	return Func{
 		Name: "guests", Doc: "The VMs and containers, sorted by ID.",
-		Params: []Param{{Name: "filter", Type: typeTable, Optional: true, isFilter: true, Doc: filterDoc, Fields: []Param{
+		Params: []Param{{Name: "filter", Type: typeTable, Optional: true, checkSelection: (*session).checkFilter, Doc: filterDoc, Fields: []Param{
 			{Name: "name", Type: typeText, Optional: true, Doc: "a name, or a pattern with * and ?"},
 			{Name: "kind", Type: typeText, Optional: true, Doc: `"vm" or "ct"`},
 			{Name: "node", Type: typeText + "|host", Optional: true, Doc: "the guest's node"},

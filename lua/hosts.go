@@ -33,7 +33,7 @@ func sites(env Environment) []Func {
 		{
 			Name: "hosts", Doc: "The site's hosts, in the order of their declaration. " +
 				"In the script of a `runbook` block, the list has only that runbook's hosts, unless you filter by name or cluster.",
-			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, isFilter: true, Doc: filterDoc, Fields: []Param{
+			Params: []Param{{Name: "filter", Type: typeTable, Optional: true, checkSelection: (*session).checkFilter, Doc: filterDoc, Fields: []Param{
 				{Name: "name", Type: typeText + "|host", Optional: true, Doc: "a host, a name, or a pattern with * and ?"},
 				{Name: "group", Type: typeText, Optional: true, Doc: "a group that the host is in"},
 				{Name: "cluster", Type: typeText, Optional: true, Doc: "the cluster that the host belongs to"},

@@ -24,7 +24,7 @@ func performing(env Environment) []Func {
 				"pxrun plans, applies and verifies the task. Only available in runbooks.",
 			Params: []Param{
 				{Name: "module", Type: typeText, Doc: "the module, such as \"service\", or a runbook, such as \"rolling_upgrade\""},
-				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, Doc: "the task's arguments, named as in HCL. " +
+				{Name: "args", Type: typeTable, Optional: true, Default: map[string]Value{}, checkSelection: (*session).checkHosts, Doc: "the task's arguments, named as in HCL. " +
 					"A block is a table, and repeated blocks are a list. " +
 					"`hosts` lists hosts or their names, and defaults to all nodes of the cluster"},
 			},

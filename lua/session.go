@@ -86,7 +86,7 @@ type session struct {
 	yielded   []string // globals of the API that the script uses for itself
 	uses      map[string]nameUse
 
-	lastNilField nilField // see checkFilter
+	nilFields nilFields // see checkFilter
 
 	preview  *preview.Tracker // nil unless changes are only planned
 	unread   map[*lua.LTable]placeholder
