@@ -76,7 +76,7 @@ func (a *app) listPending(ctx context.Context, o runOptions) error {
 	if !o.network.lab && len(store.PendingInScope(all)) < len(all) {
 		a.note("Other sites have temporary changes in place. To list them, run this command outside a site's folder, without -i.")
 	}
-	ignored, err := a.controller(o.network).IgnoredGuests(ctx, o.request(a))
+	ignored, err := a.controller(o.network).IgnoredGuests(ctx, store, o.request(a))
 	if err != nil {
 		a.note(err.Error())
 	}

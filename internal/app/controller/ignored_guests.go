@@ -13,6 +13,7 @@ import (
 	"github.com/pxrun/pxrun/internal/app/summary"
 	"github.com/pxrun/pxrun/internal/base/lists"
 	"github.com/pxrun/pxrun/internal/base/wait"
+	"github.com/pxrun/pxrun/internal/plan/asfound"
 	"github.com/pxrun/pxrun/internal/pve"
 	"github.com/pxrun/pxrun/internal/pve/handback"
 	"github.com/pxrun/pxrun/internal/pve/health"
@@ -48,11 +49,32 @@ func (m *Monitor) findIgnoredGuests(ctx context.Context, s *monitoredSite, snaps
 	return found
 }
 
-// IgnoredGuests lists these guests like the pending undos of journals. It needs a site in r.
-func (c *Controller) IgnoredGuests(ctx context.Context, r Request) (pending []event.Pending, err error) {
-	if len(r.Files) == 0 {
-		return nil, nil
+// wasKilledRecently reports whether a run may have left such a guest.
+func (c *Controller) wasKilledRecently(run journal.Info) bool {
+	return run.State == journal.Interrupted && c.Now().Sub(run.Created) < asfound.Relevance
+}
+
+// IgnoredGuests lists these guests like the pending undos of journals. Without a site in r, it asks the sites of killed runs.
+func (c *Controller) IgnoredGuests(ctx context.Context, store *journal.Store, r Request) (pending []event.Pending, failed error) {
+	if len(r.Files) > 0 {
+		return c.ignoredGuestsOfSite(ctx, r)
 	}
+	store = c.ScopeUndos(store, r)
+	runs, failed := store.List()
+	var parts []siteUndos
+	for _, run := range runs {
+		if c.wasKilledRecently(run) && store.InScope(run.ID) && !run.OldLab {
+			parts = addSiteUndos(parts, r, run)
+		}
+	}
+	for _, part := range lists.Filter(parts, func(p siteUndos) bool { return len(p.site.Files) > 0 }) {
+		found, err := c.ignoredGuestsOfSite(ctx, r.withRecordedSite(part.site))
+		pending, failed = append(pending, found...), errors.Join(failed, err)
+	}
+	return pending, failed
+}
+
+func (c *Controller) ignoredGuestsOfSite(ctx context.Context, r Request) (pending []event.Pending, err error) {
 	err = c.withConnectedSite(ctx, r, func(s *session) error {
 		ignored, err := s.readIgnoredGuests(ctx, func(string) bool { return true })
 		for _, g := range lists.Filter(ignored, func(g handback.Ignored) bool { return !g.Busy }) {

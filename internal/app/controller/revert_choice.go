@@ -200,7 +200,7 @@ func (c *Controller) groupUndosBySite(
 	}
 	for _, run := range runs {
 		isRecent := run.Ended != nil && c.Now().Sub(run.Ended.At) < asfound.Relevance
-		wasKilled := run.State == journal.Interrupted && c.Now().Sub(run.Created) < asfound.Relevance && store.InScope(run.ID)
+		wasKilled := c.wasKilledRecently(run) && store.InScope(run.ID)
 		if selection.All && !siteGiven && (wasKilled || isRecent && mayHaveLeftGuestsDown(run)) && len(run.Files) > 0 && !run.OldLab && (run.Lab || !req.Lab) {
 			parts = addSiteUndos(parts, req, run)
 		}

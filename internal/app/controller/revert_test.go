@@ -2,6 +2,7 @@ package controller
 
 import (
 	"testing"
+	"time"
 
 	"github.com/pxrun/pxrun/engine/event"
 	"github.com/pxrun/pxrun/internal/app/journal"
@@ -9,7 +10,7 @@ import (
 )
 
 func TestReleaseConnectsAsTheRunsDid(t *testing.T) {
-	store, c := &journal.Store{Dir: t.TempDir()}, &Controller{}
+	store, c := &journal.Store{Dir: t.TempDir()}, &Controller{Now: time.Now}
 	files := []string{t.TempDir()}
 	var left []event.Pending
 	for _, lab := range []bool{false, true} {
