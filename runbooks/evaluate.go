@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/pxrun/pxrun/internal/base/diag"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function"
 )
@@ -33,15 +34,18 @@ type evaluator struct {
 
 // functions are those for the expressions of a file.
 func (l *loader) functions(filename string) map[string]function.Function {
-	dir := filepath.Dir(l.src.open(filename))
-	all, ok := l.functionsIn[dir]
-	if !ok {
-		around := l.around
-		around.library = l.libraries.byFile[filename]
-		all = around.in(dir)
-		all[factsName] = factsFunc
-		l.functionsIn[dir] = all
+	if all, ok := l.functionsIn[filename]; ok {
+		return all
 	}
+	around, file := l.around, l.src.open(filename)
+	around.library, around.isPrivate = l.libraries.byFile[filename], secret.HasPrivateMode(file)
+	shared := fmt.Sprintf("%s/ %t", filepath.Dir(file), around.isPrivate) // The files of a folder share their functions.
+	all, ok := l.functionsIn[shared]
+	if !ok {
+		all = around.in(filepath.Dir(file))
+		all[factsName] = factsFunc
+	}
+	l.functionsIn[shared], l.functionsIn[filename] = all, all
 	return all
 }
 

@@ -83,14 +83,18 @@ type surroundings struct {
 	secrets *secret.Redactor
 	// library limits the functions to its files; nil for the site.
 	library *library.Library
+	// isPrivate says that the file with the expressions has a private mode: see secret.HasPrivateMode.
+	isPrivate bool
 }
 
 // in returns all functions for the expressions of a file in a folder, to which relative paths refer.
 func (s surroundings) in(dir string) map[string]function.Function {
 	all := maps.Clone(pureFunctions)
-	files := fileReader{dir: dir, home: s.home, seen: s.seen, library: s.library, secrets: s.secrets}
-	sums := files
-	sums.secrets = nil // a checksum is not the text of a private file
+	files := fileReader{dir: dir, home: s.home, seen: s.seen, library: s.library}
+	sums := files // A checksum is not the text of a private file.
+	if !s.isPrivate {
+		files.secrets = s.secrets
+	}
 	all["abspath"] = pathFunc(files.absolute)
 	all["pathexpand"] = pathFunc(files.expand)
 	all["file"] = files.fileFunc()

@@ -88,7 +88,7 @@ type fileReader struct {
 	dir, home string
 	seen      *filesSeen
 	library   *library.Library // nil for the site
-	secrets   *secret.Redactor // may be nil
+	secrets   *secret.Redactor // learns the texts of private files; may be nil
 }
 
 func pathFunc(do func(string) string) function.Function {
@@ -137,8 +137,14 @@ func (r fileReader) read(p string, decode func([]byte) ([]byte, error)) (string,
 	if text, err = decode(text); err != nil {
 		return "", fmt.Errorf("%q: %w. To copy a file unchanged, use the \"source\" argument in a file task", name, err)
 	}
-	r.secrets.AddPrivateFile(name, string(text))
+	r.notePrivate(name, string(text))
 	return string(text), nil
+}
+
+func (r fileReader) notePrivate(name, text string) {
+	if r.secrets != nil && secret.IsPrivateFile(name, r.dir+"/") {
+		r.secrets.AddPrivateFile(name, text)
+	}
 }
 
 func readText(name string) ([]byte, error) {
@@ -229,7 +235,7 @@ func (r fileReader) templateFunc(b *budget.Budget, functions func() map[string]f
 			if err == nil && secret.Is(args[1]) {
 				v = v.Mark(secret.Mark)
 			} else if err == nil && v.IsKnown() && !v.IsMarked() {
-				r.secrets.AddPrivateFile(r.locate(args[0].AsString()), v.AsString())
+				r.notePrivate(r.locate(args[0].AsString()), v.AsString())
 			}
 			return v, err
 		},

@@ -3,6 +3,7 @@ package runbooks
 import (
 	"path/filepath"
 
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/library"
 	"github.com/zclconf/go-cty/cty/function"
 )
@@ -27,7 +28,7 @@ func (d *Document) BindScript(args any, script string, lib *library.Library) {
 	}
 	if template, ok := args.(functionUser); ok {
 		environment := d.around // what functions such as file() and env() may read
-		environment.library = lib
+		environment.library, environment.isPrivate = lib, secret.HasPrivateMode(script)
 		template.UseFunctions(environment.in(filepath.Dir(script)))
 	}
 }

@@ -183,6 +183,9 @@ func (a fileArgs) check(ctx context.Context, t module.Target, want content) erro
 	if err != nil {
 		return err
 	}
+	if a.mustStayPrivate(want) { // A validator quotes the line that it rejects.
+		t.Output().Secrets().AddPrivateFile(want.privateSource, string(text))
+	}
 	return edit{path: a.Path, validate: placeholder.Replace(a.Validator)}.check(ctx, t, string(text))
 }
 

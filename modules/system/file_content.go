@@ -39,7 +39,7 @@ func (a fileArgs) content() (content, error) {
 		return content{}, fmt.Errorf("source: %s is not a directory", a.Source)
 	case a.Source != "":
 		c, err := localContent(string(a.Source))
-		if secret.IsPrivateFile(string(a.Source)) {
+		if secret.IsPrivateFile(string(a.Source), a.RunbookFile) {
 			c.privateSource = string(a.Source)
 		}
 		return c, err

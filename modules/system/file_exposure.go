@@ -29,7 +29,7 @@ func (c content) classified(t module.Target) content {
 // contains a secret does not count, because a weak password may be an ordinary word.
 func isKnownSecret(t module.Target, text string) bool {
 	secrets, core := t.Output().Secrets(), strings.TrimSpace(text)
-	if secrets == nil || core == "" {
+	if secrets == nil || core == "" || secrets.PrivateFileIn(text) != "" { // A private file's copy needs a stated mode instead.
 		return false
 	}
 	return core != secret.Masked && secrets.Redact(core) == secret.Masked || slices.ContainsFunc(secrets.Files(), func(path string) bool {

@@ -17,18 +17,20 @@ func (a *fileArgs) UseRunbookFile(path string) { a.RunbookFile = path }
 // UseRunbookFile receives the path of the file that has the task.
 func (a *templateArgs) UseRunbookFile(path string) { a.RunbookFile = path }
 
+// UseRunbookFile receives the path of the file that has the task.
+func (a *scriptArgs) UseRunbookFile(path string) { a.RunbookFile = path }
+
 // privateOrigin returns the private local file from which the argument "content" was made, or "".
 func (a fileArgs) privateOrigin(t module.Target) string {
-	if secret.IsPrivateFile(a.Template) {
+	if secret.IsPrivateFile(a.Template, a.RunbookFile) {
 		return a.Template
 	}
 	return t.Output().Secrets().PrivateFileIn(a.Content.Reveal())
 }
 
-// mustStayPrivate reports whether a copy may be public only by the admin's choice. If the runbook is private too, as after a
-// checkout with the umask 077, the mode of the source says nothing about its copy.
+// mustStayPrivate reports whether a copy may be public only by the admin's choice.
 func (a fileArgs) mustStayPrivate(want content) bool {
-	return want.privateSource != "" && !secret.IsPrivateFile(a.RunbookFile)
+	return want.privateSource != "" && !secret.HasPrivateMode(a.RunbookFile)
 }
 
 // refusePublicCopy refuses to create a file that every user could read from a private source. It does not choose 0600 instead,

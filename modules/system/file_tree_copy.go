@@ -59,6 +59,9 @@ func (a fileArgs) below(name, kind string) fileArgs {
 func (a fileArgs) readSource() (entries []*treeEntry, err error) {
 	top := filepath.Clean(string(a.Source)) + "/"
 	privateBy := map[string]string{} // for each path, itself or a directory above it that keeps other users out
+	if above := filepath.Dir(filepath.Clean(top)); secret.IsPrivateFile(filepath.Clean(top), a.RunbookFile) {
+		privateBy[above] = filepath.Clean(top)
+	}
 	err = filepath.Walk(top, func(local string, info fs.FileInfo, err error) error {
 		if err != nil {
 			return err

@@ -14,7 +14,7 @@ func (a lineArgs) addedContent(t module.Target) content {
 		return content{}
 	}
 	text := a.Line.Reveal() + a.Block.Reveal() + a.Replace.Reveal()
-	isSecret := a.Line.Sensitive() || a.Block.Sensitive() || a.Replace.Sensitive()
+	isSecret := a.Line.Sensitive() || a.Block.Sensitive() || a.Replace.Sensitive() || t.Output().Secrets().PrivateFileIn(text) != ""
 	return content{given: text != "", secret: isSecret, text: []byte(text)}.classified(t)
 }
 

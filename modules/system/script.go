@@ -37,6 +37,8 @@ type scriptArgs struct {
 	User        string            `hcl:"user,optional" json:",omitzero" doc:"The user to run as (default: the same as for other tasks)."`
 	guards
 	conditions
+
+	RunbookFile string `hcl:"-" json:"-"`
 }
 
 // Traits implements traits.Declarer.
@@ -154,7 +156,7 @@ func (a scriptArgs) shown(script []byte) string {
 		return ""
 	case a.Content.Sensitive():
 		return "run " + a.name() + how
-	case secret.IsPrivateFile(string(a.Source)):
+	case secret.IsPrivateFile(string(a.Source), a.RunbookFile):
 		return "run " + a.name() + how + " " + privateContent
 	case len(script) > foldedLimit || !isText(script):
 		return "run " + a.name() + how + " (binary or too large to show)"

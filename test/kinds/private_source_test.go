@@ -54,6 +54,7 @@ func TestACopyOfAPrivateFileStaysPrivate(t *testing.T) {
 			{"file", single + `source = "app/.env"`, "/srv/t/copy", "640"},
 			{"file", single + `content = "# managed\n${file("app/.env")}"`, "/srv/t/copy", "640"},
 			{"file", single + `content = templatefile("app/.env", {})`, "/srv/t/copy", "640"},
+			{"file", single + `source = "keys/inner/token"`, "/srv/t/copy", "640"},
 			{"template", single + `source = "app/.env"`, "/srv/t/copy", "640"},
 			{"file", tree + `source = "app/"`, "/srv/t/.env", "640"},
 			{"file", tree + `source = "tools"`, "/srv/t/login", "750"},
@@ -76,6 +77,10 @@ func TestACopyOfAPrivateFileStaysPrivate(t *testing.T) {
 			require.Equal(t, "old\n", s.shell("cat "+c.file), c.args)
 		}
 		require.NotContains(t, s.applyPrivately(0, taskOnPve1("script", "t", `source = "tools/login"`)), "PASSWORD")
+		s.resetPublicFile()
+		s.applyPrivately(0, taskOnPve1("command", "t", `run = "cat"`, `stdin = file("app/.env")`))
+		s.applyPrivately(engine.ExitRefused, taskOnPve1("line", "t", appConf, `line = trimspace(file("app/.env"))`))
+		s.applyPrivately(engine.ExitFailed, taskOnPve1("file", "t", single+`source = "app/.env"`, `mode = "0600"`, `validate = "cat %s >&2; false"`))
 	})
 }
 

@@ -3,6 +3,7 @@ package secret
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/pxrun/pxrun/internal/base/lists"
@@ -16,20 +17,30 @@ func IsPrivateMode(mode fs.FileMode) bool {
 	return mode&0o004 == 0
 }
 
-// IsPrivateFile is IsPrivateMode for a local path. The directories above it do not count, because most sites are in a home directory.
-func IsPrivateFile(path string) bool {
+// IsPrivateFile is IsPrivateMode for a local path, and for the folders between the path and a runbook's file. Other folders do not
+// count, because most sites are in a home directory.
+func IsPrivateFile(path, runbook string) bool {
 	info, err := os.Stat(path)
-	return err == nil && IsPrivateMode(info.Mode())
+	if err != nil || IsPrivateMode(info.Mode()) {
+		return err == nil
+	}
+	folder, err := filepath.Rel(filepath.Dir(runbook), filepath.Dir(path))
+	return err == nil && folder != "." && filepath.IsLocal(folder) && IsPrivateFile(filepath.Dir(path), runbook)
 }
+
+// HasPrivateMode reports whether other users cannot read a runbook's file. If so, as after a checkout with the umask 077, the
+// modes of its other files say nothing about their content.
+func HasPrivateMode(runbook string) bool { return IsPrivateFile(runbook, runbook) }
 
 type privateText struct{ path, text string }
 
-// AddPrivateFile notes a text that an expression has read from a file, if that file is private. The text is not masked, because
-// its fields may be names that the plan must show. It does nothing on a nil Redactor.
+// AddPrivateFile learns a text that an expression has read from a private file. Its lines are masked as derived values are.
+// It does nothing on a nil Redactor.
 func (r *Redactor) AddPrivateFile(path, text string) {
-	if text = strings.TrimSpace(text); r == nil || !distinctive(text) || !IsPrivateFile(path) {
+	if text = strings.TrimSpace(text); r == nil || !distinctive(text) {
 		return
 	}
+	eachLine(text, r.addDerived)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.privateTexts = lists.AppendNew(r.privateTexts, privateText{path, text})
