@@ -37,7 +37,7 @@ func TestReleaseReturnsAGuestToHAAfterItsNodeAndTheRunHaveDied(t *testing.T) {
 				p.pass(5 * time.Minute)
 				require.True(t, p.statusNamesIgnoredGuest())
 				require.Contains(t, p.expect(0, "release", "-i", p.dir), "vm 102")
-				require.Contains(t, p.expect(0, "release"), "vm 102", "the killed run has recorded its site")
+				require.Contains(t, p.expect(0, "release"), "vm 102", "the run has recorded its site")
 				p.expect(0, "release", "pve1", "-i", p.dir)
 				p.requireHA("ignored")
 

@@ -49,12 +49,13 @@ func (m *Monitor) findIgnoredGuests(ctx context.Context, s *monitoredSite, snaps
 	return found
 }
 
-// wasKilledRecently reports whether a run may have left such a guest.
-func (c *Controller) wasKilledRecently(run journal.Info) bool {
-	return run.State == journal.Interrupted && c.Now().Sub(run.Created) < asfound.Relevance
+// wasCutOffRecently reports whether a run may have left such a guest.
+func (c *Controller) wasCutOffRecently(run journal.Info) bool {
+	wasCutOff := run.State == journal.Interrupted || run.Status() == string(event.Cancelled)
+	return wasCutOff && c.Now().Sub(run.Created) < asfound.Relevance
 }
 
-// IgnoredGuests lists these guests like the pending undos of journals. Without a site in r, it asks the sites of killed runs.
+// IgnoredGuests lists these guests like the pending undos of journals. Without a site in r, it asks the sites of killed and interrupted runs.
 func (c *Controller) IgnoredGuests(ctx context.Context, store *journal.Store, r Request) (pending []event.Pending, failed error) {
 	if len(r.Files) > 0 {
 		return c.ignoredGuestsOfSite(ctx, r)
@@ -63,7 +64,7 @@ func (c *Controller) IgnoredGuests(ctx context.Context, store *journal.Store, r 
 	runs, failed := store.List()
 	var parts []siteUndos
 	for _, run := range runs {
-		if c.wasKilledRecently(run) && store.InScope(run.ID) && !run.OldLab {
+		if c.wasCutOffRecently(run) && store.InScope(run.ID) && !run.OldLab {
 			parts = addSiteUndos(parts, r, run)
 		}
 	}

@@ -200,8 +200,8 @@ func (c *Controller) groupUndosBySite(
 	}
 	for _, run := range runs {
 		isRecent := run.Ended != nil && c.Now().Sub(run.Ended.At) < asfound.Relevance
-		wasKilled := c.wasKilledRecently(run) && store.InScope(run.ID)
-		if selection.All && !siteGiven && (wasKilled || isRecent && mayHaveLeftGuestsDown(run)) && len(run.Files) > 0 && !run.OldLab && (run.Lab || !req.Lab) {
+		wasCutOff := c.wasCutOffRecently(run) && store.InScope(run.ID)
+		if selection.All && !siteGiven && (wasCutOff || isRecent && mayHaveLeftGuestsDown(run)) && len(run.Files) > 0 && !run.OldLab && (run.Lab || !req.Lab) {
 			parts = addSiteUndos(parts, req, run)
 		}
 	}
