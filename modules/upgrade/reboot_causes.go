@@ -13,7 +13,7 @@ import (
 // may install a kernel, and a command may pin one. After such a task, the plan shows a conditional reboot, and the run
 // decides from the node's state.
 
-const comingPerhaps = "an earlier task may make a reboot necessary; pxrun checks that afterwards"
+const comingPerhaps = "an earlier task may make a reboot necessary, which the run checks afterwards"
 
 // bootFile matches the files that choose the kernel of the next boot.
 var bootFile = lazy.Compile(`^/(boot|etc/kernel|etc/grub\.d|etc/default/grub(\.d)?)(/|$)`)
