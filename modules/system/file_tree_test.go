@@ -32,7 +32,7 @@ func (s scratch) runTask(task string) []module.Change {
 
 func TestScenarioATreeIsCopiedAndRemoved(t *testing.T) {
 	source := sourceTree(t, `mkdir -p a/empty 'n
-l'; printf 'x\0y' >a/binary; echo run >a/run; chmod 700 a/run; ln -s ../../keep a/link; : >a/zero
+l'; printf 'x\0y' >a/binary; echo run >a/run; chmod 744 a/run; ln -s ../../keep a/link; : >a/zero
 for name in -rf "it's \$HOME *" 'back\slash' .hidden 'n
 l/ü'; do printf odd >"./$name"; done; seq 30000 >large`)
 	onBothShells(t, "tree", func(t *testing.T, s scratch) {
