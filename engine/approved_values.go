@@ -8,6 +8,7 @@ import (
 
 	"github.com/pxrun/pxrun/engine/module"
 	"github.com/pxrun/pxrun/internal/base/lists"
+	"github.com/pxrun/pxrun/internal/base/secret"
 	"github.com/pxrun/pxrun/internal/plan/traits"
 )
 
@@ -66,13 +67,24 @@ func (h *HostPlan) contentOf(c module.Change) string {
 	case isFromHook(c) || isForecast || c.Varies: // The content may legitimately differ from the plan.
 		return ""
 	case c.Impact.Opaque: // a command or script
-		return c.Text()
+		return c.Text() + withheldText(c)
 	case h.footprint.Writes == traits.Listed: // a task that writes the files which it names
 		unmasked := actual(c)
 		content, _ := fieldsOf(unmasked.After)["content"].(string)
 		return content
 	}
 	return ""
+}
+
+// withheldText is the script that a change has among its inputs, because the plan must not show it.
+func withheldText(c module.Change) (text string) {
+	inputs, _ := c.Inputs.([]any)
+	for _, input := range inputs {
+		if hidden, ok := input.(secret.String); ok {
+			text += hidden.Reveal()
+		}
+	}
+	return text
 }
 
 // changedArguments lists the names of the arguments that differ, sorted.

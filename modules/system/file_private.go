@@ -20,6 +20,10 @@ func (a *templateArgs) UseRunbookFile(path string) { a.RunbookFile = path }
 // UseRunbookFile receives the path of the file that has the task.
 func (a *scriptArgs) UseRunbookFile(path string) { a.RunbookFile = path }
 
+func (a scriptArgs) hasPrivateSource() bool {
+	return secret.IsPrivateFile(string(a.Source), a.RunbookFile)
+}
+
 // privateOrigin returns the private local file from which the argument "content" was made, or "".
 func (a fileArgs) privateOrigin(t module.Target) string {
 	if secret.IsPrivateFile(a.Template, a.RunbookFile) {

@@ -87,9 +87,13 @@ func planScript(ctx context.Context, t module.Target, a scriptArgs) ([]module.Ch
 	}
 	a, public := a.withDefaults(text), a.withDefaults(a.publicPart(text))
 	host := t.Host().Name
+	inputs := []any{a.Args, public.Interpreter, a.Env, a.Dir, a.workplace().user}
+	if a.hasPrivateSource() { // The approval covers only this text, although the plan does not show it.
+		inputs = append(inputs, secret.New(string(text)))
+	}
 	return []module.Change{{
 		ID: host + "/run", Host: host, Summary: "run " + a.name(), Action: module.Run, Imperative: !a.proving(), Predicted: predicted,
-		Inputs: []any{a.Args, public.Interpreter, a.Env, a.Dir, a.workplace().user},
+		Inputs: inputs,
 		Shown:  public.shown(text), Impact: module.Impact{Opaque: true},
 		Apply: func(ctx context.Context, t module.Target) error {
 			return a.perform(ctx, t, a.workplace().asUser(a.command(text)), a.Content.Sensitive(), a.name(), a.Detach, a.OKExit)
@@ -156,7 +160,7 @@ func (a scriptArgs) shown(script []byte) string {
 		return ""
 	case a.Content.Sensitive():
 		return "run " + a.name() + how
-	case secret.IsPrivateFile(string(a.Source), a.RunbookFile):
+	case a.hasPrivateSource():
 		return "run " + a.name() + how + " " + privateContent
 	case len(script) > foldedLimit || !isText(script):
 		return "run " + a.name() + how + " (binary or too large to show)"
