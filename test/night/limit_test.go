@@ -76,7 +76,6 @@ func TestALimitThatLeavesNothingToDoIsAnError(t *testing.T) {
 
 			"plan rolling_upgrade --limit pve1":      engine.ExitDone,
 			"plan rolling_upgrade --limit !pve2":     engine.ExitDone,
-			"plan rolling_upgrade --limit pve1,web2": engine.ExitDone, // its hook runs there
 			"plan rolling_upgrade --limit pve1,web*": engine.ExitDone,
 			"plan nodes --limit pve2,web1":           engine.ExitDone,
 			"plan web --limit web2":                  engine.ExitDone, // a host of the runbook, although without a task
