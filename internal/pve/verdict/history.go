@@ -139,7 +139,8 @@ func (h *history) apply(e incident.Event) {
 	case incident.StartFailed:
 		h.failedOn, h.failure = e.Node, e.Detail
 	case incident.StopNoted:
-		if h.cause == "" {
+		// Only a running guest gets a note, so it has run after that boot. A jump of the node's clock also looks like a boot.
+		if h.cause == "" || h.cause == asfound.NodeDown {
 			h.end(asfound.Pxrun, e)
 			h.noted = true
 		}
@@ -230,7 +231,7 @@ func (h *history) setProbation(start incident.Event, migrated bool) {
 	}
 	h.probation = restarted || cutShort || upgraded && (firstAtHome || h.found.Moves && (migrated || start.Node != h.node))
 	h.startedAtHome = h.startedAtHome || firstAtHome
-	h.leftUpdate = !upgraded && !restarted && h.endedWithUpdate && h.cause != asfound.PowerOff && h.isSuspect(start.At)
+	h.leftUpdate = !upgraded && h.endedWithUpdate && h.cause != asfound.PowerOff && h.isSuspect(start.At)
 	if !restarted && !cutShort && !h.leftUpdate {
 		h.lived = 0
 	}

@@ -104,6 +104,7 @@ func TestRule(t *testing.T) {
 		"a person has stopped it":          {vm().at(1, incident.Stopped, incident.Vanished), left(asfound.Person)},
 		"it obeys a late shutdown":         {vm().at(1, incident.StopFailed).at(9, incident.Vanished), left(asfound.Person)},
 		"a person was before pxrun":        {vm().at(1, incident.Stopped).at(2, incident.StopNoted), left(asfound.Person)},
+		"pxrun stops it after a boot":      {vm().at(1, incident.NodeBooted).at(2, incident.StopNoted, incident.Stopped), started(asfound.Pxrun)},
 		"a person stops it again":          {vm().at(1, incident.StopNoted, incident.Stopped).at(5, incident.Started).at(6, incident.Stopped), left(asfound.Person)},
 		"a person stops it after crash":    {vm().at(1, incident.Crashed).at(2, incident.Stopped), left(asfound.Person)},
 		"it was removed":                   {vm().with(func(s *sample) { s.Gone = true }), left(asfound.Removed)},
